@@ -7,21 +7,16 @@ import { topologyLimits } from "#regions/topology/limits.ts"
 
 export const programLimits = {
   /**
-   * Limits for `meridian users`: the maximum size of a password, the maximum size of a request (protocol strings are
-   * limited to 32 KB), and the timeout of a request.
+   * Limits for `meridian users`: the maximum size of a password, and of a request (protocol strings are limited to
+   * 32 KB).
    */
   passwordBytesMax: 4_096,
   userBatchBytes: 30_000,
-  usersCommandMs: 30_000,
   /** The timeout of each step of `meridian topic`. */
   topicCommandMs: 15_000,
   /** The largest text file, and the largest batch or node in a binary file, that `meridian users import` reads. */
   importBytesMax: 256 * 1024 * 1024,
-  /**
-   * Limits for `meridian region`: the timeout of a request, and how long the command reports progress while the clients
-   * move.
-   */
-  regionRequestMs: 15_000,
+  /** How long `meridian region` reports progress while the clients move. */
   regionFollowMs: 60_000,
   /**
    * Limits for `meridian mirror status`: the number of groups that it shows without `--groups`, and the lag below which

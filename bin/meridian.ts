@@ -8,27 +8,11 @@
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { Cause, Effect, Exit, Option } from "effect"
 import { CliConfig, CliError, CliOutput, Command, GlobalFlag } from "effect/cli"
-import { acls } from "./commands/acls/flags.ts"
-import { agent } from "./commands/agent/flags.ts"
-import { bench } from "./commands/bench/flags.ts"
-import { buckets } from "./commands/buckets/flags.ts"
-import { configCommand, settingsHelp } from "./commands/config/flags.ts"
-import { cost } from "./commands/cost/flags.ts"
-import { drill } from "./commands/drill/flags.ts"
-import { health } from "./commands/health/flags.ts"
-import { metadata } from "./commands/metadata/flags.ts"
-import { mirror } from "./commands/mirror/flags.ts"
-import { playground } from "./commands/playground/flags.ts"
-import { region } from "./commands/region/flags.ts"
-import { scrub } from "./commands/scrub/flags.ts"
-import { segment } from "./commands/segment/flags.ts"
-import { running } from "./commands/shared/common-flags.ts"
-import { snapshot } from "./commands/snapshot/flags.ts"
-import { status } from "./commands/status/flags.ts"
-import { storage } from "./commands/storage/flags.ts"
-import { topic } from "./commands/topic/flags.ts"
-import { topology } from "./commands/topology/flags.ts"
-import { users } from "./commands/users/flags.ts"
+import { meridian } from "./commands/all-commands.ts"
+import { settingsHelp } from "./commands/config/flags.ts"
+import { running } from "./commands/shared/command.ts"
+import { helpText, helpWidthOf } from "./commands/shared/help.ts"
+import { print } from "./commands/shared/output.ts"
 import { programLimits } from "./limits.ts"
 import { CommandFailed, invalid } from "./process/command-failed.ts"
 import { writeErrorLine } from "./process/error-line.ts"
@@ -36,33 +20,7 @@ import { endProcess, stopRequest } from "./process/process-end.ts"
 import { mistakesText, singleDashProblem } from "./process/usage-error.ts"
 import { version } from "./version.ts"
 
-const meridian = Command.make("meridian").pipe(
-  Command.withDescription("Kafka-compatible streaming on object storage, active in several regions"),
-  Command.withSubcommands([
-    playground,
-    agent,
-    health,
-    configCommand,
-    status,
-    acls,
-    region,
-    mirror,
-    topic,
-    storage,
-    snapshot,
-    users,
-    drill,
-    segment,
-    topology,
-    buckets,
-    scrub,
-    metadata,
-    cost,
-    bench
-  ])
-)
-
-/** Reports a usage error in one line, without the command's help. */
+/** Reports a usage error in one line, without the command's help, and fits the help to the terminal. */
 const presenter: CliOutput.Presenter = {
   present: (event) => {
     if (event._tag === "InvalidInvocation") {
@@ -70,15 +28,16 @@ const presenter: CliOutput.Presenter = {
         writeErrorLine(`${mistakesText(event.errors)} (see: ${event.commandPath.join(" ")} --help)`)
       )
     }
-    const shown = CliOutput.defaultPresenter.present(event)
-    const isOfConfig = event._tag === "Help" && event.commandPath.join(" ") === "meridian config"
-    return isOfConfig ? Effect.andThen(shown, settingsHelp) : shown
+    if (event._tag !== "Help") return CliOutput.defaultPresenter.present(event)
+    const width = helpWidthOf(process.stdout)
+    const shown = print(helpText(event.helpDoc, width))
+    return event.commandPath.join(" ") === "meridian config" ? Effect.andThen(shown, settingsHelp(width)) : shown
   }
 }
 
 const exitCodeOf = (exit: Exit.Exit<void, unknown>): number => {
   if (Exit.isSuccess(exit)) return 0
-  if (Cause.hasInterruptsOnly(exit.cause)) return running.untilStopped ? 0 : 130
+  if (Cause.hasInterruptsOnly(exit.cause)) return running.isEndless ? 0 : 130
   const error = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
   if (error instanceof CommandFailed) {
     writeErrorLine(error.message)
@@ -95,6 +54,8 @@ const runCommandLine = Effect.fnUntraced(function* (args: ReadonlyArray<string>)
   const problem = singleDashProblem(args)
   if (problem !== undefined) return yield* invalid(problem)
   yield* Command.runWith(meridian, { version })(args)
+  // The parser prints completions without waiting for a pipe to accept them, and the exit would truncate them.
+  yield* print("")
 })
 
 const main = (): void => {
@@ -129,7 +90,7 @@ const main = (): void => {
   process.channel?.unref()
   // `meridian … | head` is not an error. A command that runs until stopped exits cleanly when its terminal closes.
   const onLostOutput = (error: NodeJS.ErrnoException): void => {
-    if (!running.untilStopped) endProcess(error.code === "EPIPE" ? 0 : 1)
+    if (!running.isEndless) endProcess(error.code === "EPIPE" ? 0 : 1)
     else if (stoppedAtMs === undefined) stop("the closing of its output")
   }
   process.stdout.on("error", onLostOutput)

@@ -35,12 +35,8 @@ import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
 import { type ClientListener, registeredAddresses } from "#regions/topology/listeners.ts"
 import * as QuorumMembership from "#replication/buckets/quorum-membership.ts"
-import * as RegionCommand from "#replication/buckets/region-command.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
 import * as GarbageCollector from "#replication/garbage-collection/collector.ts"
-import * as SnapshotCommand from "#replication/snapshots/snapshot-command.ts"
-import * as StorageCommand from "#replication/garbage-collection/storage-command.ts"
-import * as MirrorCommand from "#replication/mirror/commands.ts"
 import * as WriteForwarding from "#replication/mirror/forward/forwarding.ts"
 import * as Mirrors from "#replication/mirror/mirrors.ts"
 import * as NameGuard from "#replication/mirror/ownership/name-guard.ts"
@@ -99,21 +95,13 @@ export interface AgentParts extends AgentStatus.StatusParts {
 
 export const layer = (given: AgentParts) => {
   const parts = withDerived(given)
-  const {
-    topology,
-    stores: { bucketSets },
-    copies,
-    listeners,
-    gate
-  } = parts
+  const { topology, copies, listeners, gate } = parts
+  const { bucketSets } = copies
   return dataPlane(parts, backgroundWork(parts)).pipe(
     andThen(AgentStatus.layer({ ...parts, bucketSets, clientPort: listeners[0].advertised.port })),
     andThen(QuorumMembership.layer({ topology, ...copies })),
     andThen(Layer.effectDiscard(watchDistances(agentRegions(topology.regions)))),
     andThen(attachTopologyChanges(parts)),
-    andThen(RegionCommand.layer({ topology, ...copies })),
-    andThen(Layer.merge(MirrorCommand.layer, SnapshotCommand.layer)),
-    andThen(StorageCommand.layer({ topology, bucketSets })),
     andThen(gate.open)
   )
 }
@@ -193,7 +181,7 @@ const withDerived = (parts: AgentParts) => {
     stores,
     relay,
     copies,
-    gate: makeControlPlaneGate()
+    gate: makeControlPlaneGate({ topology, ...copies })
   }
 }
 
@@ -293,7 +281,7 @@ const kafkaListeners = ({
   checkInline,
   agentGroup,
   relay,
-  gate: { commands }
+  gate
 }: Parts) =>
   Agent.layer({
     host,
@@ -304,7 +292,7 @@ const kafkaListeners = ({
     checkPlacement,
     checkInline,
     agentGroup,
-    commands
+    commandHandlers: gate.handlers
   }).pipe(
     Layer.provide(PutRelay.layer({ ...relay, shard: SHARD })),
     Layer.provide(WriteForwarding.portLayer),

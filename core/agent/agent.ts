@@ -19,13 +19,14 @@ import { hasSasl, type SecurityProtocol } from "#core/security/security-protocol
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { clientBarrier } from "./client-barrier.ts"
-import { type ClusterCommands, reading } from "./cluster-commands.ts"
+import { type Handler, implement, makeHandlerLookup } from "./cluster-commands.ts"
 import { auditDirectChanges } from "./security/direct-change-audit.ts"
 import { followAborts } from "./late-requests/recent-aborts.ts"
 import { agentLimits } from "./limits.ts"
 import { serverTlsOf, subjectPrincipals } from "./security/listener-tls.ts"
 import { makeLogins } from "./security/logins.ts"
-import { userCommands } from "./security/users-command.ts"
+import { AclsCommand } from "./security/denials-request.ts"
+import { userHandlers } from "./security/users-command.ts"
 import { RedirectedMembers } from "./groups/redirected-members.ts"
 import { redirectClientsWhenUnadvertised } from "./redirect-clients.ts"
 import { MetadataCache } from "./metadata-cache.ts"
@@ -76,8 +77,8 @@ interface AgentOptions {
   readonly settings: Settings
   readonly checkPlacement: PlacementCheck
   readonly checkInline: InlineCheck
-  /** The commands that the `meridian` program can send to this agent. By default there are none. */
-  readonly commands?: ClusterCommands
+  /** Returns the handlers of further cluster commands, or undefined while they are not running. */
+  readonly commandHandlers?: () => ReadonlyArray<Handler> | undefined
   /** Undefined for a production agent. */
   readonly agentGroup?: AgentGroup | undefined
 }
@@ -118,6 +119,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const { authorizer, denials } = yield* Authorization
   yield* auditDirectChanges(log)
   const traffic = yield* observedTraffic(log, metrics)
+  const securityHandlers = [...userHandlers(log, entropy), ...implement(AclsCommand, { denials: () => denials })]
   const dispatcher = makeKafkaDispatcher({
     log: { ...log, barrier: clientBarrier(log.barrier, cluster, yield* DatabaseOutage) },
     cluster,
@@ -147,7 +149,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     checkName: yield* NameGuard,
     checkInline: options.checkInline,
     agentGroup: options.agentGroup,
-    commands: { ...options.commands, ...userCommands(log, entropy), denials: reading(() => denials) }
+    findHandler: makeHandlerLookup(securityHandlers, options.commandHandlers)
   })
   yield* observe(metrics, { requestBudget, fetchBudget, fetchSessions })
   const configs = () => effectiveBrokerConfigs(dynamicConfigsOf({ log, cluster }))

@@ -11,7 +11,7 @@ import { type SegmentStore } from "#core/ports/segment-store.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
-import { type ClusterCommands } from "./cluster-commands.ts"
+import { type FindHandler } from "./cluster-commands.ts"
 import { type RedirectedMembers } from "./groups/redirected-members.ts"
 import { type RecentAborts } from "./late-requests/recent-aborts.ts"
 import { type MetadataCache } from "./metadata-cache.ts"
@@ -65,7 +65,7 @@ export interface AgentServices {
   readonly responseBudget: FetchResponseBudget
   readonly metrics: Metrics["Service"]
   readonly traffic: TopicTraffic
-  readonly commands: ClusterCommands
+  readonly findHandler: FindHandler
   readonly checkPlacement: PlacementCheck
   readonly checkName: NameGuard
   readonly checkInline: InlineCheck

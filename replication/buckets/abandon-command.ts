@@ -40,6 +40,7 @@ import {
   readReportedIds,
   type RegionContents
 } from "./remaining-copies.ts"
+import { type AbandonResponse, type ReportedLoss } from "./region-requests.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
@@ -49,47 +50,6 @@ import { type AbandonRegion } from "#core/log/features/risks/feature.ts"
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">
   readonly directory: Pick<PeerDirectory["Service"], "self" | "allAgents">
-}
-
-export interface ReportedLoss {
-  /** The time at which the offsets were given up, or null in a dry run that would give them up. */
-  readonly abandonedAtMs: number | null
-  /** False if there were too many ranges to record. Each partition then has one range, which may span intact records. */
-  readonly isExact: boolean
-  readonly topics: ReadonlyArray<{
-    readonly name: string
-    readonly topicId: string
-    readonly ranges: ReadonlyArray<{
-      readonly partition: number
-      readonly firstOffset: number
-      readonly lastOffset: number
-      /** The number of lost offsets. The other offsets of an exact range are transaction markers. */
-      readonly offsetCount: number
-    }>
-  }>
-}
-
-export interface AbandonResponse {
-  readonly region: string
-  /** Everything that was ever given up with the region, oldest first. */
-  readonly losses: ReadonlyArray<ReportedLoss>
-  /** The number of the region's segments at risk that a bucket still has. Repair brings them to their quorum. */
-  readonly keptSegments: number
-  readonly pinnedTopics: ReadonlyArray<string>
-  /** The pinned topics whose placement only a mirror file can change. It is omitted if there are none. */
-  readonly pinnedMirrorTopics?: ReadonlyArray<string>
-  /** The mirrors whose sources may still have lost records. It is omitted if there are none. */
-  readonly mirrors?: ReadonlyArray<{ readonly name: string; readonly topics: ReadonlyArray<string> }>
-  /** True if the region's buckets work, so that its pinned topics can stay there. Older agents omit it. */
-  readonly isResponding?: boolean
-  /** The affected topics whose old copies may still exist, but cannot be restored. Older agents omit it. */
-  readonly unusableOldCopies?: ReadonlyArray<string>
-  /** The offsets that this run has restored from old copies, or that a dry run would restore. Older agents omit it. */
-  readonly restored?: ReadonlyArray<RestoredOffsets>
-  /** The topics whose old copies a dry run has not read in full. It is omitted if there are none. */
-  readonly unverifiedOldCopies?: ReadonlyArray<string>
-  /** The topics that must be undeleted before their records can be restored. It is omitted if there are none. */
-  readonly deletedTopics?: ReadonlyArray<{ readonly name: string; readonly topicId: string }>
 }
 
 /** The result of steps 1 to 3. `command` is undefined if nothing new is lost. */

@@ -1,19 +1,10 @@
 /**
- * Handles the cluster command `region`, which takes a region out of service or returns it to service.
- *
- * - `drain` redirects the region's clients. The region's buckets keep receiving writes, and its agents keep
- *   serving the topics that are pinned to it.
- * - `evacuate` also removes the region's buckets from the quorum, so that the region can be switched off once they are
- *   in the state `left`. evacuation.ts describes the whole process.
- * - `restore` undoes a drain or an evacuation, at any time.
- * - `abandon` gives up what only a lost region had, and `abandon-preview` is its dry run (abandon-command.ts).
+ * Handles the cluster command `region`. evacuation.ts describes an evacuation, and abandon-command.ts an abandonment.
  *
  * The change is stored in the log (regions/drained-regions.ts, regions/bucket-members.ts), where every agent sees it.
- * The command is idempotent, and a repeated request returns the progress.
  */
-import { Context, Effect, Layer, Option, Semaphore } from "effect"
-import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { Effect, Option, Semaphore } from "effect"
+import { type CommandRefused, implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
 import { plural } from "#core/model/text/formatting.ts"
@@ -47,36 +38,13 @@ import { type IncarnationOf } from "./incarnation.ts"
 import { noteProgress } from "#replication/copies/progress.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { WALK_REQUESTED } from "#replication/scrub/background-scrub.ts"
-import { type EvacuationProgress, readEvacuationProgress } from "./evacuation.ts"
+import { readEvacuationProgress } from "./evacuation.ts"
 import { fetchOtherTopologies } from "#regions/status/other-topologies.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { type AbandonResponse, abandonRegion } from "./abandon-command.ts"
-import { bucketLimits } from "./limits.ts"
+import { abandonRegion } from "./abandon-command.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
 import { localNeedOf } from "./local-needs.ts"
-
-const ACTIONS = ["drain", "evacuate", "restore"] as const
-export type RegionAction = (typeof ACTIONS)[number]
-/** `watch` changes nothing. It only returns the progress of an evacuation. */
-export type RegionRequest = RegionAction | "watch"
-
-export interface RegionResponse {
-  readonly drained: ReadonlyArray<string>
-  /** The region has buckets only, so it has no clients to move. */
-  readonly isBucketsOnly?: true
-  /** The topics that a drained region keeps serving, as text for a message. The field is absent if there are none. */
-  readonly pinnedTopics?: string
-  /**
-   * The remaining work for each of the region's buckets that is still `leaving`. It is present for `evacuate`, and for
-   * `watch` unless the region has been restored.
-   */
-  readonly rest?: ReadonlyArray<EvacuationProgress & { readonly bucket: string }>
-  /**
-   * The acknowledgements that a write to the default bucket set waits for, with and without the region. The field is
-   * present only for `evacuate`.
-   */
-  readonly writes?: { readonly before: WriteWait; readonly after: WriteWait }
-}
+import { type RegionAction, RegionCommand, type RegionResponse } from "./region-requests.ts"
 
 export interface RegionParts {
   readonly topology: Pick<Topology, "regions" | "buckets" | "bucketSets">
@@ -84,54 +52,34 @@ export interface RegionParts {
   readonly incarnationOf: IncarnationOf
 }
 
-type Change = (action: RegionRequest, region: string) => Effect.Effect<RegionResponse, CommandRefused>
-
-export class RegionCommand extends Context.Service<
-  RegionCommand,
-  { readonly run: (args: CommandArguments) => Effect.Effect<RegionResponse | AbandonResponse, CommandRefused> }
->()("meridian/replication/buckets/RegionCommand") {}
-
-const isAbandon = (action: unknown): boolean => action === "abandon" || action === "abandon-preview"
-
 const DRY_RUN_IN_PROGRESS = "this agent is running another dry run of `region abandon`: try again when it has finished"
 
-export const regionTimeoutMs = ({ action }: CommandArguments): number =>
-  isAbandon(action) ? bucketLimits.abandonCommandMs : agentLimits.clusterCommandMs
-
-export const layer = (parts: RegionParts & BucketAccess) =>
-  Layer.effect(
-    RegionCommand,
-    Effect.gen(function* () {
-      const cluster = {
-        ...parts,
-        log: yield* CommitLog,
-        cluster: yield* ClusterView,
-        store: yield* MetadataStore,
-        quorum: yield* QuorumStatus,
-        directory: yield* PeerDirectory,
-        entropy: yield* Entropy,
-        links: yield* PeerLinks
-      }
-      const change = makeChange(cluster)
-      // A dry run needs only Describe and reads every index page. It must not be able to delay the real command.
-      const dryRuns = yield* Semaphore.make(1)
-      return RegionCommand.of({
-        run: ({ action, region }) => {
-          const known = action === "watch" ? action : ACTIONS.find((each) => each === action)
-          if (known === undefined && !isAbandon(action)) {
-            return Effect.fail(invalid(`action: must be one of ${ACTIONS.join(", ")}, abandon`))
-          }
-          if (typeof region !== "string") return Effect.fail(invalid("region: must be the name of a region"))
-          if (known !== undefined) return change(known, region)
-          if (action === "abandon") return abandonRegion(cluster, { region, isDryRun: false })
-          return Effect.flatMap(
-            dryRuns.withPermitsIfAvailable(1)(abandonRegion(cluster, { region, isDryRun: true })),
-            Option.match({ onSome: Effect.succeed, onNone: () => Effect.fail(unavailable(DRY_RUN_IN_PROGRESS)) })
-          )
-        }
-      })
-    })
-  )
+export const regionHandlers = Effect.fnUntraced(function* (parts: RegionParts & BucketAccess) {
+  const cluster = {
+    ...parts,
+    log: yield* CommitLog,
+    cluster: yield* ClusterView,
+    store: yield* MetadataStore,
+    quorum: yield* QuorumStatus,
+    directory: yield* PeerDirectory,
+    entropy: yield* Entropy,
+    links: yield* PeerLinks
+  }
+  // A dry run needs only Describe and reads every index page. It must not be able to delay the real command.
+  const dryRuns = yield* Semaphore.make(1)
+  return implement(RegionCommand, {
+    drain: ({ region }) => changeRegion(cluster, { action: "drain", region }),
+    evacuate: ({ region }) => changeRegion(cluster, { action: "evacuate", region }),
+    restore: ({ region }) => changeRegion(cluster, { action: "restore", region }),
+    watch: ({ region }) => readProgress(cluster, region),
+    abandon: ({ region }) => abandonRegion(cluster, { region, isDryRun: false }),
+    "abandon-preview": ({ region }) =>
+      Effect.flatMap(
+        dryRuns.withPermitsIfAvailable(1)(abandonRegion(cluster, { region, isDryRun: true })),
+        Option.match({ onSome: Effect.succeed, onNone: () => Effect.fail(unavailable(DRY_RUN_IN_PROGRESS)) })
+      )
+  })
+})
 
 interface Cluster extends RegionParts {
   readonly log: CommitLog["Service"]
@@ -142,53 +90,54 @@ interface Cluster extends RegionParts {
   readonly links: PeerLinks["Service"]
 }
 
-const makeChange = (cluster: Cluster): Change =>
-  Effect.fnUntraced(function* (action, region) {
-    if (action === "watch") return yield* readProgress(cluster, region)
-    const { log, topology, store } = cluster
-    // Only a production agent knows whether other regions can serve the production clients.
-    if (!isProduction(cluster.directory.self)) {
-      return yield* invalid(`an agent group cannot ${action} a region: send the command to a production agent`)
-    }
-    const kind = isBucketsOnly(topology.regions, region) ? ({ isBucketsOnly: true } as const) : {}
-    if (action === "drain" && "isBucketsOnly" in kind) {
-      return yield* invalid(`${region} has buckets only, and no clients to redirect: evacuate it instead`)
-    }
-    if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
-    // Another agent may have made a change a moment ago.
-    yield* Effect.mapError(log.barrier, unavailable)
-    const whyNeeded = (): string | undefined => (action === "evacuate" ? onlyCopiesText(log.state, region) : undefined)
-    const needed = whyNeeded()
-    if (needed !== undefined) return yield* invalid(needed)
-    const before = bucketMembersOf(log.state)
-    const nowMs = Math.max(1, log.nowMs())
-    // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
-    // unnecessary scrub.
-    if (needsFullScrub(before, cluster, { action, region })) {
-      yield* Effect.mapError(noteProgress(store, WALK_REQUESTED, nowMs), unavailable)
-    }
-    const regions = topology.regions.map(({ name }) => name)
-    const { errorCode, errorMessage } = yield* changeConfigs({ log }, REGIONS_RESOURCE, (current) => {
-      const servedBy = cluster.cluster.regionsFor(region)
-      const service = action === "restore" ? action : "drain"
-      // If a topic was pinned to the region meanwhile, the sequencer refuses the change, and this check reports why.
-      const drained = whyNeeded() ?? changedRegions(current, { action: service, region, regions, servedBy })
-      if (typeof drained === "string") return refusal(errorCodes.INVALID_REQUEST, drained)
-      const members = changedMembers(bucketMembersIn(current), cluster, { action, region, nowMs })
-      if (typeof members === "string") return refusal(errorCodes.INVALID_REQUEST, members)
-      return withBucketMembers(drained, members)
-    })
-    if (errorCode !== errorCodes.NONE) {
-      const message = errorMessage ?? `error ${errorCode}`
-      return yield* errorCode === errorCodes.INVALID_REQUEST ? invalid(message) : unavailable(message)
-    }
-    const drained = [...drainedRegions(log.state)]
-    const live = pinnedTopicsOf(log.state, region)
-    if (action === "drain" && live.length > 0) return { drained, pinnedTopics: topicsText(live) }
-    if (action !== "evacuate") return { drained, ...kind }
-    const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
-    return { drained, ...kind, rest, writes: waitsOf(cluster, region) }
+const changeRegion = Effect.fnUntraced(function* (
+  cluster: Cluster,
+  { action, region }: Request
+): Effect.fn.Return<RegionResponse, CommandRefused> {
+  const { log, topology, store } = cluster
+  // Only a production agent knows whether other regions can serve the production clients.
+  if (!isProduction(cluster.directory.self)) {
+    return yield* invalid(`an agent group cannot ${action} a region: send the command to a production agent`)
+  }
+  const kind = isBucketsOnly(topology.regions, region) ? ({ isBucketsOnly: true } as const) : {}
+  if (action === "drain" && "isBucketsOnly" in kind) {
+    return yield* invalid(`${region} has buckets only, and no clients to redirect: evacuate it instead`)
+  }
+  if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
+  // Another agent may have made a change a moment ago.
+  yield* Effect.mapError(log.barrier, unavailable)
+  const whyNeeded = (): string | undefined => (action === "evacuate" ? onlyCopiesText(log.state, region) : undefined)
+  const needed = whyNeeded()
+  if (needed !== undefined) return yield* invalid(needed)
+  const before = bucketMembersOf(log.state)
+  const nowMs = Math.max(1, log.nowMs())
+  // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
+  // unnecessary scrub.
+  if (needsFullScrub(before, cluster, { action, region })) {
+    yield* Effect.mapError(noteProgress(store, WALK_REQUESTED, nowMs), unavailable)
+  }
+  const regions = topology.regions.map(({ name }) => name)
+  const { errorCode, errorMessage } = yield* changeConfigs({ log }, REGIONS_RESOURCE, (current) => {
+    const servedBy = cluster.cluster.regionsFor(region)
+    const service = action === "restore" ? action : "drain"
+    // If a topic was pinned to the region meanwhile, the sequencer refuses the change, and this check reports why.
+    const drained = whyNeeded() ?? changedRegions(current, { action: service, region, regions, servedBy })
+    if (typeof drained === "string") return refusal(errorCodes.INVALID_REQUEST, drained)
+    const members = changedMembers(bucketMembersIn(current), cluster, { action, region, nowMs })
+    if (typeof members === "string") return refusal(errorCodes.INVALID_REQUEST, members)
+    return withBucketMembers(drained, members)
   })
+  if (errorCode !== errorCodes.NONE) {
+    const message = errorMessage ?? `error ${errorCode}`
+    return yield* errorCode === errorCodes.INVALID_REQUEST ? invalid(message) : unavailable(message)
+  }
+  const drained = [...drainedRegions(log.state)]
+  const live = pinnedTopicsOf(log.state, region)
+  if (action === "drain" && live.length > 0) return { drained, pinnedTopics: topicsText(live) }
+  if (action !== "evacuate") return { drained, ...kind }
+  const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
+  return { drained, ...kind, rest, writes: waitsOf(cluster, region) }
+})
 
 /** Reads the log to its end first, because another agent may have made the change a moment ago. */
 const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: string) {

@@ -97,7 +97,7 @@ export const estimateMeasured = (
     ...movesWarnings(load, topology.bucketSets.get(QUORUM_SET)!),
     ...(isMerged(options, topology)
       ? [
-          "merge requests are priced as measured, but they come in bursts that are minutes apart: measure for longer (--seconds)"
+          "merge requests are priced as measured, but they come in bursts that are minutes apart: measure for longer (--for)"
         ]
       : [])
   ]
@@ -117,7 +117,7 @@ const movesWarnings = (load: Load, { moves }: TopologyBucketSet): ReadonlyArray<
     if (Math.abs(moved - load.segmentBytes) <= load.segmentBytes * MOVES_DIFFER) return []
     const rates = `${mibOf(moved)} MiB/s moved to ${target} during the measurement, and ${mibOf(load.segmentBytes)} MiB/s were written`
     return [
-      `${rates}: tiering requests are priced as measured, but segments move in batches about 12 minutes after they are written: measure later, or for longer (--seconds)`
+      `${rates}: tiering requests are priced as measured, but segments move in batches about 12 minutes after they are written: measure later, or for longer (--for)`
     ]
   })
 
@@ -144,7 +144,7 @@ export const estimatePlanned = (
   if (!Number.isFinite(agent.segments)) {
     return (
       `flush.interval.ms is 0 and there is no put.budget.per.second in the topology, so how often agents write ` +
-      "depends on their buckets: give --flush-interval-ms"
+      "depends on their buckets: give --flush-interval"
     )
   }
   const { share, notes } = mergedShareOf({ options, topology }, producedBytesPerSecond, [])

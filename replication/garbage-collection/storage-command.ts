@@ -1,6 +1,5 @@
 /**
- * Handles the cluster command `storage`: `status` reports what the cluster stores, and `undelete` restores a deleted
- * topic.
+ * Handles the cluster command `storage`.
  *
  * `meridian storage undelete` from end to end:
  *
@@ -14,8 +13,8 @@
  * 4. Every agent applies the entry. The topic is visible again with the same id, records and offsets, and its groups
  *    get their committed offsets back. No data is copied.
  */
-import { Context, Effect, Layer } from "effect"
-import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { Effect } from "effect"
+import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { NameGuard } from "#core/agent/topics/name-guard.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type KeptTopic } from "#core/log/state/kept-topic.ts"
@@ -30,52 +29,9 @@ import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { LIST_PRICES, priceKindOf } from "#replication/cost/prices.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/merge/transfer-allowance.ts"
 import { type MoveProgress, movesOf, topicsStoredIn, sharedBytesOf } from "#replication/move/move-progress.ts"
-import { type SetStorage, type StorageReport, type TopicStorage, buildStorageReport } from "./storage-report.ts"
+import { type TopicStorage, buildStorageReport } from "./storage-report.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-
-export interface StorageStatus extends StorageReport {
-  readonly sets: ReadonlyArray<PricedSet>
-  readonly placements: ReadonlyArray<PlacementStorage>
-  readonly moves: ReadonlyArray<MoveProgress>
-  /** The bytes of other topics that must be rewritten before the old copies of moved topics can be deleted. */
-  readonly sharedBytes: number
-  readonly freeing: "on" | "off" | "waits for the format level"
-  readonly delayMs: number
-  /** This field is present while `merge.transfer.percent` excludes topics from merging. */
-  readonly mergeLimit?: MergeLimit
-}
-
-interface PricedSet extends SetStorage {
-  readonly copies: number
-  /** The monthly cost of all copies together, at list prices. */
-  readonly dollarsPerGib: number
-  /** Only a local set has this field. It lists the topics whose only copies of some records are in the set. */
-  readonly liveTopics?: ReadonlyArray<string>
-  /** The same topics, and whether each is a deleted topic that is still kept. Older agents omit this field. */
-  readonly topics?: ReadonlyArray<{ readonly name: string; readonly isDeleted: boolean }>
-}
-
-/** The topics that have one placement, including the deleted topics that are still kept. */
-export interface PlacementStorage {
-  readonly placement: string
-  readonly topics: number
-  readonly bytes: number
-  /** The part of `bytes` that a move has yet to bring to this placement. */
-  readonly remainingBytes: number
-}
-
-export interface MergeLimit {
-  readonly percent: number
-  readonly regionsWithoutAgents: ReadonlyArray<string>
-  readonly skippedTopics: ReadonlyArray<string>
-}
-
-export interface Undeleted {
-  readonly name: string
-  readonly partitions: number
-  /** The groups whose committed offsets were restored. */
-  readonly groups: ReadonlyArray<string>
-}
+import { type PlacementStorage, StorageCommand, type StorageStatus, type Undeletion } from "./storage-requests.ts"
 
 interface StorageParts {
   readonly topology: Pick<Topology, "regions" | "buckets" | "settings">
@@ -88,26 +44,14 @@ interface Cluster extends StorageParts {
   readonly directory: PeerDirectory["Service"]
 }
 
-export class StorageCommand extends Context.Service<
-  StorageCommand,
-  { readonly run: (args: CommandArguments) => Effect.Effect<StorageStatus | Undeleted, CommandRefused> }
->()("meridian/replication/garbage-collection/StorageCommand") {}
-
-export const layer = (parts: StorageParts) =>
-  Layer.effect(
-    StorageCommand,
-    Effect.gen(function* () {
-      const cluster = { ...parts, log: yield* CommitLog, store: yield* MetadataStore, directory: yield* PeerDirectory }
-      const checkName = yield* NameGuard
-      return StorageCommand.of({
-        run: (args) => {
-          if (args["action"] === "status") return readStatus(cluster)
-          if (args["action"] === "undelete") return undelete(cluster.log, args, checkName, parts.bucketSets)
-          return Effect.fail(invalid("action: must be status or undelete"))
-        }
-      })
-    })
-  )
+export const storageHandlers = Effect.fnUntraced(function* (parts: StorageParts) {
+  const cluster = { ...parts, log: yield* CommitLog, store: yield* MetadataStore, directory: yield* PeerDirectory }
+  const checkName = yield* NameGuard
+  return implement(StorageCommand, {
+    status: () => readStatus(cluster),
+    undelete: (args) => undelete(cluster.log, args, checkName, parts.bucketSets)
+  })
+})
 
 const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
   const { log, store, topology } = cluster
@@ -173,18 +117,13 @@ const mergeLimitOf = ({ topology, bucketSets, log, directory }: Cluster): Pick<S
   return { mergeLimit: { percent: settings.mergeTransferPercent, regionsWithoutAgents, skippedTopics } }
 }
 
-/**
- * If several deleted topics have the given name, the function restores the most recently deleted one, unless `id`
- * selects another.
- */
 export const undelete = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
-  { topic: deletedName, id, as: newName }: CommandArguments,
+  { topic: deletedName, id, as: newName }: Undeletion,
   checkName: NameGuard,
   bucketSets?: BucketSets
-): Effect.fn.Return<Undeleted, CommandRefused> {
-  const name = newName === undefined ? deletedName : newName
-  if (typeof deletedName !== "string" || typeof name !== "string") return yield* invalid("topic: must be a name")
+) {
+  const name = newName ?? deletedName
   const isReserved = name === CLUSTER_METADATA || (name !== deletedName && isInternalTopic(name))
   const problem = topicNameProblem(name) ?? (isReserved ? `"${name}" is the name of an internal topic` : undefined)
   if (problem !== undefined) return yield* invalid(`${name === deletedName ? "topic" : "--as"}: ${problem}`)

@@ -1,17 +1,17 @@
 /**
- * Handles the cluster command `mirror`, which creates, pauses, inspects, promotes and deletes mirrors.
+ * Handles the cluster command `mirror` (mirror-requests.ts).
  *
  * Its decisions are stored in the log (mirrors-in-log.ts), so a request can go to any agent, and can be repeated.
  */
-import { Context, Effect, Layer, Schema, type Scope } from "effect"
+import { Effect, type Scope } from "effect"
 import {
   CommandRefused,
-  type CommandArguments,
   invalid,
-  simpleArguments,
-  unavailable
+  unavailable,
+  type ActionOf,
+  type ArgumentsOf,
+  implement
 } from "#core/agent/cluster-commands.ts"
-import { type AuditFields } from "#core/authorization/change-audit.ts"
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
@@ -24,19 +24,21 @@ import {
   unconfirmedProblem
 } from "#core/log/features/ownership/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
+import { plural } from "#core/model/text/formatting.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./status/collected-reports.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
 import { findSwitched } from "./forward/switched-producers.ts"
-import { type RangeKeys, readKeys } from "./verify/deleted-keys.ts"
+import { readKeys } from "./verify/deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./sync/mirror-acls.ts"
 import { checkedMirrorDocument, isMirrorDocument } from "./document/mirror-document.ts"
 import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem, foreignReadProblem } from "./document/mirror-placement.ts"
-import { type TopicProblem } from "./status/mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
-import { type MirrorStatus, buildStatus } from "./status/mirror-status.ts"
+import { buildStatus } from "./status/mirror-status.ts"
 import { isSealed, sourceNameOf } from "./mirrored-topic.ts"
 import {
   type Mirror,
@@ -52,123 +54,90 @@ import {
 import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./copy/missed-tombstones.ts"
 import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
-import { type Carried, carryOver } from "./carry-over/carry-over.ts"
-import { findLatePartitions, type LatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
+import { carryOver } from "./carry-over/carry-over.ts"
+import { findLatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
 import { renamedPinProblem } from "./ownership/awaited-pins.ts"
 import { checkSourceCopies, confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
 import { prepareForwarding } from "./ownership/forward-mark.ts"
 import { removesForward, withForwardRemoval } from "./ownership/forward-removal.ts"
 import { requireSource } from "./ownership/last-copy.ts"
 import { retiredNamesProblem, retireNames } from "./ownership/retired-names.ts"
-import { type Rollback, rollBack } from "./ownership/rollback.ts"
+import { rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
 import { placementIn, withPlacementChanges } from "./document/placement-changes.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
-import { buildPreview, type SourcePreview } from "./document/preview.ts"
+import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
-import { promote, type Promotion } from "./promotion/promotion.ts"
-import { Baseline } from "./promotion/source-activity.ts"
+import { promote } from "./promotion/promotion.ts"
 import { checkSourceChange } from "./document/source-change.ts"
 import { brokersOfOneCluster } from "./source/source-identity.ts"
 import { storeDocument } from "./document/store-document.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topic-patterns.ts"
 import { surveyTopics, uncopiedOf } from "./sync/topic-sync.ts"
-import { type VerifiedPartition, verifyPartition } from "./verify/verify.ts"
-import { type MirrorPlan } from "#replication/mirror/plan/plan-document.ts"
-import { plural } from "#core/model/text/formatting.ts"
+import { verifyPartition } from "./verify/verify.ts"
 import { endFeeds } from "./reverse/end-feed.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
-import { type ConfigResource } from "#core/log/format/resource.ts"
+import { MirrorCommand, type MirrorResponses, type MirrorSummary } from "./mirror-requests.ts"
+import { abandonedCopyLines } from "./status/problems.ts"
 
-export interface MirrorSummary {
-  readonly name: string
-  readonly isPaused: boolean
-  readonly topics: number
-  readonly promoted: number
-}
-
-/** The response of each action. */
-export interface MirrorResponses {
-  readonly apply: { readonly preview: SourcePreview; readonly applied: MirrorSummary | undefined }
-  readonly list: ReadonlyArray<MirrorSummary>
-  readonly status: MirrorStatus
-  readonly plan: MirrorPlan
-  readonly pause: MirrorSummary
-  readonly resume: MirrorSummary
-  readonly promote: Promotion
-  readonly rollback: Rollback
-  readonly "late-partitions": LatePartitions
-  readonly "carry-over": Carried
-  /** The selected topics that were fed back until now. */
-  readonly "end-feed": ReadonlyArray<string>
-  /** The selected topics whose owner was unconfirmed until now. */
-  readonly "confirm-owner": ReadonlyArray<string>
-  readonly topics: ReadonlyArray<{
-    readonly name: string
-    readonly topicId: string
-    readonly partitions: number
-    readonly isUnverified?: boolean
-  }>
-  readonly uncopied: ReadonlyArray<TopicProblem>
-  readonly verify: VerifiedPartition
-  readonly keys: RangeKeys
-  readonly "record-key-check": { readonly isUnverified: boolean }
-  readonly restart: void
-  /** The topics whose reverse feed has ended. Older agents respond with nothing. */
-  readonly delete: { readonly endedFeeds: ReadonlyArray<string> } | undefined
-}
-
-export class MirrorCommand extends Context.Service<
-  MirrorCommand,
-  { readonly run: (args: CommandArguments) => Effect.Effect<unknown, CommandRefused> }
->()("meridian/replication/mirror/MirrorCommand") {}
-
-export const layer = Layer.effect(
-  MirrorCommand,
-  Effect.gen(function* () {
-    const { services, open, reports } = yield* Mirrors
-    const cluster = { ...services, open, reports, links: yield* PeerLinks }
-    return MirrorCommand.of({ run: (args) => run(cluster, args) })
+export const mirrorHandlers = Effect.gen(function* () {
+  const { services, open, reports } = yield* Mirrors
+  const cluster = { ...services, open, reports, links: yield* PeerLinks }
+  // Each request reads the log to its end first, because another agent may have handled the previous one.
+  const serve =
+    <Args, Result>(act: (cluster: Cluster, args: Args) => Effect.Effect<Result, Failure, Scope.Scope>) =>
+    (args: Args) =>
+      Effect.flatMap(cluster.log.barrier, () => act(cluster, args)).pipe(
+        Effect.scoped,
+        Effect.mapError((error) => (error instanceof CommandRefused ? error : unavailable(failureText(error))))
+      )
+  return implement(MirrorCommand, {
+    apply: serve(apply),
+    list: serve(list),
+    status: serve(status),
+    plan: serve(plan),
+    topics: serve(topics),
+    pause: serve(pausing("paused")),
+    resume: serve(pausing("running")),
+    promote: serve(promoteTopics),
+    rollback: serve(rollBackTopics),
+    "end-feed": serve(endingFeeds({ isDryRun: false })),
+    "end-feed-preview": serve(endingFeeds({ isDryRun: true })),
+    "confirm-owner": serve(confirmingOwners({ isDryRun: false })),
+    "confirm-owner-preview": serve(confirmingOwners({ isDryRun: true })),
+    "carry-over": serve(carryOverPartition),
+    "record-key-check": serve(recordKeys),
+    restart: serve(restart),
+    delete: serve(remove),
+    "delete-preview": serve(previewRemoval),
+    "late-partitions": serve(latePartitions),
+    uncopied: serve(uncopied),
+    verify: serve(verify),
+    keys: serve(keys)
   })
-)
-
-const run = (cluster: Cluster, args: CommandArguments): Effect.Effect<unknown, CommandRefused> => {
-  const act: Act<unknown> | undefined = Object.entries(ACTIONS).find(([name]) => name === args["action"])?.[1]
-  if (act === undefined) return Effect.fail(invalid(`action: must be one of ${Object.keys(ACTIONS).join(", ")}`))
-  // Read the log to its end first, because another agent may have handled the previous command.
-  return Effect.flatMap(cluster.log.barrier, () => act(cluster, args)).pipe(
-    Effect.scoped,
-    Effect.mapError((error) => (error instanceof CommandRefused ? error : unavailable(failureText(error))))
-  )
-}
-
-/**
- * Selects the arguments for the audit log. The requests of `verify` need the Alter permission because they read the source, but they
- * change nothing. A document is logged without the source's credentials.
- */
-export const auditedMirrorArguments = (args: CommandArguments): AuditFields | undefined => {
-  if (["verify", "keys", "uncopied", "late-partitions"].some((action) => action === args["action"])) return undefined
-  const document = args["action"] === "apply" ? checkedMirrorDocument(args["document"]) : undefined
-  if (document === undefined || !isMirrorDocument(document)) return simpleArguments(args)
-  return { ...simpleArguments(args), document: { ...document, source: { bootstrap: document.source.bootstrap } } }
-}
+})
 
 interface Cluster extends MirrorServices, Pick<Mirrors["Service"], "open" | "reports"> {
   readonly links: PeerLinks["Service"]
 }
 
-type Act<Response> = (cluster: Cluster, args: CommandArguments) => Effect.Effect<Response, Failure, Scope.Scope>
+type Act<Action extends ActionOf<MirrorCommand>> = (
+  cluster: Cluster,
+  args: ArgumentsOf<MirrorCommand, Action>
+) => Effect.Effect<MirrorResponses[Action], Failure, Scope.Scope>
+
+type OfMirror = ArgumentsOf<MirrorCommand, "status">
+type OfTopics = ArgumentsOf<MirrorCommand, "plan">
+type OfPartition = Omit<ArgumentsOf<MirrorCommand, "verify">, "range">
+type DryRun = { readonly isDryRun: boolean }
 
 const requireSourceWrites = ({ log }: Cluster, subject: string): Effect.Effect<void, CommandRefused> =>
   Effect.mapError(requireFeature(log.state, "sourceWrites", subject), invalid)
 
 const asInvalid = (error: Failure): CommandRefused => invalid(failureText(error))
 
-const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluster, args) {
-  const { document: written, isDryRun, replacement } = args
-  if (replacement !== undefined && typeof replacement !== "string")
-    return yield* invalid("replacement: must be a cluster id")
+const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
+  const { document: written, isDryRun, replacement, allowsActiveClients, allowsUnpin } = args
   const document = checkedMirrorDocument(written)
   if (!isMirrorDocument(document)) return yield* invalid(document.map(problemText).join("\n"))
   const { log } = cluster
@@ -189,28 +158,28 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   const mirror = yield* Effect.mapError(cluster.open(document, "preview", brokersOfOneCluster()), asInvalid)
   const source = yield* Effect.mapError(checkSourceChange(mirror, replacement), asInvalid)
   const surveyed = yield* Effect.mapError(buildPreview(mirror, source.warnings), asInvalid)
-  // Older programs have no flags with which to overrule a refusal. They omit the arguments, and get a warning.
-  const allowsActiveClients = args["allowsActiveClients"] !== false
-  const allowsUnpin = args["allowsUnpin"] !== false
   const checked = removesForward(log.state, document)
     ? withForwardRemoval(surveyed, yield* collectReports(cluster, document.name), { allowsActiveClients })
     : surveyed
   const preview = withPlacementChanges(checked, log.state, document, { allowsUnpin })
   const placement = placementIn(storedDocumentOf(log.state, document.name))
-  if (isDryRun === true || preview.problems.length > 0) return { preview, applied: undefined }
+  if (isDryRun || preview.problems.length > 0) return { preview, applied: undefined }
   yield* Effect.mapError(requireFeature(log.state, "mirrors", "a mirror"), unavailable)
   if (document.forward === true) yield* prepareForwarding(cluster, document.name)
   yield* storeDocument(cluster, document, { source, placement })
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
 })
 
-const status: Act<MirrorStatus> = Effect.fnUntraced(function* (cluster, args) {
+const list: Act<"list"> = (cluster) =>
+  Effect.sync(() => mirrorsOf(cluster.log.state).map((mirror) => summaryOf(cluster, mirror)))
+
+const status: Act<"status"> = Effect.fnUntraced(function* (cluster, args) {
   const mirror = yield* findMirror(cluster, args)
   const collected = yield* collectReports(cluster, mirror.document.name)
   return buildStatus(mirror, collected, collected.reports)
 })
 
-const plan: Act<MirrorPlan> = Effect.fnUntraced(function* (cluster, args) {
+const plan: Act<"plan"> = Effect.fnUntraced(function* (cluster, args) {
   const mirror = yield* findMirror(cluster, args)
   const { name } = mirror.document
   const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
@@ -223,7 +192,7 @@ const plan: Act<MirrorPlan> = Effect.fnUntraced(function* (cluster, args) {
   return buildPlan(mirror, yield* collectReports(cluster, name), options)
 })
 
-const pausing = (state: "paused" | "running"): Act<MirrorSummary> =>
+const pausing = (state: "paused" | "running"): Act<"pause"> =>
   Effect.fnUntraced(function* (cluster, args) {
     const { document } = yield* findMirror(cluster, args)
     const isPaused = state === "paused"
@@ -235,25 +204,15 @@ const pausing = (state: "paused" | "running"): Act<MirrorSummary> =>
     return summaryOf(cluster, { document, isPaused })
   })
 
-const isSince = Schema.is(Schema.UndefinedOr(Schema.Union([Schema.Literal("now"), Baseline])))
-
-/** Older programs have no `--allow-abandoned`. They omit the argument, and are not refused. */
-const allowsAbandoned = (args: CommandArguments): boolean => args["allowsAbandoned"] !== false
-
-const promoteTopics: Act<Promotion> = Effect.fnUntraced(function* (cluster, args) {
+const promoteTopics: Act<"promote"> = Effect.fnUntraced(function* (cluster, args) {
   const { document, isPaused } = yield* findMirror(cluster, args)
-  const { since } = args
-  if (!isSince(since)) return yield* invalid('since: must be "now", or the baseline of the previous response')
   const options = {
+    ...args,
     topics: yield* patternsOf(args, topicNamesOf(cluster, document.name)),
-    since,
-    querySwitched: Effect.map(collectReports(cluster, document.name), ({ reports }) => findSwitched(reports)),
-    allowsActiveClients: args["allowsActiveClients"] === true,
-    allowsAbandoned: allowsAbandoned(args),
-    allowsTransactional: args["allowsTransactional"] === true,
-    isDryRun: args["isDryRun"] === true
+    since: args.since,
+    querySwitched: Effect.map(collectReports(cluster, document.name), ({ reports }) => findSwitched(reports))
   }
-  if (args["isWithoutSource"] === true) return yield* promote({ ...cluster, document }, options)
+  if (args.isWithoutSource) return yield* promote({ ...cluster, document }, options)
   const paused = `mirror ${document.name} is paused: resume it, so that the last records are copied`
   if (isPaused && !options.isDryRun) return yield* invalid(paused)
   const promotion = yield* Effect.mapError(promote(yield* cluster.open(document, "promote"), options), (error) =>
@@ -263,12 +222,12 @@ const promoteTopics: Act<Promotion> = Effect.fnUntraced(function* (cluster, args
   return yield* refuseIfStalled(cluster, { mirror: document.name, isDryRun: options.isDryRun }, promotion)
 })
 
-const rollBackTopics: Act<Rollback> = Effect.fnUntraced(function* (cluster, args) {
+const rollBackTopics: Act<"rollback"> = Effect.fnUntraced(function* (cluster, args) {
   const { document, isPaused } = yield* findMirror(cluster, args)
   const patterns = yield* patternsOf(args, topicNamesOf(cluster, document.name))
   if (isPaused)
     return yield* invalid(`mirror ${document.name} is paused: resume it, so that the source gets the last records`)
-  const isDryRun = args["isDryRun"] === true
+  const { isDryRun } = args
   const reportedGroups = yield* collectFedGroups(cluster, document.name)
   const mirror = { ...(yield* cluster.open(document, "rollback")), reportedGroups }
   const rollback = yield* rollBack(mirror, { topics: patterns, isDryRun })
@@ -281,41 +240,42 @@ const topicNamesOf = ({ log: { state } }: Cluster, mirror: string): ReadonlyArra
   ...Array.from(promotedOf(state, mirror).values(), ({ topic }) => topic)
 ]
 
-const endFeed: Act<MirrorResponses["end-feed"]> = Effect.fnUntraced(function* (cluster, args) {
-  const { document } = yield* findMirror(cluster, args)
-  const { name } = document
-  const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
-  if (!allowsAbandoned(args)) {
-    const refusals = endFeedRefusals(document, yield* status(cluster, args), patterns)
+const endingFeeds = (dryRun: DryRun): Act<"end-feed"> =>
+  Effect.fnUntraced(function* (cluster, args) {
+    const { document } = yield* findMirror(cluster, args)
+    const { name } = document
+    const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
+    const last = args.allowsAbandoned === undefined ? undefined : yield* status(cluster, args)
+    const refusals = last === undefined || args.allowsAbandoned ? [] : endFeedRefusals(document, last, patterns)
     if (refusals.length > 0) return yield* invalid(refusals.join("\n"))
-  }
-  const fed = fedBackTopicsOf(cluster.log.state, name).map(({ topic }) => topic)
-  const chosen = fed.filter((topic) => isSelected(patterns, topic.name))
-  yield* endFeeds(cluster.log, chosen)
-  return chosen.map((topic) => topic.name).toSorted()
-})
+    const fed = fedBackTopicsOf(cluster.log.state, name).map(({ topic }) => topic)
+    const chosen = fed.filter((topic) => isSelected(patterns, topic.name))
+    yield* endFeeds(cluster.log, chosen, dryRun)
+    const names = chosen.map((topic) => topic.name).toSorted()
+    if (last === undefined) return names
+    const isAffected = (topic: string): boolean => last.promoted.includes(topic) && isSelected(patterns, topic)
+    return { topics: names, warnings: abandonedCopyLines(last, isAffected) }
+  })
 
-const confirmOwners: Act<MirrorResponses["confirm-owner"]> = Effect.fnUntraced(function* (cluster, args) {
-  const mirror = yield* findMirror(cluster, args)
-  const { name } = mirror.document
-  const names = [
-    ...topicNamesOf(cluster, name),
-    ...unconfirmedTopicsOf(cluster.log.state, name).map((each) => each.name)
-  ]
-  const patterns = yield* patternsOf(args, names)
-  if (args["owner"] === "source" && args["isWithoutSource"] !== true)
-    yield* requireSource(cluster, mirror, (open) => checkSourceCopies(open, patterns))
-  return yield* confirmOwner(cluster.log, { mirror: name, owner: args["owner"], patterns })
-})
+const confirmingOwners = (dryRun: DryRun): Act<"confirm-owner"> =>
+  Effect.fnUntraced(function* (cluster, args) {
+    const mirror = yield* findMirror(cluster, args)
+    const { name, owner } = args
+    const unconfirmed = unconfirmedTopicsOf(cluster.log.state, name).map((each) => each.name)
+    const patterns = yield* patternsOf(args, [...topicNamesOf(cluster, name), ...unconfirmed])
+    if (owner === "source" && !args.isWithoutSource)
+      yield* requireSource(cluster, mirror, (open) => checkSourceCopies(open, patterns))
+    return yield* confirmOwner(cluster.log, { mirror: name, owner, patterns, ...dryRun })
+  })
 
-const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (cluster, args) {
-  const all = yield* (args["includesFedBack"] === true ? comparableTopicsOf : mirrorTopicsOf)(cluster, args)
+const topics: Act<"topics"> = Effect.fnUntraced(function* (cluster, args) {
+  const all = yield* (args.includesFedBack ? comparableTopicsOf : mirrorTopicsOf)(cluster, args)
   const patterns = yield* patternsOf(
     args,
     all.map(({ name }) => name)
   )
   const chosen = all.filter(({ name }) => isSelected(patterns, name))
-  if (args["isForDeletion"] === true) {
+  if (args.isForDeletion) {
     const { log } = cluster
     const inSnapshot = chosen.find(({ topicId }) => log.state.snapshots.includes(topicId))
     if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
@@ -326,34 +286,20 @@ const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (clus
   })
 })
 
-const uncopied: Act<MirrorResponses["uncopied"]> = Effect.fnUntraced(function* (cluster, args) {
+const uncopied: Act<"uncopied"> = Effect.fnUntraced(function* (cluster, args) {
   const { document } = yield* findMirror(cluster, args)
   const survey = yield* surveyTopics(yield* cluster.open(document, "verify"))
-  return uncopiedOf(document.name, survey).filter(({ topic }) => isSelected(textsOf(args["topics"]), topic))
+  return uncopiedOf(document.name, survey).filter(({ topic }) => isSelected(args.topics, topic))
 })
 
-/** `topicId` ensures that all requests of one command concern the same mirror topic. Older commands omit it. */
-const Place = Schema.Struct({ topic: Schema.String, topicId: Schema.optional(Schema.String), partition: Schema.Int })
-
-const isVerifyRequest = Schema.is(
-  Schema.Struct({
-    ...Place.fields,
-    range: Schema.optional(Schema.Struct({ offset: Schema.Int, endOffset: Schema.Int }))
-  })
-)
-const isKeysRequest = Schema.is(Schema.Struct({ ...Place.fields, offset: Schema.Natural }))
-const isKeyCheck = Schema.is(
-  Schema.Struct({ ...Place.fields, endOffset: Schema.Natural, hasDeletedKeys: Schema.Boolean })
-)
-
 /** The refusal is `unavailable`, so that the command tries its other bootstrap addresses. */
-const readablePartitionOf = (cluster: Cluster, args: CommandArguments & typeof Place.Type) =>
+const readablePartitionOf = (cluster: Cluster, args: OfPartition) =>
   Effect.tap(partitionOf(cluster, args), ({ state }) => {
     const problem = foreignReadProblem(state.topic, cluster.directory.self.region)
     return problem === undefined ? Effect.void : Effect.fail(unavailable(problem))
   })
 
-const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: CommandArguments & typeof Place.Type) {
+const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: OfPartition) {
   const { document } = yield* findMirror(cluster, args)
   const topic = (yield* comparableTopicsOf(cluster, args)).find(({ name }) => name === args.topic)
   const state = topic?.partitions[args.partition]
@@ -363,21 +309,14 @@ const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: Command
   return yield* invalid(`topic ${args.topic} was restarted meanwhile: verify it again`)
 })
 
-const latePartitions: Act<LatePartitions> = Effect.fnUntraced(function* (cluster, args) {
+const latePartitions: Act<"late-partitions"> = Effect.fnUntraced(function* (cluster, args) {
   const { document, isPaused } = yield* findMirror(cluster, args)
   const patterns = yield* patternsOf(args, topicNamesOf(cluster, document.name))
   if (isPaused) return yield* invalid(`mirror ${document.name} is paused: resume it, so that it may read the source`)
   return yield* findLatePartitions(yield* cluster.open(document, "carry-over"), patterns)
 })
 
-const isCarryRequest = Schema.is(
-  Schema.Struct({ ...Place.fields, fromOffset: Schema.Natural, endOffset: Schema.Natural, isDryRun: Schema.Boolean })
-)
-
-const carryOverPartition: Act<Carried> = Effect.fnUntraced(function* (cluster, args) {
-  if (!isCarryRequest(args)) {
-    return yield* invalid("arguments: must be { name, topic, partition, fromOffset, endOffset, isDryRun }")
-  }
+const carryOverPartition: Act<"carry-over"> = Effect.fnUntraced(function* (cluster, args) {
   const { document } = yield* findMirror(cluster, args)
   if (!args.isDryRun) yield* requireSourceWrites(cluster, "carry-over")
   const found = promotedTopicsOf(cluster.log.state, document.name).find(({ topic }) => topic.name === args.topic)
@@ -390,21 +329,17 @@ const carryOverPartition: Act<Carried> = Effect.fnUntraced(function* (cluster, a
   return yield* carryOver(yield* cluster.open(document, "carry-over"), { promoted: found.promoted, state }, args)
 })
 
-const verify: Act<VerifiedPartition> = Effect.fnUntraced(function* (cluster, args) {
-  if (!isVerifyRequest(args)) return yield* invalid("arguments: must be { name, topic, partition, range }")
+const verify: Act<"verify"> = Effect.fnUntraced(function* (cluster, args) {
   const { document, state } = yield* readablePartitionOf(cluster, args)
   return yield* verifyPartition(yield* cluster.open(document, "verify"), state, args.range)
 })
 
-const keys: Act<RangeKeys> = Effect.fnUntraced(function* (cluster, args) {
-  if (!isKeysRequest(args)) return yield* invalid("arguments: must be { name, topic, partition, offset }")
+const keys: Act<"keys"> = Effect.fnUntraced(function* (cluster, args) {
   const { document, state } = yield* readablePartitionOf(cluster, args)
   return yield* readKeys(yield* cluster.open(document, "verify"), state, args.offset)
 })
 
-const recordKeys: Act<MirrorResponses["record-key-check"]> = Effect.fnUntraced(function* (cluster, args) {
-  if (!isKeyCheck(args))
-    return yield* invalid("arguments: must be { name, topic, partition, endOffset, hasDeletedKeys }")
+const recordKeys: Act<"record-key-check"> = Effect.fnUntraced(function* (cluster, args) {
   const { state } = yield* partitionOf(cluster, args)
   yield* recordKeyCheck(cluster, state, args)
   return { isUnverified: unverifiedEndOf(state) > 0 }
@@ -414,12 +349,12 @@ const recordKeys: Act<MirrorResponses["record-key-check"]> = Effect.fnUntraced(f
  * Deletes mirror topics, so that the mirror recreates them. It selects them by id, so that a repeated request does not
  * delete the recreated topics. The sequencer reserves their names meanwhile (core/log/features/ownership/reserved-names.ts).
  */
-const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
+const restart: Act<"restart"> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
   const mirror = yield* findMirror(cluster, args)
   // Older programs omit the argument, and their `delete --delete-topics` sends this request after a pause.
-  if ((args["isWithoutSource"] ?? mirror.isPaused) !== true) yield* requireSource(cluster, mirror)
-  const ids = new Set(textsOf(args["topicIds"]))
+  if (!(args.isWithoutSource ?? mirror.isPaused)) yield* requireSource(cluster, mirror)
+  const ids = new Set(args.topicIds)
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
   const { name } = mirror.document
   // The notes of several topics share a resource, so they are changed one at a time.
@@ -446,7 +381,7 @@ const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
  * Deletes a mirror. A paused mirror creates no mirror topics. The deletion therefore pauses the mirror, and then checks
  * that it has no mirror topics. Each step of the deletion has the precondition that the mirror was not resumed.
  */
-const remove: Act<MirrorResponses["delete"]> = Effect.fnUntraced(function* (cluster, args) {
+const remove: Act<"delete"> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
   const { name } = (yield* findMirror(cluster, args)).document
   const own = mirrorResource(name)
@@ -476,41 +411,26 @@ const remove: Act<MirrorResponses["delete"]> = Effect.fnUntraced(function* (clus
   return yield* invalid(`mirror ${name} was resumed or recreated meanwhile: run the command again to delete it`)
 })
 
-const requireNoMirrorTopics = Effect.fnUntraced(function* ({ log }: Cluster, name: string) {
+const previewRemoval: Act<"delete-preview"> = Effect.fnUntraced(function* (cluster, args) {
+  const deletable = yield* mirrorTopicsOf(cluster, args)
+  yield* requireNoMirrorTopics(cluster, args.name, args.deletesTopics ? deletable.length : 0)
+  return { endedFeeds: fedBackTopicsOf(cluster.log.state, args.name).map(({ topic }) => topic.name) }
+})
+
+/** `deletedCount` is the number of mirror topics that a dry run treats as deleted. */
+const requireNoMirrorTopics = Effect.fnUntraced(function* ({ log }: Cluster, name: string, deletedCount: number = 0) {
   // A rollback holds its topics before it checks that the mirror is running, so one of the two commands sees the other.
   if (fedBackTopicsOf(log.state, name).some(({ topic }) => holdOf(topic) !== undefined)) {
     return yield* invalid(`a rollback of mirror ${name} is in progress: run the command again when it has ended`)
   }
   const [unconfirmed] = unconfirmedTopicsOf(log.state, name)
   if (unconfirmed !== undefined) return yield* invalid(unconfirmedProblem(unconfirmed)!)
-  const following = topicsOfMirror(log.state, name).length
+  const following = topicsOfMirror(log.state, name).length - deletedCount
   if (following === 0) return
   return yield* invalid(
     `mirror ${name} still copies ${plural(following, "topic")}: run \`meridian mirror promote ${name}\` first, or add --delete-topics`
   )
 })
-
-const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses[Action]> } = {
-  apply,
-  list: (cluster) => Effect.sync(() => mirrorsOf(cluster.log.state).map((mirror) => summaryOf(cluster, mirror))),
-  status,
-  plan,
-  pause: pausing("paused"),
-  resume: pausing("running"),
-  promote: promoteTopics,
-  rollback: rollBackTopics,
-  "end-feed": endFeed,
-  "confirm-owner": confirmOwners,
-  "late-partitions": latePartitions,
-  "carry-over": carryOverPartition,
-  topics,
-  uncopied,
-  verify,
-  keys,
-  "record-key-check": recordKeys,
-  restart,
-  delete: remove
-}
 
 const summaryOf = ({ log }: Cluster, { document: { name }, isPaused }: Mirror): MirrorSummary => ({
   name,
@@ -519,7 +439,7 @@ const summaryOf = ({ log }: Cluster, { document: { name }, isPaused }: Mirror): 
   promoted: promotedOf(log.state, name).size
 })
 
-const findMirror = ({ log }: Cluster, { name }: CommandArguments): Effect.Effect<Mirror, CommandRefused> => {
+const findMirror = ({ log }: Cluster, { name }: OfMirror): Effect.Effect<Mirror, CommandRefused> => {
   const mirrors = mirrorsOf(log.state)
   const mirror = mirrors.find(({ document }) => document.name === name)
   if (mirror !== undefined) return Effect.succeed(mirror)
@@ -529,25 +449,22 @@ const findMirror = ({ log }: Cluster, { name }: CommandArguments): Effect.Effect
   )
 }
 
-const mirrorTopicsOf = (cluster: Cluster, args: CommandArguments) =>
+const mirrorTopicsOf = (cluster: Cluster, args: OfMirror) =>
   Effect.map(findMirror(cluster, args), ({ document }) =>
     topicsOfMirror(cluster.log.state, document.name).filter((topic) => !isSealed(topic))
   )
 
 /** Returns the topics that `verify` compares with the source. */
-const comparableTopicsOf = (cluster: Cluster, args: CommandArguments) =>
+const comparableTopicsOf = (cluster: Cluster, args: OfMirror) =>
   Effect.map(findMirror(cluster, args), ({ document }) =>
     syncedTopicsOf(cluster.log.state, document.name).filter((topic) => !isSealed(topic))
   )
 
 /** Returns the patterns of `--topic`. Each must match at least one of the names. */
 const patternsOf = (
-  args: CommandArguments,
+  { topics: patterns }: OfTopics,
   names: ReadonlyArray<string>
 ): Effect.Effect<ReadonlyArray<string>, CommandRefused> => {
-  const { topics: patterns = [] } = args
-  // Treating invalid patterns as an empty list would select all topics.
-  if (!isTexts(patterns)) return Effect.fail(invalid("topics: must be a list of patterns"))
   const [unmatched] = unmatchedPatterns(patterns.map(withoutExcluding), names)
   if (unmatched !== undefined) {
     const flag = patterns.includes(unmatched.pattern) ? "--topic" : "--exclude-topic"
@@ -559,9 +476,6 @@ const patternsOf = (
     ? Effect.succeed(patterns)
     : Effect.fail(invalid("--exclude-topic: all selected topics are excluded"))
 }
-
-const isTexts = Schema.is(Schema.Array(Schema.String))
-const textsOf = (value: unknown): ReadonlyArray<string> => (isTexts(value) ? value : [])
 
 const configure = (
   { log }: Cluster,

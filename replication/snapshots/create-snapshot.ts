@@ -3,7 +3,7 @@
  * does all the work (core/log/features/snapshots/snapshots.ts), so nothing is left to clean up if this agent stops meanwhile.
  */
 import { Effect } from "effect"
-import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -11,54 +11,29 @@ import { obstaclesOf, type RequestedTopic, type SnapshotRequest } from "#core/lo
 import { awaitState } from "#core/log/tail/await-state.ts"
 import { findRetainedStarts, type RetentionParts } from "#core/log/upkeep/retention.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { rangesOf, type SnapshotRanges } from "./snapshot-report.ts"
+import { matches } from "../mirror/document/topic-patterns.ts"
+import { rangesOf } from "./snapshot-report.ts"
+import { type Created, type Creation, PENDING_MS_MAX, type WaitedFor } from "./snapshot-requests.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
 
-export interface SnapshotCluster {
+interface SnapshotCluster {
   readonly log: CommitLog["Service"]
   readonly store: RetentionParts["store"]
 }
 
-/** What a snapshot waited for. */
-export interface WaitedFor {
-  /** The number of open transactions, and the transactional ids of the oldest ones. */
-  readonly transactionCount: number
-  readonly transactionalIds: ReadonlyArray<string>
-  /** The topics whose compaction was completing a step. */
-  readonly compactedTopics: ReadonlyArray<string>
-}
-
-/**
- * A timeout is an outcome and not a refusal. After a refusal, the program would try the next agent, and producers would
- * be held back again.
- */
-export type Created =
-  | { readonly outcome: "taken" | "existed"; readonly snapshot: SnapshotRanges }
-  | ({ readonly outcome: "timed-out" } & WaitedFor)
-
 const TRANSACTIONAL_IDS_LISTED = 10
-
-/** The longest time that `createSnapshot` waits for one pending snapshot, which may be another caller's. */
-const PENDING_MS_MAX = logLimits.snapshotWaitMsMax + limits.commandResolveMs
-
-/** A request may wait for another caller's snapshot, and then for its own. */
-export const CREATE_MS_MAX = 2 * PENDING_MS_MAX
 
 /** The log state must be current. An unexpired snapshot that has the name and the topics is returned unchanged. */
 export const createSnapshot = Effect.fnUntraced(function* (
   cluster: SnapshotCluster,
-  name: string,
-  args: CommandArguments
+  { name, topics: patterns, ...times }: Creation
 ): Effect.fn.Return<Created, CommandRefused> {
   const { log } = cluster
   const { state } = log
-  const times = parseTimes(args)
-  const topics = findTopics(state, args["topics"])
-  if (typeof times === "string") return yield* invalid(times)
+  const topics = findTopics(state, patterns)
   if (typeof topics === "string") return yield* invalid(topics)
   yield* deleteIfExpired(log, name)
   const existed = state.snapshots.named(name) !== undefined
@@ -88,22 +63,14 @@ const deleteIfExpired = Effect.fnUntraced(function* (log: CommitLog["Service"], 
   yield* log.barrier
 }, Effect.mapError(unavailable))
 
-const parseTimes = (args: CommandArguments): OrProblem<Pick<SnapshotRequest, "ttlMs" | "waitMs">> => {
-  const { ttlMs = logLimits.snapshotTtlMsDefault, waitMs = logLimits.snapshotWaitMsDefault } = args
-  const { snapshotTtlMsMax, snapshotWaitMsMax } = logLimits
-  if (!isDuration(ttlMs, snapshotTtlMsMax)) return `ttlMs: must be a whole number from 1 to ${snapshotTtlMsMax}`
-  if (!isDuration(waitMs, snapshotWaitMsMax)) return `waitMs: must be a whole number from 1 to ${snapshotWaitMsMax}`
-  return { ttlMs, waitMs }
-}
-
-const isDuration = (value: unknown, max: number): value is number =>
-  typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max
-
-/** Returns the distinct topics, sorted by name. */
-const findTopics = (state: LogState, names: unknown): OrProblem<ReadonlyArray<TopicState>> => {
-  if (!Array.isArray(names) || names.length === 0 || !names.every((name) => typeof name === "string")) {
-    return "topics: must be a list of at least one topic name"
-  }
+/** Returns the distinct topics that have the names or match the patterns, sorted by name. */
+const findTopics = (state: LogState, patterns: ReadonlyArray<string>): OrProblem<ReadonlyArray<TopicState>> => {
+  const all = state.topics().map(({ name }) => name)
+  // A pattern that matches nothing is reported like an unknown name.
+  const names = patterns.flatMap((pattern) => {
+    const matched = state.topicByName(pattern) === undefined ? all.filter((name) => matches(pattern, name)) : []
+    return matched.length > 0 ? matched : [pattern]
+  })
   const topics: Array<TopicState> = []
   for (const name of [...new Set(names)].sort()) {
     const topic = state.topicByName(name)

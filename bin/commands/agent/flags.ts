@@ -4,19 +4,17 @@ import { limits } from "#core/model/limits.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { version } from "../../version.ts"
 import { HEALTH_DEFAULTS } from "../health/probe.ts"
+import { processCommand } from "../shared/command.ts"
 import {
-  command,
   config,
   defaulted,
-  lazily,
   logFormat,
   optional,
   port,
   repeated,
   settingFlags,
   text,
-  toggle,
-  untilStopped
+  toggle
 } from "../shared/common-flags.ts"
 
 const isPort = (value: string): boolean => /^\d{1,5}$/.test(value) && Number(value) >= 1 && Number(value) <= PORT_MAX
@@ -34,10 +32,11 @@ const guestPorts = Flag.KeyValuePair("guest-port").pipe(
   )
 )
 
-export const agent = command(
-  "agent",
-  "Runs one agent: a stateless Kafka broker",
-  {
+export const agent = processCommand("agent", {
+  summary: "Runs one agent: a stateless Kafka broker",
+  changes: "reversibly",
+  examples: ["meridian agent --config topology.yaml --region us-east-1"],
+  flags: {
     config,
     region: text("region").pipe(Flag.withDescription("Region of the topology in which this agent runs")),
     zone: optional(
@@ -103,5 +102,6 @@ export const agent = command(
     logFormat,
     supervised: Flag.Boolean("supervised").pipe(Flag.withoutNegation, Flag.withDefault(false), Flag.withHidden)
   },
-  (options) => untilStopped(lazily(async () => (await import("../../agent/main.ts")).run({ ...options, version })))
-)
+  isEndless: () => true,
+  run: async (flags) => (await import("../../agent/main.ts")).run({ ...flags, version })
+})

@@ -1,10 +1,12 @@
 /** The flags and help of `meridian bench`. */
 import { Argument } from "effect/cli"
-import { command, lazily } from "../shared/common-flags.ts"
+import { processCommand } from "../shared/command.ts"
+import { argument } from "../shared/common-flags.ts"
 
-export const bench = command(
-  "bench",
-  "Runs the benchmarks (needs a clone of the repository)",
-  { args: Argument.String("benchmark").pipe(Argument.variadic()) },
-  ({ args }) => lazily(async () => (await import("./bench.ts")).run(args))
-)
+export const bench = processCommand("bench", {
+  summary: "Runs the benchmarks (needs a clone of the repository)",
+  changes: "nothing",
+  examples: ["meridian bench"],
+  flags: { names: argument("benchmark", "Benchmarks to run").pipe(Argument.variadic()) },
+  run: async (flags) => (await import("./bench.ts")).run(flags.names)
+})

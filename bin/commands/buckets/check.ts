@@ -12,25 +12,24 @@ import { type KeptOfDeleted, type ObjectStore, ObjectStoreError } from "#core/po
 import { type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
 import { inspectBucket } from "#replication/buckets/bucket-identity.ts"
 import { programLimits } from "../../limits.ts"
-import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { readTopologyOfBuckets } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 import { openStore } from "../../stores/open-store.ts"
-import { print, quietly, textTable } from "../shared/output.ts"
+import { quietly, report, textTable } from "../shared/output.ts"
 
-export const check = (config: TopologySource): Effect.Effect<void, CommandFailed> => quietly(checkAll(config))
+export const check = Effect.fnUntraced(function* (config: TopologySource) {
+  const { buckets, bucketSets } = yield* readTopologyOfBuckets(config)
+  const checked = yield* Effect.forEach(buckets, checkBucket, { concurrency: "unbounded" })
+  const result = { buckets: checked, warnings: warningsOf(checked) }
+  return yield* report(result, () => `${reportOf(checked)}${movesOf(bucketSets)}`, verdictOf(checked))
+}, quietly)
 
-const checkAll = (config: TopologySource): Effect.Effect<void, CommandFailed, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { buckets, bucketSets } = yield* readTopologyOfBuckets(config)
-    const checked = yield* Effect.forEach(buckets, checkBucket, { concurrency: "unbounded" })
-    yield* print(`${reportOf(checked)}${movesOf(bucketSets)}`)
-    const bad = checked.filter(({ steps }) => steps.some(({ problem }) => problem !== undefined)).length
-    const clusters = new Set(checked.flatMap(({ cluster }) => cluster ?? []))
-    if (clusters.size > 1)
-      return yield* failed("the buckets belong to different clusters: agents refuse a bucket of another cluster")
-    if (bad > 0) return yield* failed(`${bad} of ${buckets.length} buckets failed the check`)
-  })
+const verdictOf = (checked: ReadonlyArray<CheckedBucket>): string | undefined => {
+  const bad = checked.filter(({ steps }) => steps.some(({ problem }) => problem !== undefined)).length
+  const clusters = new Set(checked.flatMap(({ cluster }) => cluster ?? []))
+  if (clusters.size > 1) return "the buckets belong to different clusters: agents refuse a bucket of another cluster"
+  return bad > 0 ? `${bad} of ${checked.length} buckets failed the check` : undefined
+}
 
 export interface CheckedBucket {
   readonly name: string
@@ -255,10 +254,7 @@ export const reportOf = (checked: ReadonlyArray<CheckedBucket>): string => {
   const owned = checked.flatMap(({ name, cluster }) =>
     cluster === undefined ? [] : [`${name} belongs to cluster ${cluster}`]
   )
-  const warnings = [
-    ...checked.flatMap(({ name, warning }) => (warning === undefined ? [] : [`${name}: ${warning}`])),
-    ...sameBuckets(checked)
-  ].map((warning) => `warning: ${warning}`)
+  const warnings = warningsOf(checked).map((warning) => `warning: ${warning}`)
   return [
     ...table,
     ...(owned.length === 0 ? [] : ["", ...owned]),
@@ -267,6 +263,11 @@ export const reportOf = (checked: ReadonlyArray<CheckedBucket>): string => {
     ""
   ].join("\n")
 }
+
+const warningsOf = (checked: ReadonlyArray<CheckedBucket>): ReadonlyArray<string> => [
+  ...checked.flatMap(({ name, warning }) => (warning === undefined ? [] : [`${name}: ${warning}`])),
+  ...sameBuckets(checked)
+]
 
 /** Warns about buckets with the same identity. Two access points with different names can lead to the same bucket. */
 const sameBuckets = (checked: ReadonlyArray<CheckedBucket>): ReadonlyArray<string> =>

@@ -1,15 +1,13 @@
 /** The flags and help of `meridian buckets`. */
-import { Command } from "effect/cli"
-import { command, config, lazily } from "../shared/common-flags.ts"
+import { command, commandGroup } from "../shared/command.ts"
+import { config } from "../shared/common-flags.ts"
 
-const bucketsCheck = command(
-  "check",
-  "Tests every operation on every bucket of the topology; prints fixes and exits with 1 if one fails",
-  { config },
-  (flags) => lazily(async () => (await import("./check.ts")).check(flags.config))
-)
+const check = command("check", {
+  summary: "Tests every operation on every bucket of the topology; prints fixes and exits with 1 if one fails",
+  changes: "nothing",
+  examples: ["meridian buckets check --config topology.yaml"],
+  flags: { config },
+  run: async (flags) => (await import("./check.ts")).check(flags.config)
+})
 
-export const buckets = Command.make("buckets").pipe(
-  Command.withDescription("Checks the buckets that store the segments"),
-  Command.withSubcommands([bucketsCheck])
-)
+export const buckets = commandGroup("buckets", "Checks the buckets that store the segments", [check])

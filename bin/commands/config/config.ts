@@ -10,11 +10,11 @@ import { type Setting } from "#core/config/setting.ts"
 import { defaultSettingsOf, nearestSetting, SETTING_SECTIONS, settingByName, SETTINGS } from "#core/config/settings.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { classWritten } from "#regions/topology/topology.ts"
-import { type CommandFailed } from "../../process/command-failed.ts"
 import { readAgentOverrides, wrongSettings } from "../../process/setting-overrides.ts"
 import { readTopologyOfBuckets } from "../../process/topology-file.ts"
 import { hasTopology, sourceName, type TopologySource } from "../../process/topology-source.ts"
-import { jsonText, print, printable, textTable } from "../shared/output.ts"
+import { wrapped } from "../shared/help.ts"
+import { print, printable, report, textTable } from "../shared/output.ts"
 
 interface ConfigFlags {
   /** The settings to show. An empty list means all settings. */
@@ -22,10 +22,9 @@ interface ConfigFlags {
   readonly config: TopologySource
   /** The values of `--setting`, as NAME=VALUE. */
   readonly settings: ReadonlyArray<string>
-  readonly json: boolean
 }
 
-export const run = Effect.fnUntraced(function* (flags: ConfigFlags): Effect.fn.Return<void, CommandFailed> {
+export const run = Effect.fnUntraced(function* (flags: ConfigFlags) {
   const unknown = flags.names.filter((name) => !settingByName.has(name))
   if (unknown.length > 0) {
     return yield* wrongSettings(unknown.map((path) => ({ path, message: `no such setting${nearestSetting(path)}` })))
@@ -49,7 +48,6 @@ export const run = Effect.fnUntraced(function* (flags: ConfigFlags): Effect.fn.R
       meaning: setting.doc
     }
   })
-  if (flags.json) return yield* print(jsonText({ topology, settings: rows }))
   const places = { default: "default", detected: "detected", topology: topology ?? "", flag: "--setting" }
   const cells = rows.map(({ name, value, source, variable }) => [
     name,
@@ -57,7 +55,7 @@ export const run = Effect.fnUntraced(function* (flags: ConfigFlags): Effect.fn.R
     { ...places, environment: variable, derived: `derived from ${originOf(name)}` }[source]
   ])
   const lines = [...textTable(["setting", "value", "from"], cells), ...(topology === null ? ["", NO_TOPOLOGY] : [])]
-  yield* print(`${lines.join("\n")}\n`)
+  return yield* report({ topology, settings: rows }, () => `${lines.join("\n")}\n`)
 })
 
 /** Returns the setting from which a default is derived. Only the budgets and put.budget.per.second have one. */
@@ -83,31 +81,29 @@ const withoutTopology = Effect.fnUntraced(function* ({ settings }: ConfigFlags) 
   return problems.length > 0 ? yield* wrongSettings(problems) : { ...layered, bucketClass }
 })
 
-export const printReference: Effect.Effect<void> = Effect.suspend(() => {
-  const sections = Object.entries(SETTING_SECTIONS).map(
-    ([title, settings]) => `${title.toUpperCase()}\n${Object.values(settings).map(entryOf).join("")}`
-  )
-  return print(`\n${[PLACES, ...sections].join("\n")}`)
-})
+export const printReference = (width: number): Effect.Effect<void> => {
+  const sections = Object.entries(SETTING_SECTIONS).flatMap(([title, settings]) => [
+    "",
+    title.toUpperCase(),
+    ...Object.values(settings).flatMap((setting) => entryLines(setting, width))
+  ])
+  return print(["", "SETTINGS", ...PLACES.flatMap((text) => wrapped(text, "  ", width)), ...sections, ""].join("\n"))
+}
 
-const PLACES = `SETTINGS
-  A setting can be given in three places. A flag overrides the environment, which overrides the topology:
-    settings: { flush.interval.ms: 100 }      in the topology
-    ${variableOf("flush.interval.ms")}=100    in the environment
-    --setting flush.interval.ms=100           as a flag
-  Settings that are marked shared should have the same value on all agents.
-`
+const PLACES = [
+  "A setting can be given in three places. A flag overrides the environment, which overrides the topology:",
+  "- in the topology: settings: { flush.interval.ms: 100 }",
+  `- in the environment: ${variableOf("flush.interval.ms")}=100`,
+  "- as a flag: --setting flush.interval.ms=100",
+  "Settings that are marked shared should have the same value on all agents."
+]
 
-const entryOf = (setting: Setting): string => {
+const entryLines = (setting: Setting, width: number): ReadonlyArray<string> => {
   const bounds = boundsText(setting)
   const facts = [
     bounds === "" ? setting.type : `${setting.type}: ${bounds}`,
     `default ${defaultText(setting) || "empty"}`,
     ...(setting.isShared ? ["shared"] : [])
   ]
-  const meaning = setting.doc.match(MEANING_LINE)!.map((line) => `      ${line.trimEnd()}\n`)
-  return `  ${setting.name}  (${facts.join("; ")})\n${meaning.join("")}`
+  return [...wrapped(`${setting.name}  (${facts.join("; ")})`, "  ", width), ...wrapped(setting.doc, "      ", width)]
 }
-
-/** Matches as many whole words as fit on one line of a terminal. */
-const MEANING_LINE = /\S.{0,92}(?:\s|$)/g

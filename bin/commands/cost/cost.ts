@@ -19,7 +19,7 @@ import { readTextFile } from "../../process/read-text-file.ts"
 import { readTopologyOfBuckets } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 import { readSecrets } from "../../security/shared-secrets.ts"
-import { print } from "../shared/output.ts"
+import { report } from "../shared/output.ts"
 import { measure, parseAddresses } from "./measure.ts"
 import { jsonReport, textReport } from "./report.ts"
 
@@ -27,22 +27,21 @@ export interface CostFlags extends CostOptions {
   readonly config: TopologySource
   readonly from: string | undefined
   readonly prices: string | undefined
-  readonly json: boolean
 }
 
 const PLAYGROUND_ADDRESSES = "http://127.0.0.1:8080,http://127.0.0.1:8180,http://127.0.0.1:8280"
 
-export const run = Effect.fnUntraced(function* (flags: CostFlags): Effect.fn.Return<void, CommandFailed> {
+export const run = Effect.fnUntraced(function* (flags: CostFlags) {
   const problem = flagProblem(flags)
   if (problem !== undefined) return yield* invalid(problem)
   const topology = yield* readTopologyOfBuckets(flags.config)
   const prices = yield* readPrices(flags.prices)
-  const report =
+  const estimate =
     flags.produceMibPerSecond === undefined
       ? yield* measuredReport(flags, topology, prices)
       : planByPlacement({ options: flags, topology, prices })
-  if (typeof report === "string") return yield* invalid(report)
-  yield* print(flags.json ? jsonReport(report) : textReport(report))
+  if (typeof estimate === "string") return yield* invalid(estimate)
+  return yield* report(jsonReport(estimate), () => textReport(estimate))
 })
 
 export const flagProblem = (flags: CostFlags): string | undefined => {
@@ -70,7 +69,7 @@ export const flagProblem = (flags: CostFlags): string | undefined => {
     agents: "--agents",
     partitions: "--partitions",
     consumersFanout: "--consumers-fanout",
-    flushIntervalMs: "--flush-interval-ms",
+    flushIntervalMs: "--flush-interval",
     placement: "--placement",
     inline: "--inline"
   }

@@ -1,17 +1,29 @@
 /** The flags and help of `meridian cost`. */
 import { Flag } from "effect/cli"
-import { command, config, defaulted, lazily, optional, text, toggle } from "../shared/common-flags.ts"
+import { programLimits } from "../../limits.ts"
+import { command } from "../shared/command.ts"
+import { config, defaulted, duration, olderSpelling, optional, text, toggle } from "../shared/common-flags.ts"
 
-export const cost = command(
-  "cost",
-  "Estimates what the buckets cost per hour, month and GiB, at the current load or a planned one",
-  {
+const HOUR_MS = 3_600_000
+
+export const cost = command("cost", {
+  summary: "Estimates what the buckets cost per hour, month and GiB, at the current load or a planned one",
+  changes: "nothing",
+  examples: [
+    "meridian cost --config topology.yaml --produce-mib-per-second 50 --retention 24h",
+    "meridian cost --config topology.yaml --from http://agent-1:8080 --for 5m"
+  ],
+  flags: {
     config,
     from: optional(
       text("from"),
       "Comma-separated HTTP addresses of all agents, whose load is measured (default, only with a playground's topology: ports 8080, 8180 and 8280 of 127.0.0.1)"
     ),
-    seconds: defaulted(Flag.Int("seconds"), 10, "Duration of the measurement (default 10)"),
+    forMs: defaulted(
+      duration("for", 1_000, programLimits.costMeasuredSecondsMax * 1_000),
+      10_000,
+      "Duration of the measurement (default 10s)"
+    ),
     produceMibPerSecond: optional(
       Flag.Finite("produce-mib-per-second"),
       "Plan a load instead of measuring it: total MiB/s that all producers write"
@@ -27,11 +39,15 @@ export const cost = command(
       Flag.Finite("consumers-fanout"),
       "For a planned load: how many times each byte is read in total (default: once in each region)"
     ),
-    flushIntervalMs: optional(
-      Flag.Int("flush-interval-ms"),
+    intervalMs: optional(
+      duration("flush-interval", 1, 60_000),
       "For a planned load: flush.interval.ms (default: the topology's)"
     ),
-    retentionHours: defaulted(Flag.Finite("retention-hours"), 168, "How long records are retained (default 168)"),
+    retentionMs: defaulted(
+      duration("retention", 0, 36_500 * 24 * HOUR_MS),
+      168 * HOUR_MS,
+      "How long records are retained (default 7d)"
+    ),
     prices: optional(text("prices"), 'JSON file that overrides the list prices, such as { "s3": { "put": 0.0047 } }'),
     priceAs: optional(
       Flag.Literals("price-as", ["s3", "s3-express", "gcs", "azure"]),
@@ -42,7 +58,15 @@ export const cost = command(
       "direct",
       "How agents reach other regions' buckets (default direct, which adds no cost)"
     ),
-    json: toggle("json", "Print JSON")
+    seconds: olderSpelling(Flag.Int("seconds"), "for"),
+    flushIntervalMs: olderSpelling(Flag.Int("flush-interval-ms"), "flush-interval"),
+    retentionHours: olderSpelling(Flag.Finite("retention-hours"), "retention")
   },
-  (flags) => lazily(async () => (await import("./cost.ts")).run(flags))
-)
+  run: async ({ forMs, intervalMs, retentionMs, ...flags }) =>
+    (await import("./cost.ts")).run({
+      ...flags,
+      seconds: flags.seconds ?? forMs / 1_000,
+      flushIntervalMs: flags.flushIntervalMs ?? intervalMs,
+      retentionHours: flags.retentionHours ?? retentionMs / HOUR_MS
+    })
+})

@@ -5,7 +5,7 @@ import { type PlacedReport } from "#replication/cost/by-placement.ts"
 import { COST_KINDS, HOURS_PER_MONTH, total } from "#replication/cost/cost-model.ts"
 import { type CostReport, putsPerMonth, savedPerMonth } from "#replication/cost/estimate.ts"
 import { type PriceKind } from "#replication/cost/prices.ts"
-import { jsonText, textTable } from "../shared/output.ts"
+import { textTable } from "../shared/output.ts"
 
 export const textReport = (report: PlacedReport): string => {
   const { cost } = report
@@ -34,9 +34,9 @@ export const textReport = (report: PlacedReport): string => {
   return `${lines.join("\n")}\n`
 }
 
-export const jsonReport = (report: PlacedReport): string => {
+export const jsonReport = (report: PlacedReport) => {
   const { cost } = report
-  const document = {
+  return {
     basis: report.basis,
     warnings: report.warnings,
     producedBytesPerSecond: report.producedBytesPerSecond,
@@ -63,7 +63,6 @@ export const jsonReport = (report: PlacedReport): string => {
     longerFlushInterval: { ...report.longer, dollarsPerMonthSaved: savedPerMonth(report) },
     prices: Object.fromEntries(kindsOf(report).map((kind) => [kind, report.prices[kind]]))
   }
-  return jsonText(document)
 }
 
 const bucketTable = ({ cost }: CostReport): ReadonlyArray<string> =>

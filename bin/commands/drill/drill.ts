@@ -12,7 +12,7 @@ import { type ClientSecurity } from "#core/client/security.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { readCommandSecurity } from "../shared/cluster-client.ts"
-import { quietly } from "../shared/output.ts"
+import { quietly, report as printReport, WantsJson } from "../shared/output.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { openDeployment } from "./deployment.ts"
 import { failureText } from "../shared/failure-text.ts"
@@ -41,7 +41,7 @@ import { Screen } from "./screen.ts"
 import { startPlayground } from "./temporary-playground.ts"
 import { copiesText, startWatch, type Watch } from "./watch.ts"
 
-export const run = (flags: DrillFlags & { readonly version: string }): Effect.Effect<void, CommandFailed> =>
+export const run = (flags: DrillFlags & { readonly version: string }) =>
   quietly(
     Effect.gen(function* () {
       const plan = planDrill(flags, { canPrompt: process.stdin.isTTY })
@@ -49,7 +49,7 @@ export const run = (flags: DrillFlags & { readonly version: string }): Effect.Ef
       const security = yield* readCommandSecurity(flags.commandConfig)
       const reports = resolve(plan.reports)
       yield* createReportDirectory(reports)
-      const screen = new Screen(process.stdout)
+      const screen = new Screen((yield* WantsJson) ? process.stderr : process.stdout)
       const startedAt = new Date()
       const { target, keep } = yield* openTarget(plan, screen, security)
       const started = { plan, target, screen, startedAt, version: flags.version }
@@ -59,10 +59,10 @@ export const run = (flags: DrillFlags & { readonly version: string }): Effect.Ef
       const report = reportOf(started, facts)
       const files = yield* writeReports(reports, report)
       screen.end(`${verdictText(report)}\n${filesText(files)}`)
-      if (report.verdict === "passed") return
+      if (report.verdict === "passed") return yield* printReport(report, () => "")
       const kept = keep()
       const location = kept === undefined ? "" : `; the playground's data was kept in ${kept}`
-      return yield* failed(`the drill failed: ${report.problems.join("; ")}${location}`)
+      return yield* printReport(report, () => "", `the drill failed: ${report.problems.join("; ")}${location}`)
     }).pipe(Effect.provide(TcpConnector.layer))
   )
 

@@ -1,25 +1,32 @@
 /** The flags and help of `meridian drill`. */
-import { Command, Flag } from "effect/cli"
+import { Flag } from "effect/cli"
+import { version } from "../../version.ts"
 import { drillLimits } from "./limits.ts"
+import { command } from "../shared/command.ts"
 import {
-  command,
   commandConfig,
   defaulted,
+  duration,
   integerIn,
-  lazily,
   optional,
   port,
   text,
-  toggle
+  toggle,
+  topologyFile
 } from "../shared/common-flags.ts"
-import { version } from "../../version.ts"
 
-export const drill = command(
-  "drill",
-  "Takes a region down under load, restores it, and verifies that no record was lost or duplicated; exits with 0 only if so",
-  {
+export const drill = command("drill", {
+  summary:
+    "Takes a region down under load, restores it, and verifies that no record was lost or duplicated; exits with 0 only if so",
+  changes: "reversibly",
+  examples: ["meridian drill --dir .meridian/playground --kill-region us-west-2 --for 20s"],
+  flags: {
     killRegion: text("kill-region").pipe(Flag.withDescription("The region to take down")),
-    for: defaulted(text("for"), "60s", "The duration of the outage, such as 30s or 5m (default 60s)"),
+    forMs: defaulted(
+      duration("for", drillLimits.drillForMsMin, drillLimits.drillForMsMax),
+      60_000,
+      "The duration of the outage, such as 30s or 5m (default 60s)"
+    ),
     how: optional(
       Flag.Literals("how", ["kill", "freeze"]),
       "On a playground, whether to kill or freeze the region's agents (default kill)"
@@ -41,9 +48,8 @@ export const drill = command(
       "Run against a deployment with these agents: REGION=HOST:PORT, separated by commas"
     ),
     commandConfig,
-    config: optional(
-      text("config"),
-      "The deployment's topology file, which lets the drill observe agents and repairs (default: the contents of MERIDIAN_TOPOLOGY)"
+    config: topologyFile(
+      "Topology file of the deployment, which lets the drill observe agents and repairs (default: the contents of MERIDIAN_TOPOLOGY)"
     ),
     allow: toggle("allow", "Confirm that the drill may write to the deployment and take a region down"),
     cutCommand: optional(
@@ -61,12 +67,5 @@ export const drill = command(
     ),
     reports: defaulted(text("reports"), ".meridian/drills", "The directory for the reports (default .meridian/drills)")
   },
-  (flags) => lazily(async () => (await import("./drill.ts")).run({ ...flags, version }))
-).pipe(
-  Command.withExamples([
-    {
-      command: "meridian drill --dir .meridian/playground --kill-region us-west-2",
-      description: "Take a region of the running playground down for a minute"
-    }
-  ])
-)
+  run: async (flags) => (await import("./drill.ts")).run({ ...flags, version })
+})

@@ -3,12 +3,10 @@ import { type Address, parseAddress } from "#core/client/address-book.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
-import { drillLimits } from "./limits.ts"
-import { parseDurationIn } from "../shared/duration.ts"
 
 export interface DrillFlags {
   readonly killRegion: string
-  readonly for: string
+  readonly forMs: number
   readonly how: "kill" | "freeze" | undefined
   readonly dir: string | undefined
   readonly portBase?: number | undefined
@@ -61,11 +59,9 @@ export interface DrillPlan {
 }
 
 export const planDrill = (flags: DrillFlags, environment: DrillEnvironment): OrProblem<DrillPlan> => {
-  const forMs = parseDuration(flags.for)
-  if (typeof forMs === "string") return `--for ${forMs}`
   const target = planTarget(flags, environment)
   if (typeof target === "string") return target
-  const { killRegion: region, rate, reports } = flags
+  const { killRegion: region, forMs, rate, reports } = flags
   const names: ReadonlyArray<string> =
     target.kind === "deployment" ? target.regions.map(({ name }) => name) : PLAYGROUND_REGIONS
   // If there is a topology file, the region is checked against that file later, because the file may also list regions
@@ -122,10 +118,6 @@ const deploymentOf = (flags: DrillFlags, bootstrapServer: string, canPrompt: boo
   const commands = cut === undefined || restore === undefined ? undefined : { cut, restore }
   return { kind: "deployment", regions, config, commands }
 }
-
-/** Returns the duration of a drill in milliseconds, or an error message. */
-export const parseDuration = (text: string): OrProblem<number> =>
-  parseDurationIn(text, drillLimits.drillForMsMin, drillLimits.drillForMsMax)
 
 /** Parses a list such as `us-east-1=kafka-1:9092,us-east-1=kafka-2:9092,eu-west-1=[::1]:9092`. */
 export const parseRegions = (text: string): OrProblem<ReadonlyArray<DrillRegion>> => {

@@ -1,14 +1,15 @@
 /** The flags and help of `meridian health`. */
-import { Effect } from "effect"
 import { Flag } from "effect/cli"
-import { failed } from "../../process/command-failed.ts"
-import { command, defaulted, port, text } from "../shared/common-flags.ts"
+import { report } from "../shared/output.ts"
 import { HEALTH_DEFAULTS, PROBES, queryHealth } from "./probe.ts"
+import { command } from "../shared/command.ts"
+import { defaulted, port, text } from "../shared/common-flags.ts"
 
-export const health = command(
-  "health",
-  "Queries a health probe of the agent on this machine; exits with 1 if the agent is not healthy",
-  {
+export const health = command("health", {
+  summary: "Queries a health probe of the agent on this machine; exits with 1 if the agent is not healthy",
+  changes: "nothing",
+  examples: ["meridian health --probe ready"],
+  flags: {
     probe: defaulted(
       Flag.Literals("probe", PROBES),
       HEALTH_DEFAULTS.probe,
@@ -25,9 +26,8 @@ export const health = command(
       `The agent's HTTP port (default ${HEALTH_DEFAULTS.httpPort})`
     )
   },
-  Effect.fnUntraced(function* (flags) {
-    const { isHealthy, text: summary } = yield* Effect.promise(() => queryHealth(flags))
-    if (!isHealthy) return yield* failed(summary)
-    process.stdout.write(`${summary}\n`)
-  })
-)
+  run: async (flags) => {
+    const result = await queryHealth(flags)
+    return result.isHealthy ? report(result, () => `${result.text}\n`) : report(result, () => "", result.text)
+  }
+})

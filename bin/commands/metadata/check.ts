@@ -20,28 +20,26 @@ import { survivalText } from "#regions/status/words.ts"
 import { databaseRegions, type MetadataLocation, type PostgresEndpoint } from "#regions/topology/metadata.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { refuseNewDatabase } from "#replication/buckets/new-database.ts"
-import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
+import { invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 import { openBuckets } from "../../stores/buckets.ts"
 import { passwordOf } from "../../stores/database-password.ts"
-import { print, printable, quietly } from "../shared/output.ts"
-import { openToRead, otherClusterText } from "./metadata.ts"
+import { print, printable, quietly, report } from "../shared/output.ts"
+import { IN_MEMORY, openToRead, otherClusterText } from "./metadata.ts"
 
 type Servers = Extract<MetadataLocation, { readonly kind: "postgres" }>
-type Check = Effect.fn.Return<void, CommandFailed, Scope.Scope>
 type Row = readonly [name: string, value: string]
 
-export const check = (config: TopologySource): Effect.Effect<void, CommandFailed> =>
-  quietly(
-    Effect.flatMap(readTopology(config), (topology) => {
-      const { metadata } = topology
-      if (metadata.kind === "postgres") return checkServers(topology, metadata)
-      return metadata.kind === "sqlite" ? checkFile(topology, metadata.file) : Effect.asVoid(openToRead(topology))
-    })
-  )
+export const check = Effect.fnUntraced(function* (config: TopologySource) {
+  const topology = yield* readTopology(config)
+  const { metadata } = topology
+  if (metadata.kind === "postgres") return yield* checkServers(topology, metadata)
+  if (metadata.kind === "memory") return yield* invalid(IN_MEMORY)
+  return yield* checkFile(topology, metadata.file)
+}, quietly)
 
-const checkFile = Effect.fnUntraced(function* (topology: Topology, file: string): Check {
+const checkFile = Effect.fnUntraced(function* (topology: Topology, file: string) {
   const isNew = !existsSync(file)
   if (!isNew) yield* openToRead(topology)
   const host = checkHost(file)
@@ -50,7 +48,8 @@ const checkFile = Effect.fnUntraced(function* (topology: Topology, file: string)
     if (problem !== undefined) return yield* invalid(`the metadata database ${file} does not exist: ${problem}`)
   }
   const verdict = isNew ? `${file} can be used: the first agent creates it` : `${file} can be used`
-  yield* print([verdict, ...("warnings" in host ? host.warnings : []), ""].join("\n"))
+  const warnings = "warnings" in host ? host.warnings : []
+  return yield* report({ isUsable: true, file, isNew, warnings }, () => [verdict, ...warnings, ""].join("\n"))
 })
 
 const directoryProblem = (file: string): string | undefined =>
@@ -68,10 +67,10 @@ const findBucketProblem = (topology: Topology): Effect.Effect<string | undefined
     })
   )
 
-const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: Servers): Check {
+const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: Servers) {
   const { inspect, survey } = yield* Effect.promise(() => import("#backends/metadata/postgres/inspection.ts"))
   const checkBuckets = yield* Effect.cached(findBucketProblem(topology))
-  const problems: Array<string> = []
+  const servers: Array<{ address: string; state: string; problem: string | undefined; found?: Inspection }> = []
   let weakness: string | undefined
   const endpoints = metadata.endpoints.map((each) => ({
     ...each,
@@ -80,10 +79,10 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
   for (const [index, server] of (yield* survey(endpoints)).entries()) {
     const endpoint = endpoints[index]!
     yield* print(`${endpoint.field}: ${endpoint.user}@${server.address}/${endpoint.database}\n`)
-    if (server.state !== "primary") {
-      problems.push(
-        server.problem ?? `${server.address} is a standby (${endpoint.field}): also specify the primary server`
-      )
+    const { address, state } = server
+    if (state !== "primary") {
+      const problem = server.problem ?? `${address} is a standby (${endpoint.field}): also specify the primary server`
+      servers.push({ address, state, problem })
       yield* print(
         server.state === "standby"
           ? "  a standby: agents use it after its promotion\n"
@@ -93,8 +92,9 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
     }
     const outcome = yield* Effect.result(inspect(endpoint, databaseRegions(topology)))
     if (Result.isFailure(outcome)) {
-      problems.push(causeText(outcome.failure.cause))
-      yield* print(`  cannot be used: ${problems.at(-1)}\n`)
+      const problem = causeText(outcome.failure.cause)
+      servers.push({ address, state, problem })
+      yield* print(`  cannot be used: ${problem}\n`)
       continue
     }
     const found = outcome.success
@@ -102,14 +102,18 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
       problemOf(found, { endpoint, cluster: topology.cluster, migrate: metadata.migrate }) ??
       (found.schema.version === 0 ? yield* checkBuckets : undefined)
     if (problem === undefined) weakness ??= weaknessOf(found)
-    else problems.push(problem)
+    servers.push({ address, state, problem, found })
     yield* print(inspectionText(found, problem))
   }
   // One usable server is enough, because the others may be standbys.
-  if (problems.length === metadata.endpoints.length) {
-    return yield* invalid(problems.map((problem) => `the metadata database: ${problem}`).join("; "))
-  }
-  if (weakness !== undefined) return yield* failed(`the metadata database: ${weakness}`)
+  const isUsable = servers.some(({ problem }) => problem === undefined)
+  const reported = yield* report(
+    { isUsable, weakness, servers },
+    () => "",
+    weakness && `the metadata database: ${weakness}`
+  )
+  if (isUsable) return reported
+  return yield* invalid(servers.map(({ problem }) => `the metadata database: ${problem}`).join("; "))
 })
 
 interface Expectation {

@@ -1,39 +1,46 @@
 /** The flags and help of `meridian metadata`. */
-import { Command, Flag } from "effect/cli"
-import { command, config, lazily, optional, repeated, text, toggle } from "../shared/common-flags.ts"
+import { Flag } from "effect/cli"
+import { command, commandGroup } from "../shared/command.ts"
+import { config, dryRun, olderSpelling, repeated, text, toggle, topologyFile } from "../shared/common-flags.ts"
 
-const metadataCommand = (name: "migrate" | "status", description: string) =>
-  command(name, description, { config }, (flags) =>
-    lazily(async () => (await import("./metadata.ts"))[name](flags.config))
-  )
+const load = () => import("./metadata.ts")
 
-const metadataCheck = command(
-  "check",
-  "Checks the database's version, permissions, schema, clock and latency; exits with 2 if agents cannot use it",
-  { config },
-  (flags) => lazily(async () => (await import("./check.ts")).check(flags.config))
-)
+const migrate = command("migrate", {
+  summary: "Creates the tables, or upgrades them to the current schema",
+  changes: "irreversibly",
+  examples: ["meridian metadata migrate --config topology.yaml"],
+  flags: { config, dryRun: dryRun("whether the tables would be created or upgraded") },
+  run: async (flags) => (await load()).migrate(flags)
+})
 
-const metadataSql = command(
-  "sql",
-  "Prints every SQL statement that Meridian can send; each ends with a semicolon at the end of a line",
-  {
-    dialect: Flag.Literals("dialect", ["postgres", "cockroachdb"]).pipe(
-      Flag.withDescription("SQL dialect of the statements")
-    ),
-    topology: optional(
-      text("topology"),
-      "Topology file that supplies the regions in CockroachDB statements (default: us-east-1, us-west-2 and eu-west-1)"
-    )
-  },
-  (flags) => lazily(async () => (await import("./metadata.ts")).sql(flags.dialect, flags.topology))
-)
+const status = command("status", {
+  summary: "Shows each shard's sequencer, epoch, rows, checkpoint and lag, and the live agents",
+  changes: "nothing",
+  examples: ["meridian metadata status --config topology.yaml"],
+  flags: { config },
+  run: async (flags) => (await load()).status(flags.config)
+})
 
-const metadataRecover = command(
-  "recover",
-  "Reports what is lost and recovers the cluster after the database has lost acknowledged rows, as in a failover to a lagging standby",
-  {
+const check = command("check", {
+  summary:
+    "Checks the database's version, permissions, schema, clock and latency; exits with 2 if agents cannot use it",
+  changes: "nothing",
+  examples: ["meridian metadata check --config topology.yaml"],
+  flags: { config },
+  run: async (flags) => (await import("./check.ts")).check(flags.config)
+})
+
+const recover = command("recover", {
+  summary:
+    "Reports what is lost and recovers the cluster after the database has lost acknowledged rows, as in a failover to a lagging standby",
+  changes: "irreversibly",
+  examples: [
+    "meridian metadata recover --config topology.yaml --dry-run",
+    "meridian metadata recover --config topology.yaml --accept"
+  ],
+  flags: {
     config,
+    dryRun: dryRun("what is lost and what would be restored (the default)"),
     accept: toggle("accept", "Restores the records that the buckets still have, and allows agents to start again"),
     acceptGaps: toggle(
       "accept-gaps",
@@ -49,16 +56,29 @@ const metadataRecover = command(
       "The name of a topic that was created after the backup (default: recovered-ID); may be repeated"
     )
   },
-  (flags) => lazily(async () => (await import("./recover-command.ts")).run(flags))
-)
+  run: async (flags) => (await import("./recover-command.ts")).run(flags)
+})
 
-export const metadata = Command.make("metadata").pipe(
-  Command.withDescription("Manages and checks the metadata database"),
-  Command.withSubcommands([
-    metadataCommand("migrate", "Creates the tables, or upgrades them to the current schema"),
-    metadataCommand("status", "Shows each shard's sequencer, epoch, rows, checkpoint and lag, and the live agents"),
-    metadataCheck,
-    metadataRecover,
-    metadataSql
-  ])
-)
+const sql = command("sql", {
+  summary: "Prints every SQL statement that Meridian can send; each ends with a semicolon at the end of a line",
+  changes: "nothing",
+  examples: ["meridian metadata sql --dialect cockroachdb --config topology.yaml"],
+  flags: {
+    dialect: Flag.Literals("dialect", ["postgres", "cockroachdb"]).pipe(
+      Flag.withDescription("SQL dialect of the statements")
+    ),
+    config: topologyFile(
+      "Topology file that supplies the regions in CockroachDB statements (default: us-east-1, us-west-2 and eu-west-1)"
+    ),
+    topology: olderSpelling(text("topology"), "config")
+  },
+  run: async (flags) => (await load()).sql(flags.dialect, flags.topology ?? flags.config)
+})
+
+export const metadata = commandGroup("metadata", "Manages and checks the metadata database", [
+  migrate,
+  status,
+  check,
+  recover,
+  sql
+])

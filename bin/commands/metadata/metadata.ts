@@ -13,26 +13,40 @@ import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { databaseRegions, type MetadataLocation } from "#regions/topology/metadata.ts"
 import { type Topology } from "#regions/topology/topology.ts"
-import { type CommandFailed, explainMetadata, failed, invalid } from "../../process/command-failed.ts"
+import { type CommandFailed, explainMetadata, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 import { openPostgres } from "../../stores/metadata-database.ts"
 import { threadProgram } from "../../stores/thread-program.ts"
 import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
-import { print, quietly } from "../shared/output.ts"
-import { statusText } from "./status-text.ts"
+import { dryRunNote, type Lines, linesText, quietly, report } from "../shared/output.ts"
+import { readStatus, statusText } from "./status-text.ts"
 
-export const migrate = Effect.fnUntraced(function* (
-  config: TopologySource
-): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
+export const migrate = Effect.fnUntraced(function* (flags: {
+  readonly config: TopologySource
+  readonly dryRun: boolean
+}) {
+  const { config, dryRun: isDryRun } = flags
   const topology = yield* readTopology(config)
   const { metadata } = topology
+  const reportSteps = (steps: Lines, problem?: string) =>
+    report({ isDryRun, steps }, () => linesText(steps) + dryRunNote(isDryRun), problem)
   if (metadata.kind === "memory") return yield* invalid("metadata.url is memory: there is nothing to migrate")
   if (metadata.kind === "sqlite") {
-    yield* openFile(metadata)
-    return yield* print(`the tables of ${metadata.file} are up to date\n`)
+    // Opening the file migrates it, so a dry run cannot read its version.
+    const plan = existsSync(metadata.file) ? "would be upgraded if they are outdated" : "would be created"
+    if (!isDryRun) yield* openFile(metadata)
+    return yield* reportSteps([`the tables of ${metadata.file} ${isDryRun ? plan : "are up to date"}`])
   }
   const postgres = yield* openPostgres(topology, topology.home)
+  if (isDryRun) {
+    const { version, versionKnown } = yield* Effect.mapError(postgres.schema, explainServer)
+    const plan = version < versionKnown ? `would be migrated to ${versionKnown}` : "needs no migration"
+    return yield* reportSteps([
+      `schema version ${version} ${plan}`,
+      "on CockroachDB, the tables would also be placed in the topology's regions"
+    ])
+  }
   const { applied } = yield* Effect.mapError(postgres.prepare({ migrate: "auto" }), explainServer)
   const { regionConfig, logTtl } = (yield* Effect.mapError(postgres.configure, explainServer)) ?? {}
   const lines = applied.map((name) => `applied migration ${name}`)
@@ -41,30 +55,23 @@ export const migrate = Effect.fnUntraced(function* (
   if (logTtl && "why" in logTtl) lines.push(`could not apply the optional \`${shortenLogTtl.sql}\`: ${logTtl.why}`)
   const { version } = yield* Effect.mapError(postgres.schema, explainServer)
   lines.push(lines.length === 0 ? `nothing to do: schema version ${version}` : `schema version ${version}`)
-  yield* print(`${lines.join("\n")}\n`)
-  if (regionConfig && "why" in regionConfig)
-    return yield* failed(`the tables were not placed in regions: ${regionConfig.why}`)
+  const why = regionConfig && "why" in regionConfig ? regionConfig.why : undefined
+  return yield* reportSteps(lines, why && `the tables were not placed in regions: ${why}`)
 }, quietly)
 
-export const status = Effect.fnUntraced(function* (
-  config: TopologySource
-): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
+export const status = Effect.fnUntraced(function* (config: TopologySource) {
   const topology = yield* readTopology(config)
   const store = yield* openToRead(topology, "report")
-  yield* print(yield* Effect.mapError(statusText(store, topology), explainMetadata))
+  return yield* report(yield* Effect.mapError(readStatus(store, topology), explainMetadata), statusText)
 }, quietly)
 
 /** Prints every statement that Meridian can send. Each ends with `;` at the end of a line. */
-export const sql = Effect.fnUntraced(function* (
-  dialect: DialectName,
-  topologyFile: string | undefined
-): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
+export const sql = Effect.fnUntraced(function* (dialect: DialectName, topologyFile: string | undefined) {
   const { everyStatement } = yield* Effect.promise(() => import("#backends/metadata/postgres/catalog.ts"))
   const { database, regionConfig } =
     topologyFile === undefined ? EXAMPLE : databaseOf(yield* readTopology(topologyFile))
-  const statements = everyStatement({ dialect, database, regionConfig })
-  const different = [...new Set(statements.map((statement) => statement.sql))]
-  yield* print(different.map((text) => `${text};\n`).join(""))
+  const statements = new Set(everyStatement({ dialect, database, regionConfig }).map((statement) => statement.sql))
+  return yield* report([...statements], (all) => all.map((text) => `${text};\n`).join(""))
 }, quietly)
 
 const EXAMPLE: { readonly database: string; readonly regionConfig: RegionConfig } = {
@@ -101,7 +108,7 @@ export const openToRead = Effect.fnUntraced(function* (
   const { metadata } = topology
   switch (metadata.kind) {
     case "memory":
-      return yield* invalid("metadata.url is memory: only the agent's own process can read it")
+      return yield* invalid(IN_MEMORY)
     case "sqlite":
       if (!existsSync(metadata.file)) {
         return yield* invalid(
@@ -125,6 +132,8 @@ export const openToRead = Effect.fnUntraced(function* (
     }
   }
 })
+
+export const IN_MEMORY = "metadata.url is memory: only the agent's own process can read it"
 
 export const otherClusterText = (theirs: string, ours: string): string =>
   `it belongs to the cluster "${theirs}", but the topology describes "${ours}"`

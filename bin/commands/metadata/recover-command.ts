@@ -1,17 +1,32 @@
 /** `meridian metadata recover`: opens the database and the buckets, and runs the recovery (recover.ts) on them. */
 import { getHeapStatistics } from "node:v8"
-import { Effect, type Scope } from "effect"
+import { Effect, Result, type Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
-import { type CommandFailed, explainMetadata, failed } from "../../process/command-failed.ts"
+import { type CommandFailed, explainMetadata, failed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { openAll } from "../shared/offline-buckets.ts"
 import { openLog } from "../shared/offline-log.ts"
-import { print, quietly } from "../shared/output.ts"
+import { print, quietly, report as printReport } from "../shared/output.ts"
 import { openToRead } from "./metadata.ts"
 import { type RecoverFlags, recoverOpened, type Report } from "./recover.ts"
 
-export const run = (flags: RecoverFlags): Effect.Effect<void, CommandFailed> => quietly(recover(flags, print))
+/** The recovery describes its findings while it runs, and the JSON repeats those lines. */
+export const run = Effect.fnUntraced(function* (flags: RecoverFlags & { readonly dryRun: boolean }) {
+  if (flags.dryRun && flags.accept) return yield* invalid("--dry-run and --accept exclude each other: use one of them")
+  let text = ""
+  const outcome = yield* Effect.result(
+    recover(flags, (more) => Effect.tap(print(more), () => Effect.sync(() => (text += more))))
+  )
+  const failure = Result.isFailure(outcome) ? outcome.failure : undefined
+  if (failure?.exitCode === 2) return yield* failure
+  const result = {
+    isRecovered: flags.accept && failure === undefined,
+    problem: failure?.message,
+    lines: text.split("\n").filter(Boolean)
+  }
+  return yield* printReport(result, () => "", result.problem)
+}, quietly)
 
 export const recover = Effect.fnUntraced(function* (
   flags: RecoverFlags,

@@ -4,15 +4,18 @@ import { plural } from "#core/model/text/formatting.ts"
 import { type CarriedCounts, NOTHING_CARRIED, sumOfCounts } from "#replication/mirror/carry-over/carry-over.ts"
 import { type LatePartitions } from "#replication/mirror/carry-over/late-ranges.ts"
 import { programLimits } from "../../limits.ts"
-import { type CommandFailed, failed } from "../../process/command-failed.ts"
-import { type Lines, linesText, listed, print } from "../shared/output.ts"
-import { DRY_RUN, patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import { type CommandFailed } from "../../process/command-failed.ts"
+import { dryRunNote, type Lines, linesText, listed, print, report } from "../shared/output.ts"
+import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 
 export interface CarryOverFlags extends Pick<TopicFlags, "name" | "topics" | "excludedTopics"> {
   readonly dryRun: boolean
 }
 
 type Late = LatePartitions["partitions"][number]
+type Place = Pick<Late, "topic" | "partition">
+/** `isBlocked` means that an open transaction has blocked the partition for too long. */
+type CarriedPartition = Place & CarriedCounts & { readonly isBlocked: boolean }
 
 export const carryOver = (flags: TopicFlags & CarryOverFlags) =>
   withCluster(flags, (send) => carryOverTopics(send, flags))
@@ -25,38 +28,40 @@ export const carryOverTopics = Effect.fnUntraced(function* (send: Send, flags: C
   if (found.partitions.length + found.problems.length === 0)
     yield* print("the source has no late records to carry over\n")
   yield* print(linesText(listed("warnings", found.warnings)))
+  const { warnings } = found
   const problems: Array<string> = []
+  const carried: Array<CarriedPartition> = []
   for (let pass = 1; found.partitions.length > 0; pass++) {
     if (pass > programLimits.mirrorCarryPasses) {
       problems.push(...found.partitions.map((late) => `${placeText(late)}: ${STILL_WRITTEN}`))
       break
     }
     const concurrency = programLimits.mirrorCarryPartitionsAtOnce
-    const blocked = yield* Effect.forEach(found.partitions, (late) => carryPartition(send, late, flags), {
+    const ofPass = yield* Effect.forEach(found.partitions, (late) => carryPartition(send, late, flags), {
       concurrency
     })
-    problems.push(...blocked.flat())
+    carried.push(...ofPass)
+    problems.push(...ofPass.flatMap((each) => (each.isBlocked && !dryRun ? `${placeText(each)}: ${STILL_OPEN}` : [])))
     if (dryRun || problems.length > 0) break
     found = yield* findLate
   }
-  if (dryRun) yield* print(DRY_RUN)
   problems.push(...found.problems)
-  if (problems.length > 0) return yield* failed(linesText(listed("some late records remain", problems)).trimEnd())
+  const problem = linesText(listed("some late records remain", problems)).trimEnd() || undefined
+  return yield* report({ carried, warnings, problems, isDryRun: dryRun }, () => dryRunNote(dryRun), problem)
 })
 
 const STILL_WRITTEN = "the source is still being written: move its producers here, and run the command again"
 const STILL_OPEN = "a transaction is open at the source: run the command again when it has ended"
 
-const placeText = ({ topic, partition }: Late): string => `${topic}/${partition}`
+const placeText = ({ topic, partition }: Place): string => `${topic}/${partition}`
 
-/** Returns a problem if an open transaction has blocked the partition for too long. */
 const carryPartition = Effect.fnUntraced(function* (
   send: Send,
   late: Late,
   { name, dryRun: isDryRun }: CarryOverFlags
-): Effect.fn.Return<Lines, CommandFailed> {
+): Effect.fn.Return<CarriedPartition, CommandFailed> {
   const { topic, topicId, partition, endOffset } = late
-  const report = (lines: Lines) => print(linesText(lines.map((line) => `${placeText(late)}: ${line}`)))
+  const show = (lines: Lines) => print(linesText(lines.map((line) => `${placeText(late)}: ${line}`)))
   let [counts, fromOffset, waitedMs] = [NOTHING_CARRIED, 0, 0]
   for (;;) {
     const carried = yield* send("carry-over", { name, topic, topicId, partition, fromOffset, endOffset, isDryRun })
@@ -64,15 +69,15 @@ const carryPartition = Effect.fnUntraced(function* (
     fromOffset = carried.nextOffset
     const givesUp = carried.isBlocked && (isDryRun || waitedMs >= programLimits.mirrorCarryWaitMs)
     if (carried.offsetsLeft === 0 || givesUp) {
-      yield* report(summaryLines(counts, { isDryRun, isFedBack: carried.isFedBack }))
-      if (givesUp && isDryRun) yield* report(["the command would wait for a transaction that is open at the source"])
-      return givesUp && !isDryRun ? [`${placeText(late)}: ${STILL_OPEN}`] : []
+      yield* show(summaryLines(counts, { isDryRun, isFedBack: carried.isFedBack }))
+      if (givesUp && isDryRun) yield* show(["the command would wait for a transaction that is open at the source"])
+      return { topic, partition, ...counts, isBlocked: givesUp }
     }
     if (!carried.isBlocked) {
-      yield* report([`${plural(counts.records, "record")} so far, and ${plural(carried.offsetsLeft, "offset")} to go`])
+      yield* show([`${plural(counts.records, "record")} so far, and ${plural(carried.offsetsLeft, "offset")} to go`])
       continue
     }
-    if (waitedMs === 0) yield* report(["waiting for a transaction that is open at the source"])
+    if (waitedMs === 0) yield* show(["waiting for a transaction that is open at the source"])
     yield* Effect.sleep(programLimits.mirrorCarryCheckMs)
     waitedMs += programLimits.mirrorCarryCheckMs
   }

@@ -1,77 +1,112 @@
 /** The flags and help of `meridian mirror`. */
-import { Argument, Command, Flag } from "effect/cli"
-import { clusterFlags, command, lazily, optional, text, toggle } from "../shared/common-flags.ts"
+import { Flag } from "effect/cli"
+import { command, commandGroup } from "../shared/command.ts"
+import { argument, clusterFlags, dryRun, optional, text, toggle, topicPatterns } from "../shared/common-flags.ts"
 
-const name = Argument.String("name").pipe(Argument.withDescription("Name of the mirror"))
-const topics = text("topic").pipe(
-  Flag.atLeast(0),
-  Flag.withDescription("Name or pattern of a topic; may be repeated (default: all topics of the mirror)")
-)
-const requiredTopics = text("topic").pipe(
-  Flag.atLeast(1),
-  Flag.withDescription("Name or pattern of a topic; may be repeated")
-)
-const excludedTopics = text("exclude-topic").pipe(
-  Flag.atLeast(0),
-  Flag.withDescription("Name or pattern of a topic to exclude; may be repeated")
-)
-const verbose = toggle("verbose", "List all topics and groups, instead of only the first ones")
 const load = () => import("./mirror.ts")
 
-const apply = command(
-  "apply",
-  "Creates or updates a mirror, which continuously copies topics, records, configs and committed offsets",
-  {
-    file: Argument.String("file").pipe(Argument.withDescription("YAML file that describes the mirror")),
-    dryRun: toggle("dry-run", "Show which topics and groups match, without changing anything"),
+const name = argument("name", "Name of the mirror")
+const topics = topicPatterns("topic", 0, "to select (default: all topics of the mirror)")
+const requiredTopics = topicPatterns("topic", 1, "to select")
+const excludedTopics = topicPatterns("exclude-topic", 0, "to exclude")
+const verbose = toggle("verbose", "List all topics and groups, instead of only the first ones")
+const allowAbandoned = toggle(
+  "allow-abandoned",
+  "Continue even if topics lack abandoned records that the source may still have"
+)
+const withoutSource = toggle(
+  "without-source",
+  "Delete the topics without checking the source, although this cluster may have their last copy"
+)
+
+const apply = command("apply", {
+  summary: "Creates or updates a mirror, which continuously copies topics, records, configs and committed offsets",
+  changes: "reversibly",
+  examples: ["meridian mirror apply mirror.yaml"],
+  flags: {
+    file: argument("file", "YAML file that describes the mirror"),
+    dryRun: dryRun("which topics and groups match"),
     allowActiveClients: toggle("allow-active-clients", "Remove `forward` even if producers have recently used it"),
     allowUnpin: toggle("allow-unpin", "Apply a file that ends or changes a pin, so that records leave their region"),
     replaceSource: optional(text("replace-source"), "Id of another cluster that becomes the mirror's source"),
     verbose,
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await load()).apply(flags))
-)
+  run: async (flags) => (await load()).apply(flags)
+})
 
-const list = command("list", "Lists the mirrors", clusterFlags, (flags) =>
-  lazily(async () => (await load()).list(flags))
-)
+const list = command("list", {
+  summary: "Lists the mirrors",
+  changes: "nothing",
+  examples: ["meridian mirror list"],
+  flags: clusterFlags,
+  run: async (flags) => (await load()).list(flags)
+})
 
-const status = command(
-  "status",
-  "Shows the lag of each topic, the state of each group, and all problems",
-  {
+const status = command("status", {
+  summary: "Shows the lag of each topic, the state of each group, and all problems",
+  changes: "nothing",
+  examples: ["meridian mirror status old --check"],
+  flags: {
     name,
     partitions: toggle("partitions", "Show each partition"),
     groups: toggle("groups", "Show all groups, instead of only the first ones"),
-    json: toggle("json", "Print JSON"),
     check: toggle("check", "Exit with code 1 if there is any problem, or if any lag is unknown"),
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await load()).status(flags))
-)
+  run: async (flags) => (await load()).status(flags)
+})
 
-const plan = command(
-  "plan",
-  "Shows the stage of each topic, which clients still use the source, what blocks the promotion, and the next step",
-  { name, topics, excludedTopics, json: toggle("json", "Print JSON"), verbose, ...clusterFlags },
-  (flags) => lazily(async () => (await load()).plan(flags))
-)
+const plan = command("plan", {
+  summary:
+    "Shows the stage of each topic, which clients still use the source, what blocks the promotion, and the next step",
+  changes: "nothing",
+  examples: ["meridian mirror plan old --topic 'orders-*'"],
+  flags: { name, topics, excludedTopics, verbose, ...clusterFlags },
+  run: async (flags) => (await load()).plan(flags)
+})
 
-const changing = (action: "pause" | "resume", description: string) =>
-  command(action, description, { name, ...clusterFlags }, (flags) =>
-    lazily(async () => (await load()).change({ action, ...flags }))
-  )
+const changing = (action: "pause" | "resume", summary: string) =>
+  command(action, {
+    summary,
+    changes: "reversibly",
+    examples: [`meridian mirror ${action} old`],
+    flags: { name, ...clusterFlags },
+    run: async (flags) => (await load()).change({ action, ...flags })
+  })
 
-const allowAbandoned = toggle(
-  "allow-abandoned",
-  "Continue even if topics lack abandoned records that the source may still have"
-)
+const pause = changing("pause", "Stops copying until the mirror is resumed")
+const resume = changing("resume", "Continues copying from where the mirror was paused")
 
-const promote = command(
-  "promote",
-  "Waits until the source is quiet and everything is copied, then makes the mirror topics writable",
-  {
+const verify = command("verify", {
+  summary:
+    "Compares the mirror topics, and the promoted topics that are fed back, with their source, while both stay in use",
+  changes: "nothing",
+  examples: ["meridian mirror verify old"],
+  flags: { name, topics, excludedTopics, ...clusterFlags },
+  run: async (flags) => (await import("./verify.ts")).verify(flags)
+})
+
+const restart = command("restart", {
+  summary: "Deletes mirror topics with their committed offsets, and copies them again if they still match",
+  changes: "irreversibly",
+  examples: ["meridian mirror restart old --topic orders --dry-run"],
+  flags: {
+    name,
+    topics: requiredTopics,
+    excludedTopics,
+    withoutSource,
+    dryRun: dryRun("which topics would be deleted"),
+    ...clusterFlags
+  },
+  run: async (flags) => (await load()).restart(flags)
+})
+
+const promote = command("promote", {
+  summary: "Waits until the source is quiet and everything is copied, then makes the mirror topics writable",
+  changes: "irreversibly",
+  examples: ["meridian mirror promote old --topic orders --dry-run"],
+  flags: {
     name,
     topics,
     excludedTopics,
@@ -88,43 +123,56 @@ const promote = command(
       "Skip the quiet period, and promote even if producers or groups still use the source"
     ),
     allowAbandoned,
-    dryRun: toggle("dry-run", "Show what the promotion would wait for or refuse, without changing anything"),
+    dryRun: dryRun("what the promotion would wait for or refuse"),
     verbose,
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await import("./promote.ts")).promote(flags))
-)
+  run: async (flags) => (await import("./promote.ts")).promote(flags)
+})
 
-const rollback = command(
-  "rollback",
-  "Makes the source the owner of promoted topics again, and resumes mirroring; needs `reverse: true`",
-  {
+const rollback = command("rollback", {
+  summary: "Makes the source the owner of promoted topics again, and resumes mirroring; needs `reverse: true`",
+  changes: "reversibly",
+  examples: ["meridian mirror rollback old --topic orders"],
+  flags: {
     name,
     topics,
     excludedTopics,
-    dryRun: toggle("dry-run", "Show what the rollback would wait for or refuse, without changing anything"),
+    dryRun: dryRun("what the rollback would wait for or refuse"),
     verbose,
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await import("./rollback.ts")).rollback(flags))
-)
+  run: async (flags) => (await import("./rollback.ts")).rollback(flags)
+})
 
-const endFeed = command(
-  "end-feed",
-  "Permanently stops feeding promoted topics back to the source, after which they cannot be rolled back",
-  { name, topics: requiredTopics, excludedTopics, allowAbandoned, ...clusterFlags },
-  (flags) => lazily(async () => (await load()).endFeed(flags))
-)
+const carryOver = command("carry-over", {
+  summary: "Appends the records that reached the source after the promotion to the promoted topics, exactly once",
+  changes: "irreversibly",
+  examples: ["meridian mirror carry-over old --dry-run"],
+  flags: { name, topics, excludedTopics, dryRun: dryRun("the number of late records"), ...clusterFlags },
+  run: async (flags) => (await import("./carry-over.ts")).carryOver(flags)
+})
 
-const withoutSource = toggle(
-  "without-source",
-  "Delete the topics without checking the source, although this cluster may have their last copy"
-)
+const endFeed = command("end-feed", {
+  summary: "Permanently stops feeding promoted topics back to the source, after which they cannot be rolled back",
+  changes: "irreversibly",
+  examples: ["meridian mirror end-feed old --topic orders --dry-run"],
+  flags: {
+    name,
+    topics: requiredTopics,
+    excludedTopics,
+    allowAbandoned,
+    dryRun: dryRun("which feeds would end"),
+    ...clusterFlags
+  },
+  run: async (flags) => (await load()).endFeed(flags)
+})
 
-const confirmOwner = command(
-  "confirm-owner",
-  "States which cluster owns the topics that a recovery of the database holds, and ends the hold",
-  {
+const confirmOwner = command("confirm-owner", {
+  summary: "States which cluster owns the topics that a recovery of the database holds, and ends the hold",
+  changes: "irreversibly",
+  examples: ["meridian mirror confirm-owner old --topic orders --owner source --dry-run"],
+  flags: {
     name,
     owner: Flag.Literals("owner", ["meridian", "source"]).pipe(
       Flag.withDescription("meridian: the topics accept writes again; source: they are deleted, and mirrored again")
@@ -132,69 +180,35 @@ const confirmOwner = command(
     topics: requiredTopics,
     excludedTopics,
     withoutSource,
+    dryRun: dryRun("what would happen to each topic"),
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await load()).confirmOwner(flags))
-)
+  run: async (flags) => (await load()).confirmOwner(flags)
+})
 
-const carryOver = command(
-  "carry-over",
-  "Appends the records that reached the source after the promotion to the promoted topics, exactly once",
-  {
-    name,
-    topics,
-    excludedTopics,
-    dryRun: toggle("dry-run", "Count the late records, without changing anything"),
-    ...clusterFlags
-  },
-  (flags) => lazily(async () => (await import("./carry-over.ts")).carryOver(flags))
-)
-
-const verify = command(
-  "verify",
-  "Compares the mirror topics, and the promoted topics that are fed back, with their source, while both stay in use",
-  {
-    name,
-    topics,
-    excludedTopics,
-    ...clusterFlags
-  },
-  (flags) => lazily(async () => (await import("./verify.ts")).verify(flags))
-)
-
-const restart = command(
-  "restart",
-  "Deletes mirror topics, and copies them again if they still match",
-  {
-    name,
-    topics: requiredTopics,
-    excludedTopics,
-    withoutSource,
-    ...clusterFlags
-  },
-  (flags) => lazily(async () => (await load()).restart(flags))
-)
-
-const remove = command(
-  "delete",
-  "Deletes a mirror, and keeps its promoted topics",
-  {
+const remove = command("delete", {
+  summary: "Deletes a mirror, and keeps its promoted topics",
+  changes: "irreversibly",
+  examples: ["meridian mirror delete old --delete-topics --dry-run"],
+  flags: {
     name,
     deleteTopics: toggle("delete-topics", "Also delete the mirror topics that are not promoted"),
+    dryRun: dryRun("which topics would be deleted, and which feeds would end"),
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await load()).remove(flags))
-)
+  run: async (flags) => (await load()).remove(flags)
+})
 
-export const mirror = Command.make("mirror").pipe(
-  Command.withDescription("Copies topics from another Kafka cluster at the same offsets, and takes over from it"),
-  Command.withSubcommands([
+export const mirror = commandGroup(
+  "mirror",
+  "Copies topics from another Kafka cluster at the same offsets, and takes over from it",
+  [
     apply,
     list,
     status,
     plan,
-    changing("pause", "Stops copying until the mirror is resumed"),
-    changing("resume", "Continues copying from where the mirror was paused"),
+    pause,
+    resume,
     verify,
     restart,
     promote,
@@ -203,5 +217,5 @@ export const mirror = Command.make("mirror").pipe(
     endFeed,
     confirmOwner,
     remove
-  ])
+  ]
 )

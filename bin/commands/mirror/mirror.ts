@@ -8,22 +8,21 @@ import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type Problem, problemText } from "#core/config/problem.ts"
 import { plural } from "#core/model/text/formatting.ts"
-import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
-import { type MirrorResponses } from "#replication/mirror/commands.ts"
+import { type MirrorResponses, MirrorCommand } from "#replication/mirror/mirror-requests.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
-import { type SendMirrorCommand } from "#replication/mirror/verify/partition-check.ts"
 import { abandonedCopyLines, feedLossesOf, lossesOf, problemsOf } from "#replication/mirror/status/problems.ts"
-import { EXCLUDING, isSelected } from "#replication/mirror/document/topic-patterns.ts"
+import { EXCLUDING } from "#replication/mirror/document/topic-patterns.ts"
+import { namesText } from "#replication/mirror/mirrored-topic.ts"
+import { nameConflictLines } from "#replication/mirror/ownership/local-topics.ts"
+import { type Send as SendRequest } from "#core/agent/cluster-commands.ts"
 import { programLimits } from "../../limits.ts"
-import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
+import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/read-text-file.ts"
-import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
-import { linesText, listed, print, quietly } from "../shared/output.ts"
+import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { linesText, listed, print, quietly, dryRunNote, report, reportOnOneLine } from "../shared/output.ts"
 import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
 import { type Detail, previewText, summaryText } from "./text.ts"
-import { namesText } from "#replication/mirror/mirrored-topic.ts"
-import { nameConflictLines } from "#replication/mirror/ownership/local-topics.ts"
 
 export type MirrorFlags = ClusterFlags & { readonly name: string }
 
@@ -42,25 +41,12 @@ export const patternsOf = ({
   ...excludedTopics.map((pattern) => `${EXCLUDING}${pattern}`)
 ]
 
-export type Send = SendMirrorCommand<CommandFailed>
+export type Send = SendRequest<MirrorCommand, CommandFailed>
 
 export const withCluster = <A>(
   flags: ClusterFlags,
   use: (send: Send) => Effect.Effect<A, CommandFailed>
-): Effect.Effect<A, CommandFailed> =>
-  quietly(
-    Effect.flatMap(readClusterTarget(flags), (target) =>
-      use(
-        (action, args = {}) =>
-          sendClusterCommand({
-            ...target,
-            command: "mirror",
-            arguments: { action, ...args },
-            timeoutMs: mirrorTimeoutMs({ action })
-          }) as Effect.Effect<MirrorResponses[typeof action], CommandFailed>
-      )
-    )
-  )
+): Effect.Effect<A, CommandFailed> => quietly(Effect.flatMap(connectCommand(flags, MirrorCommand), use))
 
 interface ApplyFlags extends Detail {
   readonly file: string
@@ -84,29 +70,28 @@ export const apply = ({ file, dryRun, verbose, allowActiveClients, allowUnpin, .
         allowsUnpin: allowUnpin,
         replacement: flags.replaceSource
       })
-      yield* print(previewText(preview, { verbose }))
-      if (preview.problems.length > 0) return yield* refuse(preview.problems)
-      if (applied === undefined) return yield* print(DRY_RUN)
-      const { name, isPaused } = applied
-      yield* print(
-        isPaused
-          ? `mirror ${name} was updated, and stays paused until \`meridian mirror resume ${name}\`\n`
-          : `mirror ${name} is running: \`meridian mirror status ${name}\` shows its progress\n`
-      )
+      const result = { preview, applied, isDryRun: dryRun }
+      const reported = yield* report(result, () => previewText(preview, { verbose }) + appliedText(result))
+      return preview.problems.length > 0 ? yield* refuse(preview.problems) : reported
     })
   )
 
-export const DRY_RUN = "nothing was changed (--dry-run)\n"
+const appliedText = ({ preview, applied }: MirrorResponses["apply"]): string => {
+  if (applied === undefined) return dryRunNote(preview.problems.length === 0)
+  const { name, isPaused } = applied
+  return isPaused
+    ? `mirror ${name} was updated, and stays paused until \`meridian mirror resume ${name}\`\n`
+    : `mirror ${name} is running: \`meridian mirror status ${name}\` shows its progress\n`
+}
 
 export const list = (flags: ClusterFlags) =>
   withCluster(flags, (send) =>
-    Effect.flatMap(send("list"), (mirrors) =>
-      print(mirrors.length === 0 ? "there are no mirrors\n" : linesText(mirrors.map(summaryText)))
+    Effect.flatMap(send("list", {}), (mirrors) =>
+      report(mirrors, () => linesText(mirrors.map(summaryText)) || "there are no mirrors\n")
     )
   )
 
 interface StatusFlags extends StatusDetail {
-  readonly json: boolean
   readonly check: boolean
 }
 
@@ -116,75 +101,87 @@ export const status = ({ name, ...flags }: MirrorFlags & StatusFlags) =>
 export const showStatus = Effect.fnUntraced(function* (send: Send, name: string, flags: StatusFlags) {
   const response = yield* send("status", { name })
   const problems = problemsOf(response)
-  yield* print(flags.json ? `${JSON.stringify({ ...response, problems })}\n` : mirrorStatusText(response, flags))
-  if (flags.check && problems.length > 0)
-    return yield* failed(`mirror ${name} has ${plural(problems.length, "problem")}`)
+  const verdict =
+    flags.check && problems.length > 0 ? `mirror ${name} has ${plural(problems.length, "problem")}` : undefined
+  return yield* reportOnOneLine({ ...response, problems }, () => mirrorStatusText(response, flags), verdict)
 })
 
-export const plan = ({ name, ...flags }: TopicFlags & Detail & { readonly json: boolean }) =>
+export const plan = ({ name, ...flags }: TopicFlags & Detail) =>
   withCluster(flags, (send) =>
     Effect.flatMap(send("plan", { name, topics: patternsOf(flags) }), (response) =>
-      print(flags.json ? `${JSON.stringify(response)}\n` : planText(response, flags))
+      reportOnOneLine(response, () => planText(response, flags))
     )
   )
 
 export const change = ({ action, name, ...flags }: MirrorFlags & { readonly action: "pause" | "resume" }) =>
   withCluster(flags, (send) =>
-    Effect.flatMap(send(action, { name }), (response) => print(`${summaryText(response)}\n`))
+    Effect.flatMap(send(action, { name }), (summary) => report(summary, () => `${summaryText(summary)}\n`))
   )
 
-export const remove = ({ name, deleteTopics, ...flags }: MirrorFlags & { readonly deleteTopics: boolean }) =>
-  withCluster(flags, (send) => deleteMirror(send, name, { deleteTopics }))
+interface DryRun {
+  readonly dryRun?: boolean
+}
+
+export const remove = ({ name, ...flags }: MirrorFlags & DryRun & { readonly deleteTopics: boolean }) =>
+  withCluster(flags, (send) => deleteMirror(send, name, flags))
 
 /** Deleting a mirror also deletes its list of lost and late records, so that list is printed one last time. */
 export const deleteMirror = Effect.fnUntraced(function* (
   send: Send,
   name: string,
-  { deleteTopics }: { readonly deleteTopics: boolean }
+  { deleteTopics, dryRun = false }: DryRun & { readonly deleteTopics: boolean }
 ) {
   const last = yield* send("status", { name })
   const losses = [...lossesOf(last), ...feedLossesOf(last)]
+  const warnings = [...nameConflictLines(last), ...abandonedCopyLines(last, (topic) => last.promoted.includes(topic))]
   yield* print(
-    linesText(listed("warning: the mirror has not copied these records, and its deletion ends this report", losses))
+    linesText(listed("warning: the mirror has not copied these records, and its deletion ends this report", losses)) +
+      warningsText(warnings)
   )
-  yield* printWarnings([
-    ...nameConflictLines(last),
-    ...abandonedCopyLines(last, (topic) => last.promoted.includes(topic))
-  ])
-  if (deleteTopics) {
+  if (deleteTopics && !dryRun) {
     // A pause makes forwarded writes fail, so a deletion that is going to be refused must not pause the mirror.
     yield* deletableTopics(send, name, [])
     yield* send("pause", { name })
-    yield* deleteCopies(send, name, [], { withoutSource: true })
   }
-  const endedFeeds = (yield* send("delete", { name }))?.endedFeeds ?? []
-  if (endedFeeds.length > 0) {
-    yield* print(
-      linesText([
-        `these topics are no longer written to the source, and cannot be rolled back: ${namesText(endedFeeds)}`
-      ])
-    )
-  }
-  yield* print(`mirror ${name} is deleted\n`)
+  const deletedTopics = deleteTopics ? yield* deleteCopies(send, name, [], { withoutSource: true, dryRun }) : []
+  const deleted = yield* dryRun
+    ? send("delete-preview", { name, deletesTopics: deleteTopics })
+    : send("delete", { name })
+  const endedFeeds = deleted?.endedFeeds ?? []
+  const ended = `these topics ${dryRun ? "would no longer be" : "are no longer"} written to the source, and cannot be rolled back`
+  const lines = [
+    ...(endedFeeds.length > 0 ? [`${ended}: ${namesText(endedFeeds)}`] : []),
+    `mirror ${name} ${dryRun ? "would be" : "is"} deleted`
+  ]
+  const result = { name, deletedTopics, endedFeeds, losses, warnings, isDryRun: dryRun }
+  return yield* report(result, () => linesText(lines) + dryRunNote(dryRun))
 })
 
-const printWarnings = (warnings: ReadonlyArray<string>) => print(linesText(warnings.map((line) => `warning: ${line}`)))
+const warningsText = (warnings: ReadonlyArray<string>): string => linesText(warnings.map((line) => `warning: ${line}`))
 
-interface DiscardFlags {
+interface DiscardFlags extends DryRun {
   readonly withoutSource: boolean
 }
 
 export const restart = ({ name, ...flags }: TopicFlags & DiscardFlags) =>
   flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
     ? invalid("--topic: name the topics to restart, or write '*' for all")
-    : withCluster(flags, (send) =>
-        Effect.andThen(
-          deleteCopies(send, name, patternsOf(flags), flags),
-          print("topics that still match the mirror will be copied again\n")
-        )
-      )
+    : withCluster(flags, (send) => restartTopics(send, name, patternsOf(flags), flags))
 
-interface EndFeedFlags {
+export const restartTopics = Effect.fnUntraced(function* (
+  send: Send,
+  name: string,
+  patterns: ReadonlyArray<string>,
+  { withoutSource, dryRun = false }: DiscardFlags
+) {
+  // A request without topics checks the source, and deletes nothing in any release.
+  if (dryRun) yield* send("restart", { name, topicIds: [], isWithoutSource: withoutSource })
+  const deletedTopics = yield* deleteCopies(send, name, patterns, { withoutSource, dryRun })
+  const text = `topics that still match the mirror ${dryRun ? "would" : "will"} be copied again\n`
+  return yield* report({ deletedTopics, isDryRun: dryRun }, () => text + dryRunNote(dryRun))
+})
+
+interface EndFeedFlags extends DryRun {
   readonly allowAbandoned: boolean
 }
 
@@ -197,52 +194,54 @@ export const endFeeds = Effect.fnUntraced(function* (
   send: Send,
   name: string,
   patterns: ReadonlyArray<string>,
-  { allowAbandoned }: EndFeedFlags
+  { allowAbandoned, dryRun = false }: EndFeedFlags
 ) {
-  const last = yield* send("status", { name })
-  yield* printWarnings(
-    abandonedCopyLines(last, (topic) => last.promoted.includes(topic) && isSelected(patterns, topic))
-  )
-  const topics = yield* send("end-feed", { name, topics: patterns, allowsAbandoned: allowAbandoned })
-  if (topics.length === 0) return yield* print("none of the selected topics is fed back\n")
-  yield* print(linesText(topics.map((topic) => `topic ${topic} is no longer fed back, and cannot be rolled back`)))
+  const request = { name, topics: patterns, allowsAbandoned: allowAbandoned }
+  const response = yield* send(dryRun ? "end-feed-preview" : "end-feed", request)
+  const { topics, warnings } = "topics" in response ? response : { topics: response, warnings: [] }
+  const outcome = dryRun ? "would no longer be fed back, and could not" : "is no longer fed back, and cannot"
+  const lines = topics.map((topic) => `topic ${topic} ${outcome} be rolled back`)
+  const text = warningsText(warnings) + (linesText(lines) || "none of the selected topics is fed back\n")
+  return yield* report({ topics, warnings, isDryRun: dryRun }, () => text + dryRunNote(dryRun))
 })
 
 const CONFIRMED = {
-  meridian: "accepts writes again",
-  source:
-    "is deleted, and will be copied from the source again. To keep records that the source lacks, run `meridian storage undelete` with --as before the topic's grace period ends"
+  meridian: { done: "accepts writes again", planned: "would accept writes again" },
+  source: {
+    done: "is deleted, and will be copied from the source again. To keep records that the source lacks, run `meridian storage undelete` with --as before the topic's grace period ends",
+    planned: "would be deleted, and copied from the source again"
+  }
 }
 
-export const confirmOwner = ({
-  name,
-  owner,
-  ...flags
-}: TopicFlags & DiscardFlags & { readonly owner: keyof typeof CONFIRMED }) =>
-  withCluster(flags, (send) =>
-    Effect.flatMap(
-      send("confirm-owner", { name, owner, topics: patternsOf(flags), isWithoutSource: flags.withoutSource }),
-      (topics) =>
-        print(
-          topics.length === 0
-            ? "the owner of all selected topics is already known\n"
-            : linesText(topics.map((topic) => `topic ${topic} ${CONFIRMED[owner]}`))
-        )
-    )
+export const confirmOwner = (flags: TopicFlags & DiscardFlags & { readonly owner: keyof typeof CONFIRMED }) =>
+  withCluster(
+    flags,
+    Effect.fnUntraced(function* (send) {
+      const { name, owner, withoutSource, dryRun = false } = flags
+      const request = { name, owner, topics: patternsOf(flags), isWithoutSource: withoutSource }
+      const topics = yield* send(dryRun ? "confirm-owner-preview" : "confirm-owner", request)
+      const lines = topics.map((topic) => `topic ${topic} ${CONFIRMED[owner][dryRun ? "planned" : "done"]}`)
+      const text = linesText(lines) || "the owner of all selected topics is already known\n"
+      return yield* report({ owner, topics, isDryRun: dryRun }, () => text + dryRunNote(dryRun))
+    })
   )
 
 /** Lists the selected mirror topics, and fails if one of them is in a snapshot. */
 const deletableTopics = (send: Send, name: string, topics: ReadonlyArray<string>) =>
   send("topics", { name, topics, isForDeletion: true })
 
+/** Returns the names of the deleted topics. */
 const deleteCopies = Effect.fnUntraced(function* (
   send: Send,
   name: string,
-  topics: ReadonlyArray<string>,
-  { withoutSource }: DiscardFlags
+  patterns: ReadonlyArray<string>,
+  { withoutSource, dryRun }: Required<DiscardFlags>
 ) {
-  for (const some of chunksOf(yield* deletableTopics(send, name, topics), programLimits.mirrorTopicIdsPerRequest)) {
-    yield* send("restart", { name, topicIds: some.map(({ topicId }) => topicId), isWithoutSource: withoutSource })
-    yield* print(linesText(some.map((topic) => `mirror topic ${topic.name} is deleted`)))
+  const topics = yield* deletableTopics(send, name, patterns)
+  for (const some of chunksOf(topics, programLimits.mirrorTopicIdsPerRequest)) {
+    const topicIds = some.map(({ topicId }) => topicId)
+    if (!dryRun) yield* send("restart", { name, topicIds, isWithoutSource: withoutSource })
+    yield* print(linesText(some.map((topic) => `mirror topic ${topic.name} ${dryRun ? "would be" : "is"} deleted`)))
   }
+  return topics.map((topic) => topic.name)
 })

@@ -6,10 +6,10 @@ import { Effect } from "effect"
 import { plural } from "#core/model/text/formatting.ts"
 import { isInProgress, type Promotion } from "#replication/mirror/promotion/promotion.ts"
 import { programLimits } from "../../limits.ts"
-import { failed } from "../../process/command-failed.ts"
-import { linesText, listed, print } from "../shared/output.ts"
-import { DRY_RUN, patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import { dryRunNote, print, report } from "../shared/output.ts"
+import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 import { type PromotionDetail, promotionText } from "./promotion-text.ts"
+import { refusalText } from "./text.ts"
 
 export interface PromoteFlags extends Pick<TopicFlags, "name" | "topics" | "excludedTopics"> {
   readonly withoutSource: boolean
@@ -46,17 +46,13 @@ export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: Pro
     response = yield* send("promote", { ...request, since: response.watch?.since ?? "now" })
   }
   const detail: PromotionDetail = { verbose, status, firstSnapshot: first.watch?.snapshot }
-  yield* print(promotionText(response, detail) || `mirror ${name} has no topics\n`)
-  if (response.refusals.length > 0) {
-    const heading = dryRun ? "the promotion would be refused" : "the promotion is refused"
-    return yield* failed(linesText(listed(heading, response.refusals)).trimEnd())
-  }
-  if (dryRun) yield* print(DRY_RUN)
-  else if (request.topics.length === 0) {
-    yield* print(
-      `mirror ${name} continues to report late writes and to copy new topics that match, until you delete it\n`
-    )
-  }
+  const text = promotionText(response, detail) || `mirror ${name} has no topics\n`
+  const continues = `mirror ${name} continues to report late writes and to copy new topics that match, until you delete it\n`
+  const end = dryRun || request.topics.length > 0 ? dryRunNote(dryRun) : continues
+  const problem = refusalText("promotion", response.refusals, dryRun)
+  // The baseline of the quiet period is of no use to a script.
+  const { watch: _, ...result } = response
+  return yield* report({ ...result, isDryRun: dryRun }, () => (problem === undefined ? text + end : text), problem)
 })
 
 const progressText = ({ watch, pending }: Promotion): string => {

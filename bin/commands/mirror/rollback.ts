@@ -3,10 +3,9 @@ import { Effect } from "effect"
 import { plural } from "#core/model/text/formatting.ts"
 import { isRollbackInProgress, type Rollback, type RollbackTopic } from "#replication/mirror/ownership/rollback.ts"
 import { programLimits } from "../../limits.ts"
-import { failed } from "../../process/command-failed.ts"
-import { linesText, listed, print } from "../shared/output.ts"
-import { DRY_RUN, patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
-import { type Detail, shortened } from "./text.ts"
+import { dryRunNote, linesText, listed, print, report } from "../shared/output.ts"
+import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import { type Detail, refusalText, shortened } from "./text.ts"
 
 export interface RollbackFlags extends Pick<TopicFlags, "name" | "topics" | "excludedTopics">, Detail {
   readonly dryRun: boolean
@@ -26,14 +25,11 @@ export const rollBackTopics = Effect.fnUntraced(function* (send: Send, flags: Ro
     response = yield* send("rollback", request)
   }
   const { pending, rolledBack, refusals } = response
-  yield* print(rollbackText(response, flags))
-  if (refusals.length > 0) {
-    const heading = dryRun ? "the rollback would be refused" : "the rollback is refused"
-    return yield* failed(linesText(listed(heading, refusals)).trimEnd())
-  }
-  if (pending.length + rolledBack.length === 0)
-    yield* print("no selected topic is promoted, so the source owns them all\n")
-  if (dryRun) yield* print(DRY_RUN)
+  const problem = refusalText("rollback", refusals, dryRun)
+  const nothing =
+    pending.length + rolledBack.length === 0 ? "no selected topic is promoted, so the source owns them all\n" : ""
+  const end = problem === undefined ? nothing + dryRunNote(dryRun) : ""
+  return yield* report({ ...response, isDryRun: dryRun }, () => rollbackText(response, flags) + end, problem)
 })
 
 const progressText = ({ pending }: Rollback): string => {

@@ -3,7 +3,7 @@
  * passes through `linesText`, which escapes them.
  */
 import { plural } from "#core/model/text/formatting.ts"
-import { type MirrorSummary } from "#replication/mirror/commands.ts"
+import { type MirrorSummary } from "#replication/mirror/mirror-requests.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type GroupSync } from "#replication/mirror/status/mirror-report.ts"
 import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
@@ -105,6 +105,10 @@ const copiedText = ({ matched, copied }: SourcePreview["groups"], detail: Detail
   if (copied.length === 0) return "; none has committed offsets in the topics that will be copied"
   return `; with committed offsets in these topics: ${shortened(copied, detail).join(", ")}`
 }
+
+/** Lists the reasons why a promotion or a rollback is refused. Returns undefined if there are none. */
+export const refusalText = (subject: string, refusals: Lines, isDryRun: boolean): string | undefined =>
+  linesText(listed(`the ${subject} ${isDryRun ? "would be" : "is"} refused`, refusals)).trimEnd() || undefined
 
 export const summaryText = ({ name, isPaused, topics, promoted }: MirrorSummary): string =>
   `mirror ${name}${isPaused ? " (paused)" : ""}: ${plural(topics, "topic")}${promoted === 0 ? "" : `, ${promoted} promoted`}`

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { bytesText, plural } from "#core/model/text/formatting.ts"
 import { type CheckedPartition, checkPartition, verdictOf } from "#replication/mirror/verify/partition-check.ts"
 import { failed } from "../../process/command-failed.ts"
-import { linesText, print, printable } from "../shared/output.ts"
+import { linesText, print, printable, report } from "../shared/output.ts"
 import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 
 /** The number of partitions that are compared concurrently. */
@@ -25,8 +25,7 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
   yield* print(linesText(uncopied.map(({ topic, why }) => `${topic}: not copied (${why})`)))
   if (chosen.length === 0) return yield* failed(`mirror ${name} currently copies no topics`)
   const incomplete = new Set(uncopied.map(({ topic }) => topic))
-  const checked: Array<CheckedPartition> = []
-  let uncompared = chosen.length
+  const compared: Array<{ topic: string; verdict: string; partitions: ReadonlyArray<CheckedPartition> }> = []
   let failedInARow = 0
   for (const topic of chosen) {
     const partitions = Array.from({ length: topic.partitions }, (_, partition) => partition)
@@ -42,17 +41,19 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
       continue
     }
     failedInARow = 0
-    uncompared--
-    yield* print(topicText(topic.name, found.success, { isIncomplete: incomplete.has(topic.name) }))
-    checked.push(...found.success)
+    const verdict = verdictOf(found.success, { isIncomplete: incomplete.has(topic.name) })
+    yield* print(topicText(topic.name, verdict, found.success))
+    compared.push({ topic: topic.name, verdict, partitions: found.success })
   }
+  const uncompared = chosen.length - compared.length
+  const checked = compared.flatMap(({ partitions }) => partitions)
   const problems = [
     ...differenceTexts(name, checked),
     uncompared > 0 && `${plural(uncompared, "topic")} not compared: see \`meridian mirror status ${name}\``,
     incomplete.size > 0 && `${plural(incomplete.size, "matched topic")} not copied`,
     surveyed._tag === "Failure" && `it is unknown whether all matched topics are copied: ${surveyed.failure.message}`
   ].filter((problem) => problem !== false)
-  if (problems.length > 0) return yield* failed(printable(problems.join("; ")))
+  return yield* report({ topics: compared, uncopied, problems }, () => "", printable(problems.join("; ")) || undefined)
 })
 
 const differenceTexts = (name: string, checked: ReadonlyArray<CheckedPartition>): ReadonlyArray<string> => {
@@ -83,11 +84,7 @@ const differenceTexts = (name: string, checked: ReadonlyArray<CheckedPartition>)
   ]
 }
 
-const topicText = (
-  topic: string,
-  found: ReadonlyArray<CheckedPartition>,
-  { isIncomplete }: { readonly isIncomplete: boolean }
-): string => {
+const topicText = (topic: string, verdict: string, found: ReadonlyArray<CheckedPartition>): string => {
   const sum = (valueOf: (each: CheckedPartition) => number): number =>
     found.reduce((total, each) => total + valueOf(each), 0)
   const [records, bytes] = [sum((each) => each.records), sum((each) => each.bytes)]
@@ -97,7 +94,7 @@ const topicText = (
   const onlyHere = sum((each) => each.deletedAtSource ?? 0)
   const carried = sum((each) => each.carried ?? 0)
   const parts = [
-    `${printable(topic)}: ${verdictOf(found, { isIncomplete })} (${plural(records, "record")}, ${bytesText(bytes)})`,
+    `${printable(topic)}: ${verdict} (${plural(records, "record")}, ${bytesText(bytes)})`,
     deleted > 0 && `the mirror topic has ${plural(deleted, "key")} that the source has deleted`,
     compacted > 0 && `the mirror topic also has ${plural(compacted, "record")} that the source has compacted`,
     onlyHere > 0 && `the source has deleted ${plural(onlyHere, "offset")} that this cluster still has`,

@@ -1,26 +1,24 @@
 /** The flags and help of `meridian playground`. */
 import { Effect } from "effect"
-import { Command } from "effect/cli"
 import { programLimits } from "../../limits.ts"
+import { processCommand } from "../shared/command.ts"
 import {
-  command,
   defaulted,
   integerIn,
-  lazily,
   logFormat,
   logLevel,
   optional,
   port,
   repeated,
   text,
-  toggle,
-  untilStopped
+  toggle
 } from "../shared/common-flags.ts"
 
-export const playground = command(
-  "playground",
-  "Runs three regions on this machine, with agents, buckets and a database, to try Meridian",
-  {
+export const playground = processCommand("playground", {
+  summary: "Runs three regions on this machine, with agents, buckets and a database, to try Meridian",
+  changes: "nothing",
+  examples: ["meridian playground", "meridian playground --host 0.0.0.0 --advertised-host meridian"],
+  flags: {
     dir: defaulted(
       text("dir"),
       ".meridian/playground",
@@ -67,18 +65,9 @@ export const playground = command(
     noRestart: toggle("no-restart", "Do not restart an agent that dies"),
     logFormat
   },
-  Effect.fnUntraced(function* ({ noRestart, ...options }) {
-    const level = yield* logLevel
-    yield* untilStopped(
-      lazily(async () => (await import("./playground.ts")).run({ ...options, restart: !noRestart, logLevel: level }))
-    )
-  })
-).pipe(
-  Command.withExamples([
-    { command: "meridian playground", description: "Kafka on 9092, 9192 and 9292, data in .meridian/playground" },
-    {
-      command: "meridian playground --host 0.0.0.0 --advertised-host meridian",
-      description: "For containers and other hosts that know this machine as meridian"
-    }
-  ])
-)
+  isEndless: () => true,
+  run: async ({ noRestart, ...flags }) => {
+    const { run } = await import("./playground.ts")
+    return Effect.flatMap(logLevel, (level) => run({ ...flags, restart: !noRestart, logLevel: level }))
+  }
+})

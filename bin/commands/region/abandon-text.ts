@@ -1,6 +1,6 @@
 /** Formats the output of `meridian region abandon` [pure]. */
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { type AbandonResponse, type ReportedLoss } from "#replication/buckets/abandon-command.ts"
+import { type AbandonResponse, type ReportedLoss } from "#replication/buckets/region-requests.ts"
 import { isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 

@@ -5,52 +5,36 @@
  * When the first line is printed, the change is already committed. The remaining output shows progress, and it is safe
  * to interrupt. Running the command again shows the progress again.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { preferring } from "#core/model/agent-profile.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { isServing } from "#regions/status/overview.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type WriteWait } from "#regions/write-wait.ts"
-import { type RegionAction, type RegionResponse, type RegionRequest } from "#replication/buckets/region-command.ts"
+import { type RegionAction, type RegionResponse, RegionCommand } from "#replication/buckets/region-requests.ts"
+import { type Send } from "#core/agent/cluster-commands.ts"
+import { StatusCommand } from "#replication/status/status-request.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
-import {
-  type ClusterFlags,
-  type ClusterTarget,
-  readClusterTarget,
-  sendClusterCommand
-} from "../shared/cluster-client.ts"
-import { print, quietly } from "../shared/output.ts"
+import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { print, quietly, report } from "../shared/output.ts"
 
-export interface RegionFlags extends ClusterFlags {
+interface RegionFlags extends ClusterFlags {
   readonly action: RegionAction
   readonly region: string
 }
 
-export const run = Effect.fnUntraced(function* ({
-  action,
-  region,
-  ...flags
-}: RegionFlags): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
-  const target = yield* readClusterTarget(flags)
-  const send = (query: RegionRequest) =>
-    Effect.map(
-      sendClusterCommand({
-        ...target,
-        command: "region",
-        arguments: { action: query, region },
-        timeoutMs: programLimits.regionRequestMs
-      }),
-      (response) => response as RegionResponse
-    )
-  const response = yield* send(action)
+export const run = Effect.fnUntraced(function* ({ action, region, ...flags }: RegionFlags) {
+  const send = yield* connectCommand(flags, RegionCommand)
+  const response = yield* send(action, { region })
   const hasClients = response.isBucketsOnly !== true
   yield* print(`${(hasClients ? doneText : bucketsDoneText)(action, region)}\n`)
   if (response.pinnedTopics !== undefined) yield* print(`${pinnedText(region, response.pinnedTopics)}\n`)
   if (response.writes !== undefined) yield* print(`${writesText(response.writes)}\n`)
   // The connections of a region with pinned topics never fall to zero.
-  if (hasClients && response.pinnedTopics === undefined) yield* follow(target, action, region)
+  if (hasClients && response.pinnedTopics === undefined) yield* follow(flags, action, region)
   if (action === "evacuate") yield* followCopies(send, region)
+  return yield* report({ region, drained: response.drained, isEvacuated: action === "evacuate" }, () => "")
 }, quietly)
 
 const doneText = (action: RegionAction, region: string): string => {
@@ -81,15 +65,14 @@ const waitText = ({ writes, of, ms }: WriteWait): string =>
   `${writes} of ${of} regions${ms === null ? "" : ` (${ms} ms from here)`}`
 
 /** Prints progress until the clients have moved, or until a time limit. */
-const follow = Effect.fnUntraced(function* (target: ClusterTarget, action: RegionAction, region: string) {
+const follow = Effect.fnUntraced(function* (flags: ClusterFlags, action: RegionAction, region: string) {
+  const send = yield* connectCommand(flags, StatusCommand, programLimits.statusRequestMs)
   const endMs = (yield* monotonicMs) + programLimits.regionFollowMs
   let printed = ""
   while ((yield* monotonicMs) < endMs) {
-    const response = yield* Effect.result(
-      sendClusterCommand({ ...target, command: "status", timeoutMs: programLimits.statusRequestMs })
-    )
+    const response = yield* Effect.result(send("show", {}))
     if (response._tag === "Success") {
-      const progress = progressOf(response.success as ClusterStatus, action, region)
+      const progress = progressOf(response.success, action, region)
       if (progress.text !== printed) yield* print(`${progress.text}\n`)
       printed = progress.text
       if (progress.isDone) return
@@ -129,13 +112,13 @@ export const progressOf = (
  * region in the meantime.
  */
 export const followCopies = Effect.fnUntraced(function* (
-  send: (query: RegionRequest) => Effect.Effect<RegionResponse, CommandFailed>,
+  send: Send<typeof RegionCommand, CommandFailed>,
   region: string
 ): Effect.fn.Return<void, CommandFailed> {
   let printed = ""
   let failures = 0
   while (true) {
-    const response = yield* Effect.result(send("watch"))
+    const response = yield* Effect.result(send("watch", { region }))
     if (response._tag === "Success") {
       failures = 0
       const { rest } = response.success

@@ -5,7 +5,7 @@ import { type ScrubFinding } from "#replication/scrub/bucket-scrub.ts"
 import { type BucketReport, type ScrubReport, type SetReport } from "#replication/scrub/full-scrub.ts"
 import { type FoundBucket, skipReasonOf } from "#replication/scrub/verdict.ts"
 import { programLimits } from "../../limits.ts"
-import { jsonText, textTable } from "../shared/output.ts"
+import { textTable } from "../shared/output.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 
 export interface ScrubFlags {
@@ -14,7 +14,6 @@ export interface ScrubFlags {
   readonly deep: boolean
   readonly deleteOrphans: boolean
   readonly set: string | undefined
-  readonly json: boolean
 }
 
 export interface Scrubbed {
@@ -170,10 +169,10 @@ const summaryOf = ({ sets }: ScrubReport): string => {
   return `${whole} of ${segments} segments have ${have}`
 }
 
-export const jsonOf = (scrubbed: Scrubbed): string => {
+export const jsonOf = (scrubbed: Scrubbed) => {
   const { report, findings, flags } = scrubbed
   const { unresolved, repaired } = findings
-  const body = {
+  return {
     dryRun: flags.dryRun,
     deep: flags.deep,
     orphansLookedFor: report.isListed,
@@ -192,5 +191,4 @@ export const jsonOf = (scrubbed: Scrubbed): string => {
     findings: [...unresolved.named(), ...repaired.named()],
     findingsUnnamed: unresolved.unnamed + repaired.unnamed
   }
-  return jsonText(body)
 }

@@ -6,21 +6,21 @@
  * are running. It can be stopped at any time and run again. It skips a bucket that has no identity object, because that
  * bucket may be a volume that is not mounted. A dry run changes nothing.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { failureOf } from "#replication/scrub/verdict.ts"
-import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
+import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { openToRead } from "../metadata/metadata.ts"
 import { openAll } from "../shared/offline-buckets.ts"
 import { openLog } from "../shared/offline-log.ts"
-import { print, quietly } from "../shared/output.ts"
+import { quietly, report } from "../shared/output.ts"
 import { jsonOf, reportOf, type ScrubFlags } from "./report.ts"
 import { scrubOpened } from "./scrub-opened.ts"
 
-export const run = Effect.fnUntraced(function* (flags: ScrubFlags): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
+export const run = Effect.fnUntraced(function* (flags: ScrubFlags) {
   const declared = yield* readTopology(flags.config)
   // Only the log knows which local sets are in use.
   if (regionOfLocalSet(flags.set ?? "") === undefined) yield* setsOf(declared, flags.set)
@@ -30,9 +30,7 @@ export const run = Effect.fnUntraced(function* (flags: ScrubFlags): Effect.fn.Re
   const sets = yield* setsOf(topology, flags.set)
   const buckets = yield* openAll(topology, log, flags.dryRun)
   const scrubbed = yield* scrubOpened({ flags, topology, sets, log, buckets })
-  yield* print(flags.json ? jsonOf(scrubbed) : reportOf(scrubbed))
-  const problem = failureOf(scrubbed.report, buckets)
-  if (problem !== undefined) return yield* failed(problem)
+  return yield* report(jsonOf(scrubbed), () => reportOf(scrubbed), failureOf(scrubbed.report, buckets))
 }, quietly)
 
 const setsOf = (

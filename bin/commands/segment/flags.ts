@@ -1,19 +1,16 @@
 /** The flags and help of `meridian segment`. */
-import { Argument, Command } from "effect/cli"
-import { command, lazily, toggle } from "../shared/common-flags.ts"
+import { command, commandGroup } from "../shared/command.ts"
+import { argument, toggle } from "../shared/common-flags.ts"
 
-const segmentInspect = command(
-  "inspect",
-  "Shows the contents of a segment, and validates it",
-  {
-    file: Argument.String("file").pipe(Argument.withDescription("Segment file, as it is stored in a bucket")),
-    records: toggle("records", "Show every record"),
-    json: toggle("json", "Print JSON")
+const inspect = command("inspect", {
+  summary: "Shows the contents of a segment, and validates it",
+  changes: "nothing",
+  examples: ["meridian segment inspect downloaded-segment --records"],
+  flags: {
+    file: argument("file", "Segment file, as it is stored in a bucket"),
+    records: toggle("records", "Show every record")
   },
-  (options) => lazily(async () => (await import("./inspect.ts")).run(options))
-)
+  run: async (flags) => (await import("./inspect.ts")).run(flags)
+})
 
-export const segment = Command.make("segment").pipe(
-  Command.withDescription("Inspects segments, the objects that contain the records"),
-  Command.withSubcommands([segmentInspect])
-)
+export const segment = commandGroup("segment", "Inspects segments, the objects that contain the records", [inspect])

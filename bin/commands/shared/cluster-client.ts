@@ -5,9 +5,10 @@
  * its region is down, the command is also sent to the next address. Several agents may thus run a command, so every
  * command must be idempotent.
  */
-import { Effect, type Scope } from "effect"
+import { Effect, Schema, type Scope } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
+import { type Command, requestOf, type Send, UNKNOWN_ACTION } from "#core/agent/cluster-commands.ts"
 import { type Address, addressText, parseAddress } from "#core/client/address-book.ts"
 import { type ClientError } from "#core/client/client-error.ts"
 import { connect } from "#core/client/connection.ts"
@@ -46,7 +47,7 @@ export interface ClusterFlags {
 }
 
 /** The addresses of a cluster, and how to authenticate with it. */
-export interface ClusterTarget {
+interface ClusterTarget {
   readonly addresses: ReadonlyArray<Address>
   readonly security?: ClientSecurity | undefined
 }
@@ -68,59 +69,69 @@ export const readCommandSecurity = (
         (module) => module.readCommandConfig(file)
       )
 
-export interface ClusterRequest extends ClusterTarget {
+/**
+ * Returns the function that sends the command's requests to the cluster that the flags name. `timeoutMs` overrides the
+ * declared timeouts.
+ */
+export const connectCommand = <C extends Command>(flags: ClusterFlags, command: C, timeoutMs?: number) =>
+  Effect.map(readClusterTarget(flags), (target): Send<C, CommandFailed> => (name, args) => {
+    const { action, ...request } = requestOf(command, name)
+    const sent = {
+      ...request,
+      ...target,
+      arguments: Object.assign({ action }, args),
+      timeoutMs: timeoutMs ?? request.timeoutMs
+    }
+    return Effect.filterOrFail(sendClusterCommand(sent), Schema.is(request.result), () =>
+      failed("the agent's response has an unknown form: use the same version of this program as the agents")
+    )
+  })
+
+interface ClusterRequest extends ClusterTarget {
   readonly command: string
-  readonly arguments?: Readonly<Record<string, unknown>>
+  readonly arguments?: object
   /** The timeout for each address. */
   readonly timeoutMs: number
 }
 
 /**
- * Returns the command's parsed JSON result. Fails with exit code 2 if the agent rejects the arguments or denies access.
+ * Returns the command's parsed JSON result, or undefined if it is not JSON. Fails with exit code 2 if the agent rejects
+ * the arguments or denies access.
  */
 export const sendClusterCommand = Effect.fnUntraced(function* (
   request: ClusterRequest
 ): Effect.fn.Return<unknown, CommandFailed> {
-  const failures: Array<AgentFailure> = []
-  const unanswered = new Set<Address>()
+  const unsuccessful: Attempts = new Map()
   let hasResponse = false
   const attempts = request.addresses.map((address) =>
-    sendToAgent(request, address, () => unanswered.add(address)).pipe(
+    sendToAgent(request, address, unsuccessful).pipe(
       Effect.flatMap((response) => {
+        const { errorCode, errorMessage } = response
         hasResponse = true
-        unanswered.delete(address)
-        if (FINAL.has(response.errorCode)) return Effect.succeed(response)
-        const report = response.errorMessage ?? `error ${response.errorCode}`
-        return Effect.fail<Failure>({ why: `reports: ${report}`, mayHaveRun: report.includes(UNFINISHED) })
+        unsuccessful.delete(address)
+        if (FINAL.has(errorCode)) return Effect.succeed(response)
+        const why = `reports: ${errorMessage ?? `error ${errorCode}`}`
+        return Effect.fail<Failure>({ why, mayHaveRun: errorCode === errorCodes.REQUEST_TIMED_OUT })
       }),
-      Effect.tapError((failure) =>
-        Effect.sync(() => {
-          unanswered.delete(address)
-          failures.push({ address, ...failure })
-        })
-      )
+      Effect.tapError((failure) => Effect.sync(() => unsuccessful.set(address, failure)))
     )
   )
+  const failures = () => Array.from(unsuccessful, ([address, failure]) => ({ address, ...failure }))
   const { errorCode, errorMessage, result } = yield* Effect.mapError(
     firstSuccess(attempts, programLimits.commandNextAgentMs),
-    () => failed(hasResponse ? failuresText(failures) : noResponseText(request.addresses, failures))
+    () => failed(hasResponse ? failuresText(failures()) : noResponseText(request.addresses, failures()))
   )
   if (errorCode === errorCodes.INVALID_REQUEST || errorCode === errorCodes.POLICY_VIOLATION) {
     // The refusal may be the result of an earlier attempt that has succeeded.
-    const earlier = [
-      ...failures.filter(({ mayHaveRun }) => mayHaveRun),
-      ...Array.from(unanswered, (address) => ({ address, why: "has not responded", mayHaveRun: true }))
-    ]
-    const refusal = errorMessage ?? "the agent refused the command"
+    const earlier = failures().filter(({ mayHaveRun }) => mayHaveRun)
+    const message = errorMessage ?? "the agent refused the command"
+    const refusal = message.startsWith(UNKNOWN_ACTION) ? OLDER_AGENT : message
     return yield* invalid(earlier.length === 0 ? refusal : `${refusal}\nBefore that, ${failuresText(earlier)}`)
   }
   if (errorCode === errorCodes.CLUSTER_AUTHORIZATION_FAILED) {
     return yield* invalid(`${errorMessage ?? "not authorized"} (--command-config sets the user)`)
   }
-  const response = parseJson(new TextDecoder().decode(result))
-  if (response === undefined)
-    return yield* failed("the agent's response is not JSON: the agent may run another version")
-  return response
+  return parseJson(new TextDecoder().decode(result))
 })
 
 interface Failure {
@@ -133,10 +144,12 @@ interface AgentFailure extends Failure {
   readonly address: Address
 }
 
+/** The attempts that have failed, and those that have sent the command and are waiting for the response. */
+type Attempts = Map<Address, Failure>
+
 const UNREACHABLE = "cannot be reached"
 
-/** An agent reports the timeout of a command with these words, because the timeout has no error code of its own. */
-const UNFINISHED = "did not finish within"
+const OLDER_AGENT = "the agent runs an older version, which does not know this request: upgrade the agents first"
 
 const UNKNOWN_OUTCOME =
   "If the command makes a change, it may have taken effect: check the result or run it again, with a running agent in --bootstrap-server"
@@ -171,29 +184,29 @@ const FINAL: ReadonlySet<number> = new Set([
   errorCodes.CLUSTER_AUTHORIZATION_FAILED
 ])
 
-const sendToAgent = (request: ClusterRequest, address: Address, onSend: () => void) =>
-  Effect.suspend(() => {
-    const { command, arguments: args = {}, timeoutMs, security } = request
-    let mayHaveRun = false
-    return Effect.gen(function* () {
-      const connection = yield* Effect.mapError(connectTo(request, address), (error): Failure => ({
-        why: connectText(error, security)
-      }))
-      mayHaveRun = true
-      onSend()
-      return yield* Effect.catch(
-        connection.request(ClusterCommand, 0, { command, arguments: JSON.stringify(args) }),
-        (error) => Effect.flatMap(diagnose(request, address, error), Effect.fail)
-      )
-    }).pipe(
-      Effect.scoped,
-      Effect.provide(TcpConnector.layer),
-      Effect.timeoutOrElse({
-        duration: timeoutMs,
-        orElse: () => Effect.fail<Failure>({ why: `does not respond within ${timeoutMs / 1_000} s`, mayHaveRun })
-      })
+const sendToAgent = (request: ClusterRequest, address: Address, attempts: Attempts) =>
+  Effect.gen(function* () {
+    const { command, arguments: args = {}, security } = request
+    const connection = yield* Effect.mapError(connectTo(request, address), (error): Failure => ({
+      why: connectText(error, security)
+    }))
+    attempts.set(address, { why: "has not responded", mayHaveRun: true })
+    return yield* Effect.catch(
+      connection.request(ClusterCommand, 0, { command, arguments: JSON.stringify(args) }),
+      (error) => Effect.flatMap(diagnose(request, address, error), Effect.fail)
     )
-  })
+  }).pipe(
+    Effect.scoped,
+    Effect.provide(TcpConnector.layer),
+    Effect.timeoutOrElse({
+      duration: request.timeoutMs,
+      orElse: () =>
+        Effect.fail<Failure>({
+          ...attempts.get(address),
+          why: `does not respond within ${request.timeoutMs / 1_000} s`
+        })
+    })
+  )
 
 const connectTo = ({ security, timeoutMs }: ClusterRequest, address: Address) =>
   connect({ ...address, security, clientId: "meridian", requestTimeoutMs: timeoutMs, requestTimeoutMaxMs: timeoutMs })

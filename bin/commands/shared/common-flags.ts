@@ -1,35 +1,7 @@
-/** The flags that several commands share, and the helpers that load and run a command's module. */
+/** The flags that several commands share. */
 import { Effect, Option } from "effect"
-import { Command, Flag, GlobalFlag } from "effect/cli"
+import { Argument, Flag, GlobalFlag } from "effect/cli"
 import { PORT_MAX } from "#core/model/host.ts"
-import { type CommandFailed } from "../../process/command-failed.ts"
-
-/** Records whether the current command runs until it is stopped, which determines its exit code. */
-export const running = { untilStopped: false }
-
-/** Defines a command that has flags or arguments. */
-export const command = <Name extends string, const Config extends Command.Command.Config, E, R>(
-  name: Name,
-  description: string,
-  flags: Config,
-  handler: (flags: Command.Command.Config.Infer<Config>) => Effect.Effect<void, E, R>
-) => Command.make(name, flags, handler).pipe(Command.withDescription(description))
-
-/** Calls `load`, which imports the command's module, and runs the effect that it returns. */
-export const lazily = (load: () => Promise<Effect.Effect<void, CommandFailed>>): Effect.Effect<void, CommandFailed> =>
-  Effect.flatten(
-    Effect.promise(() => {
-      // Source maps are enabled only now, because they would slow down the start.
-      process.setSourceMapsEnabled(true)
-      return load()
-    })
-  )
-
-export const untilStopped = <E>(effect: Effect.Effect<void, E>): Effect.Effect<void, E> =>
-  Effect.suspend(() => {
-    running.untilStopped = true
-    return effect
-  })
 
 export const PLAYGROUND_SERVERS = "127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292"
 
@@ -67,6 +39,50 @@ export const defaulted = <A>(flag: Flag.Flag<A>, value: NoInfer<A>, description:
 export const repeated = (name: string, form: string, description: string) =>
   text(name).pipe(Flag.withMetavar(form), Flag.atLeast(0), Flag.withDescription(description))
 
+export const argument = (name: string, description: string) =>
+  Argument.String(name).pipe(Argument.withDescription(description))
+
+/** Keeps a released flag working after `replacement` has superseded it. If both are given, the older one applies. */
+export const olderSpelling = <A>(flag: Flag.Flag<A>, replacement: string) =>
+  optional(flag, `Older spelling of --${replacement}`)
+
+const UNITS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
+
+/** Writes a duration as a flag accepts it, in the largest unit that is exact. */
+export const durationFlagText = (ms: number): string => {
+  const [unit, unitMs] = Object.entries(UNITS).find(([, each]) => ms % each === 0)!
+  return `${ms / unitMs}${unit}`
+}
+
+/** A duration with a unit, such as `20s` or `24h`, and inclusive limits. Its value is in milliseconds. */
+export const duration = (name: string, minMs: number, maxMs: number) =>
+  Flag.String(name).pipe(
+    Flag.withMetavar("DURATION"),
+    Flag.filterMap(
+      (written) => {
+        const [, digits, unit = ""] = /^(\d+)(ms|s|m|h|d)$/.exec(written) ?? []
+        const ms = Number(digits) * (UNITS[unit] ?? 0)
+        return ms >= minMs && ms <= maxMs ? Option.some(ms) : Option.none()
+      },
+      () =>
+        `a whole number with the unit ms, s, m, h or d, from ${durationFlagText(minMs)} to ${durationFlagText(maxMs)}`
+    )
+  )
+
+/** A flag that selects topics. `what` completes its description. */
+export const topicPatterns = (name: string, countMin: number, what: string) =>
+  text(name).pipe(
+    Flag.withMetavar("PATTERN"),
+    Flag.atLeast(countMin),
+    Flag.map((lists) => lists.flatMap((list) => list.split(","))),
+    Flag.withDescription(
+      `Name, or pattern with * and ?, of the topics ${what}; may be repeated, or separated by commas`
+    )
+  )
+
+/** `shown` says what the dry run shows. */
+export const dryRun = (shown: string) => toggle("dry-run", `Show ${shown}, without changing anything`)
+
 export const logFormat = defaulted(
   Flag.Literals("log-format", ["pretty", "json"]),
   "pretty",
@@ -75,22 +91,23 @@ export const logFormat = defaulted(
 
 export const logLevel = Effect.map(GlobalFlag.LogLevel, (level) => Option.getOrElse(level, () => "Info" as const))
 
-export const config = optional(
-  text("config"),
-  "Topology file, the same for all agents (default: the text of MERIDIAN_TOPOLOGY)"
-)
+export const topologyFile = (description: string) =>
+  optional(text("config").pipe(Flag.withMetavar("FILE")), description)
+
+export const config = topologyFile("Topology file, the same for all agents (default: the text of MERIDIAN_TOPOLOGY)")
 
 /** `--bootstrap-server` without its default, for a command that must know whether the flag was given. */
 export const bootstrapServerGiven = text("bootstrap-server").pipe(
+  Flag.withMetavar("LIST"),
   Flag.withDescription(
     `Comma-separated Kafka addresses of agents; the first one that responds is used (default: ${PLAYGROUND_SERVERS})`
   )
 )
 
-export const bootstrapServer = bootstrapServerGiven.pipe(Flag.withDefault(PLAYGROUND_SERVERS))
+const bootstrapServer = bootstrapServerGiven.pipe(Flag.withDefault(PLAYGROUND_SERVERS))
 
 export const commandConfig = optional(
-  text("command-config"),
+  text("command-config").pipe(Flag.withMetavar("FILE")),
   "Properties file of a Kafka client, with security.protocol, ssl.* and sasl.* (default: PLAINTEXT)"
 )
 

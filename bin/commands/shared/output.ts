@@ -1,24 +1,49 @@
 /** Helpers for writing a command's results to standard output, without log events. */
-import { Effect, Logger, type Scope } from "effect"
+import { Context, Effect, Logger, type Scope } from "effect"
 import { escapeInvisible } from "#core/model/text/user-text.ts"
-import { type CommandFailed } from "../../process/command-failed.ts"
+import { type CommandFailed, failed } from "../../process/command-failed.ts"
 
 /** Runs a command without a logger, because its result contains everything that the user needs. */
 export const quietly = <A>(command: Effect.Effect<A, CommandFailed, Scope.Scope>): Effect.Effect<A, CommandFailed> =>
   command.pipe(Effect.scoped, Effect.provide(Logger.layer([])))
 
+/** Whether the command was given `--json`. */
+export const WantsJson = Context.Reference<boolean>("meridian/bin/commands/WantsJson", { defaultValue: () => false })
+
 /**
- * Prints the text with its invisible characters escaped, even if the text is JSON. Completes only after the text is
+ * Writes the text with its invisible characters escaped, even if the text is JSON. Completes only after the text is
  * written, because a process that exits earlier would truncate its output in a pipe.
  */
+const write = (stream: NodeJS.WriteStream, text: string): Effect.Effect<void> =>
+  Effect.callback((resume) => void stream.write(escapeInvisible(text), () => resume(Effect.void)))
+
+/** Prints text for a person. With `--json` it goes to standard error, so that standard output has only the result. */
 export const print = (text: string): Effect.Effect<void> =>
-  Effect.callback((resume) => void process.stdout.write(escapeInvisible(text), () => resume(Effect.void)))
+  WantsJson.use((wantsJson) => write(wantsJson ? process.stderr : process.stdout, text))
+
+export const jsonText = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`
+
+/** Only `report` returns this value, so a command that forgets its `--json` does not compile. */
+export type Reported = "reported"
+
+const reporter =
+  (jsonOf: (result: unknown) => string) =>
+  <A>(result: A, textOf: (result: A) => string, problem?: string): Effect.Effect<Reported, CommandFailed> =>
+    WantsJson.use((wantsJson) => write(process.stdout, wantsJson ? jsonOf(result) : textOf(result))).pipe(
+      Effect.andThen(problem === undefined ? Effect.succeed("reported" as const) : failed(problem))
+    )
+
+/** Prints a command's result as text or as JSON. If there is a `problem`, the command then fails with exit code 1. */
+export const report = reporter(jsonText)
+
+/** Like `report`, for the commands whose JSON has always been one line. */
+export const reportOnOneLine = reporter((result) => `${JSON.stringify(result)}\n`)
+
+/** Returns the last line of a dry run's text, or nothing for a real run. */
+export const dryRunNote = (isDryRun: boolean): string => (isDryRun ? "nothing was changed (--dry-run)\n" : "")
 
 /** Escapes text from stores, databases and other programs, so that it cannot control the terminal. */
 export const printable = (text: string): string => escapeInvisible(text.replace(/\p{Cc}+/gu, " "))
-
-/** Formats a value as the output of `--json`. */
-export const jsonText = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`
 
 /** A longer cell does not widen its column. It is printed in full, and shifts only the rest of its own row. */
 const COLUMN_WIDTH_MAX = 64

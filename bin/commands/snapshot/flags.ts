@@ -1,56 +1,75 @@
 /** The flags and help of `meridian snapshot`. */
-import { Argument, Command } from "effect/cli"
 import { logLimits } from "#core/log/limits.ts"
-import { clusterFlags, command, defaulted, lazily, repeated, text, toggle } from "../shared/common-flags.ts"
-import { durationFlagText } from "../shared/duration.ts"
+import { command, commandGroup } from "../shared/command.ts"
+import {
+  argument,
+  clusterFlags,
+  defaulted,
+  dryRun,
+  duration,
+  durationFlagText,
+  toggle,
+  topicPatterns
+} from "../shared/common-flags.ts"
 
 const load = () => import("./snapshot.ts")
 
-const name = Argument.String("name").pipe(Argument.withDescription("Name of the snapshot"))
-const json = toggle("json", "Print JSON")
+const name = argument("name", "Name of the snapshot")
 const spark = toggle("spark", "Print the options of Spark's Kafka source, as a JSON object")
 
-const duration = (flag: string, description: string, defaultMs: number, maxMs: number) => {
-  const value = durationFlagText(defaultMs)
-  return defaulted(text(flag), value, `${description} (default ${value}, at most ${durationFlagText(maxMs)})`)
-}
+const time = (flag: string, description: string, defaultMs: number, maxMs: number) =>
+  defaulted(
+    duration(flag, 1_000, maxMs),
+    defaultMs,
+    `${description} (default ${durationFlagText(defaultMs)}, at most ${durationFlagText(maxMs)})`
+  )
 
-const create = command(
-  "create",
-  "Records the offsets of topics at one point of the log, and keeps their records until the snapshot expires",
-  {
+const create = command("create", {
+  summary: "Records the offsets of topics at one point of the log, and keeps their records until the snapshot expires",
+  changes: "reversibly",
+  examples: ["meridian snapshot create nightly --topic orders,payments --ttl 24h"],
+  flags: {
     name,
-    topics: repeated("topic", "NAME", "Topic to include; may be repeated, or be a comma-separated list"),
-    ttl: duration("ttl", "Time until the expiry", logLimits.snapshotTtlMsDefault, logLimits.snapshotTtlMsMax),
-    wait: duration(
+    topics: topicPatterns("topic", 0, "to include"),
+    ttlMs: time("ttl", "Time until the expiry", logLimits.snapshotTtlMsDefault, logLimits.snapshotTtlMsMax),
+    waitMs: time(
       "wait",
       "Time for which new transactions may be held back, so that the open ones can end",
       logLimits.snapshotWaitMsDefault,
       logLimits.snapshotWaitMsMax
     ),
-    json,
     spark,
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await load()).create(flags))
-)
+  run: async (flags) => (await load()).create(flags)
+})
 
-const list = command("list", "Lists the snapshots", { json, ...clusterFlags }, (flags) =>
-  lazily(async () => (await load()).list(flags))
-)
+const list = command("list", {
+  summary: "Lists the snapshots",
+  changes: "nothing",
+  examples: ["meridian snapshot list"],
+  flags: clusterFlags,
+  run: async (flags) => (await load()).list(flags)
+})
 
-const show = command("show", "Shows the offset ranges of a snapshot", { name, json, spark, ...clusterFlags }, (flags) =>
-  lazily(async () => (await load()).show(flags))
-)
+const show = command("show", {
+  summary: "Shows the offset ranges of a snapshot",
+  changes: "nothing",
+  examples: ["meridian snapshot show nightly --spark"],
+  flags: { name, spark, ...clusterFlags },
+  run: async (flags) => (await load()).show(flags)
+})
 
-const remove = command(
-  "delete",
-  "Deletes a snapshot, so that retention and compaction continue",
-  { name, ...clusterFlags },
-  (flags) => lazily(async () => (await load()).remove(flags))
-)
+const remove = command("delete", {
+  summary: "Deletes a snapshot, so that retention and compaction continue",
+  changes: "irreversibly",
+  examples: ["meridian snapshot delete nightly"],
+  flags: { name, dryRun: dryRun("whether the snapshot exists"), ...clusterFlags },
+  run: async (flags) => (await load()).remove(flags)
+})
 
-export const snapshot = Command.make("snapshot").pipe(
-  Command.withDescription("Manages snapshots, which are offset ranges that batch jobs can read repeatedly"),
-  Command.withSubcommands([create, list, show, remove])
+export const snapshot = commandGroup(
+  "snapshot",
+  "Manages snapshots, which are offset ranges that batch jobs can read repeatedly",
+  [create, list, show, remove]
 )

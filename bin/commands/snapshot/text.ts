@@ -1,7 +1,11 @@
 /** Formats the output of `meridian snapshot` [pure]. */
 import { firstItemsText, isoSeconds, plural } from "#core/model/text/formatting.ts"
-import { type WaitedFor } from "#replication/snapshots/create-snapshot.ts"
-import { type SnapshotRanges, type SnapshotSummary, type TopicRanges } from "#replication/snapshots/snapshot-report.ts"
+import {
+  type SnapshotRanges,
+  type SnapshotSummary,
+  type TopicRanges,
+  type WaitedFor
+} from "#replication/snapshots/snapshot-requests.ts"
 import { linesText, printable, textTable } from "../shared/output.ts"
 
 const timeText = (time: string): string => isoSeconds(Date.parse(time))

@@ -7,7 +7,7 @@ import {
   type MergeLimit,
   type PlacementStorage,
   type StorageStatus
-} from "#replication/garbage-collection/storage-command.ts"
+} from "#replication/garbage-collection/storage-requests.ts"
 import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
 import { type MoveProgress } from "#replication/move/move-progress.ts"
 import { linesText, textTable } from "../shared/output.ts"

@@ -1,20 +1,23 @@
-/** The requests of `meridian topic create`. The simulation sends them too. */
+/** The requests of `meridian topic` that use Kafka's admin API. The simulation sends them too. */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { ClusterError } from "#core/client/cluster-error.ts"
 import { topicConfigs } from "#core/client/admin/topic-configs.ts"
 import { createTopic } from "#core/client/admin/topics.ts"
-import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { placementOf, placementText } from "#core/model/topic-placement.ts"
 import { programLimits } from "../../limits.ts"
 
-/** An existing topic is left unchanged, so this function reads the placement back and returns it. */
+/** An existing topic is left unchanged, so this function reads the configs back and returns them. */
 export const createWithPlacement = Effect.fnUntraced(function* (
   cluster: Cluster,
-  { name, partitions, placement }: { readonly name: string; readonly partitions: number; readonly placement: string }
-): Effect.fn.Return<string, ClusterError> {
-  const timeoutMs = programLimits.topicCommandMs
-  yield* createTopic(cluster, { name, partitions, configs: { [PLACEMENT_CONFIG]: placement } }, timeoutMs)
-  const configs = (yield* topicConfigs(cluster, [name], timeoutMs)).get(name) ?? []
-  if (configs instanceof ClusterError) return yield* configs
-  return configs.find((config) => config.name === PLACEMENT_CONFIG)?.value ?? "quorum"
+  topic: Parameters<typeof createTopic>[1]
+) {
+  const outcome = yield* createTopic(cluster, topic, programLimits.topicCommandMs)
+  const configs = new Map((yield* readConfigs(cluster, topic.name)).map(({ name, value }) => [name, value ?? ""]))
+  return { existed: outcome === "existed", placement: placementText(placementOf(configs)), configs }
+})
+
+export const readConfigs = Effect.fnUntraced(function* (cluster: Cluster, name: string) {
+  const configs = (yield* topicConfigs(cluster, [name], programLimits.topicCommandMs)).get(name) ?? []
+  return configs instanceof ClusterError ? yield* configs : configs
 })

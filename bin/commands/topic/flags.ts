@@ -1,20 +1,40 @@
 /** The flags and help of `meridian topic`. */
-import { Argument, Command, Flag } from "effect/cli"
-import { clusterFlags, command, integerIn, lazily, optional, text } from "../shared/common-flags.ts"
+import { command, commandGroup } from "../shared/command.ts"
+import { argument, clusterFlags, integerIn, optional, repeated, text, toggle } from "../shared/common-flags.ts"
 
-const create = command(
-  "create",
-  "Creates a topic that has its placement from the start",
-  {
-    name: Argument.String("name").pipe(Argument.withDescription("Name of the topic")),
-    placement: text("placement").pipe(Flag.withDescription("quorum, async or local:REGION")),
+const load = () => import("./topic.ts")
+
+const name = argument("name", "Name of the topic")
+
+const create = command("create", {
+  summary: "Creates a topic that has its placement from the start; safe to repeat",
+  changes: "reversibly",
+  examples: [
+    "meridian topic create patients --region eu-west-1 --partitions 12",
+    "meridian topic create clicks --placement async --topic-config retention.ms=86400000"
+  ],
+  flags: {
+    name,
     partitions: optional(integerIn("partitions", 1, 2 ** 31 - 1), "Number of partitions (default: num.partitions)"),
+    placement: optional(text("placement"), "quorum, async or local:REGION (default: meridian.default.placement)"),
+    region: optional(text("region"), "Region to pin the topic to; the same as --placement local:REGION"),
+    inline: toggle("inline", "Write small batches through the commit log, which lowers their latency"),
+    topicConfigs: repeated("topic-config", "NAME=VALUE", "Another config of the topic; may be repeated"),
     ...clusterFlags
   },
-  (flags) => lazily(async () => (await import("./topic.ts")).create(flags))
-)
+  run: async (flags) => (await load()).create(flags)
+})
 
-export const topic = Command.make("topic").pipe(
-  Command.withDescription("Creates topics with a placement, which kafka-topics.sh cannot do"),
-  Command.withSubcommands([create])
+const describe = command("describe", {
+  summary: "Shows a topic's placement, its state, where its records are during a move, and its configs",
+  changes: "nothing",
+  examples: ["meridian topic describe patients"],
+  flags: { name, allConfigs: toggle("all-configs", "Also show the configs that the topic inherits"), ...clusterFlags },
+  run: async (flags) => (await load()).describe(flags)
+})
+
+export const topic = commandGroup(
+  "topic",
+  "Creates and describes topics with their placement, which kafka-topics.sh does not know",
+  [create, describe]
 )

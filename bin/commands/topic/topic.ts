@@ -1,41 +1,101 @@
-/** `meridian topic create`. It uses Kafka's admin API, so the usual checks and permissions apply. */
+/**
+ * `meridian topic create` and `describe`. They set and read configs with Kafka's admin API, so the usual checks and
+ * permissions apply.
+ */
 import { Effect } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
-import { makeCluster } from "#core/client/cluster.ts"
-import { parsePlacement, PLACEMENT_CONFIG, placementText } from "#core/model/topic-placement.ts"
+import { type Cluster, makeCluster } from "#core/client/cluster.ts"
+import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { TopicCommand } from "#replication/topics/topic-requests.ts"
 import { failed, invalid } from "../../process/command-failed.ts"
-import { type ClusterFlags, readClusterTarget } from "../shared/cluster-client.ts"
+import { type ClusterFlags, connectCommand, readClusterTarget } from "../shared/cluster-client.ts"
 import { failureText } from "../shared/failure-text.ts"
-import { print, quietly } from "../shared/output.ts"
-import { createWithPlacement } from "./create-with-placement.ts"
+import { quietly, report } from "../shared/output.ts"
+import { createWithPlacement, readConfigs } from "./create-with-placement.ts"
+import { descriptionText } from "./text.ts"
 
 interface CreateFlags extends ClusterFlags {
   readonly name: string
-  readonly placement: string
   readonly partitions: number | undefined
+  readonly placement: string | undefined
+  readonly region: string | undefined
+  readonly inline: boolean
+  /** Each item has the form `NAME=VALUE`. */
+  readonly topicConfigs: ReadonlyArray<string>
 }
 
 const CLUSTER_DEFAULT = -1
 
-export const create = Effect.fnUntraced(
-  function* (flags: CreateFlags) {
-    const { name, partitions = CLUSTER_DEFAULT } = flags
-    const parsed = parsePlacement(flags.placement)
-    if (parsed === undefined) return yield* invalid("--placement: must be quorum, async or local:REGION")
-    const placement = placementText(parsed)
+/** The command succeeds for an existing topic that has everything that the flags ask for. */
+export const create = Effect.fnUntraced(function* (flags: CreateFlags) {
+  const { name, partitions = CLUSTER_DEFAULT } = flags
+  const wanted = configsOf(flags)
+  if (typeof wanted === "string") return yield* invalid(wanted)
+  const { existed, placement, configs } = yield* withAdmin(flags, (cluster) =>
+    createWithPlacement(cluster, { name, partitions, configs: Object.fromEntries(wanted) })
+  )
+  const differences = [...wanted]
+    .filter(([config, value]) => (existed || config === PLACEMENT_CONFIG) && configs.get(config) !== value)
+    .map(([config]) => `${config}=${configs.get(config)}`)
+  if (existed && partitions !== CLUSTER_DEFAULT) {
+    const view = yield* withAdmin(flags, (cluster) => cluster.viewAfter(0, name))
+    // The count is 0 for a user who may not describe the topic.
+    const count = view.topics.get(name)?.leaders.length ?? 0
+    if (count > 0 && count !== partitions) differences.push(`${count} partitions`)
+  }
+  if (differences.length > 0) {
+    const fix = "choose another name, or change the topic with Kafka's tools"
+    return yield* invalid(`topic ${name} already exists with ${differences.join(", ")}: ${fix}`)
+  }
+  const outcome = `${existed ? "already exists" : "is created"} with the placement ${placement}`
+  const result = { name, existed, placement, isInline: isInline(configs) }
+  return yield* report(result, () => `topic ${name} ${outcome}${result.isInline ? " and inline writes" : ""}\n`)
+})
+
+/** Returns the configs that the flags set. */
+const configsOf = ({
+  placement,
+  region,
+  inline,
+  topicConfigs
+}: CreateFlags): OrProblem<ReadonlyMap<string, string>> => {
+  if (region !== undefined && ![undefined, "local", `local:${region}`].includes(placement))
+    return `--region pins the topic, so it excludes --placement ${placement}: give only one of them`
+  const chosen = region === undefined ? placement?.trim() : `local:${region}`
+  if (chosen !== undefined && parsePlacement(chosen) === undefined)
+    return "--placement: must be quorum, async or local:REGION"
+  const configs = new Map<string, string>()
+  if (chosen !== undefined) configs.set(PLACEMENT_CONFIG, chosen)
+  if (inline) configs.set(INLINE_CONFIG, "true")
+  for (const written of topicConfigs) {
+    const [, config, value = ""] = /^([^=]+)=(.*)$/s.exec(written) ?? []
+    if (config === undefined) return `--topic-config ${written}: write NAME=VALUE, such as retention.ms=86400000`
+    if (configs.has(config)) return `--topic-config ${written}: another flag also sets ${config}: remove one of them`
+    configs.set(config, value.trim())
+  }
+  return configs
+}
+
+export const describe = Effect.fnUntraced(function* (
+  flags: ClusterFlags & { readonly name: string; readonly allConfigs: boolean }
+) {
+  const { name, allConfigs } = flags
+  const send = yield* connectCommand(flags, TopicCommand)
+  const topic = yield* send("describe", { name })
+  const all = yield* withAdmin(flags, (cluster) => readConfigs(cluster, name))
+  const configs = all.filter(({ from }) => allConfigs || from === "topic")
+  return yield* report({ ...topic, configs }, () => descriptionText(topic, configs))
+}, quietly)
+
+const withAdmin = Effect.fnUntraced(
+  function* <A>(flags: ClusterFlags, use: (cluster: Cluster) => Effect.Effect<A, ClusterError>) {
     const { addresses: bootstrap, security } = yield* readClusterTarget(flags)
-    const cluster = yield* makeCluster({ bootstrap, security, clientId: "meridian" })
-    const actual = yield* createWithPlacement(cluster, { name, partitions, placement })
-    if (actual !== placement) {
-      return yield* invalid(
-        `topic ${name} already exists with the placement ${actual}: choose another name, or change its ${PLACEMENT_CONFIG}`
-      )
-    }
-    yield* print(`topic ${name} has the placement ${placement}\n`)
+    return yield* Effect.mapError(use(yield* makeCluster({ bootstrap, security, clientId: "meridian" })), (error) =>
+      (error.reason === "Refused" ? invalid : failed)(`${error.operation}: ${failureText(error)}`)
+    )
   },
-  Effect.catchTag("ClusterError", (error) =>
-    (error.reason === "Refused" ? invalid : failed)(`${error.operation}: ${failureText(error)}`)
-  ),
   Effect.provide(TcpConnector.layer),
   quietly
 )

@@ -3,7 +3,6 @@ import { Clock, Effect } from "effect"
 import { plural } from "#core/model/text/formatting.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { topologyWarnings } from "#regions/topology/warnings.ts"
-import { type CommandFailed } from "../../process/command-failed.ts"
 import { readTopologyStrictly } from "../../process/topology-file.ts"
 import { sourceName, type TopologySource } from "../../process/topology-source.ts"
 import { checkCredentials } from "../../security/agent-credentials.ts"
@@ -11,6 +10,7 @@ import { expiryWarnings, nameOf } from "../../security/certificate-check.ts"
 import { loadCertificate } from "../../security/certificate-files.ts"
 import { openKeySet } from "../../security/key-set.ts"
 import { readFirstPassword } from "../../security/user-password.ts"
+import { report } from "../shared/output.ts"
 
 /** Describes the listeners' certificate. Fails if an agent on this machine could not start with it. */
 const describeCertificate = Effect.fnUntraced(function* ({ security: { tls } }: Topology) {
@@ -28,18 +28,24 @@ const describeCertificate = Effect.fnUntraced(function* ({ security: { tls } }: 
   ]
 })
 
-export const check = Effect.fnUntraced(function* (source: TopologySource): Effect.fn.Return<void, CommandFailed> {
+export const check = Effect.fnUntraced(function* (source: TopologySource) {
   const topology = yield* readTopologyStrictly(source)
   yield* checkCredentials(topology.security)
   if (topology.security.firstUser !== undefined) yield* readFirstPassword(topology.security.firstUser)
   const certificates = yield* describeCertificate(topology)
   yield* Effect.scoped(openKeySet(topology.settings))
-  const sets = [...topology.bucketSets.values()].map(
-    ({ name, writes, buckets }) => `${name} writes ${writes} of ${buckets.length}`
-  )
-  process.stdout.write(
-    `${sourceName(source)} is valid: cluster ${topology.cluster}, ${plural(topology.regions.length, "region")}, ` +
-      `${plural(topology.buckets.length, "bucket")}; ${sets.join("; ")}\n` +
-      [...certificates, ...topologyWarnings(topology)].map((warning) => `${warning}\n`).join("")
-  )
+  const result = {
+    cluster: topology.cluster,
+    regions: topology.regions.map(({ name }) => name),
+    buckets: topology.buckets.map(({ name }) => name),
+    bucketSets: Array.from(topology.bucketSets.values(), ({ name, writes, buckets }) => ({ name, writes, buckets })),
+    certificates,
+    warnings: topologyWarnings(topology)
+  }
+  return yield* report(result, ({ cluster, regions, buckets, bucketSets, warnings }) => {
+    const counts = `${plural(regions.length, "region")}, ${plural(buckets.length, "bucket")}`
+    const sets = bucketSets.map((set) => `${set.name} writes ${set.writes} of ${set.buckets.length}`)
+    const summary = `${sourceName(source)} is valid: cluster ${cluster}, ${counts}; ${sets.join("; ")}`
+    return [summary, ...certificates, ...warnings, ""].join("\n")
+  })
 })

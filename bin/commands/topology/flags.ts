@@ -1,21 +1,17 @@
 /** The flags and help of `meridian topology`. */
 import { Option } from "effect"
-import { Argument, Command } from "effect/cli"
-import { command, lazily } from "../shared/common-flags.ts"
+import { Argument } from "effect/cli"
+import { command, commandGroup } from "../shared/command.ts"
+import { argument, config } from "../shared/common-flags.ts"
 
-const topologyCheck = command(
-  "check",
-  "Validates a topology file and lists all of its problems",
-  {
-    file: Argument.String("file").pipe(
-      Argument.withDescription("The topology file (default: the text of MERIDIAN_TOPOLOGY)"),
-      Argument.optional
-    )
-  },
-  ({ file }) => lazily(async () => (await import("./check.ts")).check(Option.getOrUndefined(file)))
-)
+const check = command("check", {
+  summary: "Validates a topology file and lists all of its problems",
+  changes: "nothing",
+  examples: ["meridian topology check --config topology.yaml"],
+  flags: { config, file: argument("file", "Older spelling of --config").pipe(Argument.optional) },
+  run: async (flags) => (await import("./check.ts")).check(Option.getOrUndefined(flags.file) ?? flags.config)
+})
 
-export const topology = Command.make("topology").pipe(
-  Command.withDescription("Checks the file that describes the regions, buckets and database"),
-  Command.withSubcommands([topologyCheck])
-)
+export const topology = commandGroup("topology", "Checks the file that describes the regions, buckets and database", [
+  check
+])

@@ -1,38 +1,40 @@
 /** The flags and help of `meridian users`. */
 import { Option } from "effect"
-import { Argument, Command, Flag } from "effect/cli"
+import { Flag } from "effect/cli"
 import { saslLimits } from "#core/security/sasl/limits.ts"
+import { command, commandGroup } from "../shared/command.ts"
 import {
+  argument,
   bootstrapServerGiven,
-  command,
   commandConfig,
   defaulted,
+  dryRun,
   integerIn,
-  lazily,
   optional,
   text,
-  toggle
+  toggle,
+  topologyFile
 } from "../shared/common-flags.ts"
 
 const { iterationsMin, iterationsMax } = saslLimits
 
 const load = () => import("./users.ts")
 
-const name = Argument.String("name").pipe(Argument.withDescription("Name of the user, without User:"))
+const name = argument("name", "Name of the user, without User:")
 
 const targetFlags = {
-  config: optional(
-    text("config"),
+  config: topologyFile(
     "Topology file; connects directly to its database, so no Kafka user is needed (default: the text of MERIDIAN_TOPOLOGY, unless an agent is named)"
   ),
   bootstrapServer: bootstrapServerGiven.pipe(Flag.optional, Flag.map(Option.getOrUndefined)),
   commandConfig
 }
 
-const set = command(
-  "set",
-  "Creates a user or changes a user's password, for SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN",
-  {
+const set = command("set", {
+  summary: "Creates a user or changes a user's password, for SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN",
+  changes: "reversibly",
+  examples: ["meridian users set admin --config topology.yaml"],
+  flags: {
     name,
     passwordFile: optional(
       text("password-file"),
@@ -45,38 +47,44 @@ const set = command(
     ),
     ...targetFlags
   },
-  (flags) => lazily(async () => (await load()).set(flags))
-).pipe(
-  Command.withExamples([
-    { command: "meridian users set admin --config topology.yaml", description: "Create the first administrator" }
-  ])
-)
+  run: async (flags) => (await load()).set(flags)
+})
 
-const list = command("list", "Lists the users and their mechanisms", targetFlags, (flags) =>
-  lazily(async () => (await load()).list(flags))
-)
+const list = command("list", {
+  summary: "Lists the users and their mechanisms",
+  changes: "nothing",
+  examples: ["meridian users list --bootstrap-server agent-1:9092 --command-config admin.properties"],
+  flags: targetFlags,
+  run: async (flags) => (await load()).list(flags)
+})
 
-const remove = command("delete", "Deletes a user's credentials", { name, ...targetFlags }, (flags) =>
-  lazily(async () => (await load()).remove(flags))
-)
+const remove = command("delete", {
+  summary: "Deletes a user's credentials",
+  changes: "irreversibly",
+  examples: ["meridian users delete billing --config topology.yaml"],
+  flags: { name, dryRun: dryRun("whether the user exists"), ...targetFlags },
+  run: async (flags) => (await load()).remove(flags)
+})
 
-const importUsers = command(
-  "import",
-  "Imports the SCRAM users of an Apache Kafka cluster, with their existing passwords",
-  {
-    path: Argument.String("path").pipe(
-      Argument.withDescription(
-        "Kafka's metadata directory or one of its files, ZooKeeper's data directory, or the output of kafka-dump-log or kafka-configs --zookeeper"
-      )
+const importUsers = command("import", {
+  summary: "Imports the SCRAM users of an Apache Kafka cluster, with their existing passwords",
+  changes: "irreversibly",
+  examples: ["meridian users import /var/lib/kafka/metadata --config topology.yaml --dry-run"],
+  flags: {
+    path: argument(
+      "path",
+      "Kafka's metadata directory or one of its files, ZooKeeper's data directory, or the output of kafka-dump-log or kafka-configs --zookeeper"
     ),
     replace: toggle("replace", "Also overwrite users who already have different credentials here"),
-    dryRun: toggle("dry-run", "Show what would change, without changing anything"),
+    dryRun: dryRun("what would change"),
     ...targetFlags
   },
-  (flags) => lazily(async () => (await load()).importUsers(flags))
-)
+  run: async (flags) => (await load()).importUsers(flags)
+})
 
-export const users = Command.make("users").pipe(
-  Command.withDescription("Manages the users who log in with a password"),
-  Command.withSubcommands([set, list, remove, importUsers])
-)
+export const users = commandGroup("users", "Manages the users who log in with a password", [
+  set,
+  list,
+  remove,
+  importUsers
+])

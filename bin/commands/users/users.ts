@@ -15,7 +15,8 @@ import {
   type StoredUser,
   storeUsers,
   type StoreUsers,
-  type UserChange
+  type UserChange,
+  UsersCommand
 } from "#core/agent/security/users-command.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { directLog } from "#core/log/upkeep/direct-log.ts"
@@ -30,10 +31,10 @@ import { readTopology } from "../../process/topology-file.ts"
 import { hasTopology, type TopologySource } from "../../process/topology-source.ts"
 import { readPassword } from "../../security/password-input.ts"
 import { openToRead } from "../metadata/metadata.ts"
-import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
+import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { PLAYGROUND_SERVERS } from "../shared/common-flags.ts"
 import { explainLog, SHARD } from "../shared/offline-log.ts"
-import { print, printable, quietly } from "../shared/output.ts"
+import { dryRunNote, print, printable, quietly, report } from "../shared/output.ts"
 import { readCredentials } from "./import/read-credentials.ts"
 
 interface Target {
@@ -51,28 +52,34 @@ export const set = Effect.fnUntraced(function* (
   const password = yield* readPassword(flags.passwordFile)
   const users = yield* usersOf(credentialsOf({ user, password, iterations }))
   const [change] = yield* store.change({ users, replaces: true, isDryRun: false })
-  yield* print(`${printable(principalOf(user))} ${change === "replaced" ? "has a new password" : "can log in"}\n`)
+  const outcome = change === "replaced" ? "has a new password" : "can log in"
+  return yield* report({ user, change }, () => `${printable(principalOf(user))} ${outcome}\n`)
 }, quietly)
 
 export const list = Effect.fnUntraced(function* (flags: Target) {
   const store = yield* openUsers(flags)
+  const credentials = yield* store.list
   const lines = Array.from(
-    Map.groupBy(yield* store.list, ({ user }) => user),
+    Map.groupBy(credentials, ({ user }) => user),
     ([user, own]) =>
       `${printable(user)}\t${own.map(({ mechanism, iterations }) => `${mechanism} (${iterations} iterations)`).join(", ")}\n`
   )
-  yield* print(lines.length === 0 ? "there are no users\n" : lines.toSorted().join(""))
+  return yield* report(credentials, () => lines.toSorted().join("") || "there are no users\n")
 }, quietly)
 
-export const remove = Effect.fnUntraced(function* (flags: Target & { readonly name: string }) {
+export const remove = Effect.fnUntraced(function* (
+  flags: Target & { readonly name: string; readonly dryRun: boolean }
+) {
+  const { name: user, dryRun: isDryRun } = flags
   const store = yield* openUsers(flags)
-  const deletion = { users: [{ user: flags.name, credentials: [] }], replaces: true }
+  const deletion = { users: [{ user, credentials: [] }], replaces: true }
   // A dry run checks that the user exists. The deletion itself cannot, because a retried deletion also finds no user.
   const [change] = yield* store.change({ ...deletion, isDryRun: true })
   if (change === "unchanged")
-    return yield* invalid(`there is no user ${JSON.stringify(flags.name)}: see \`meridian users list\``)
-  yield* store.change({ ...deletion, isDryRun: false })
-  yield* print(`${printable(principalOf(flags.name))} can no longer log in; its ACLs and open connections remain\n`)
+    return yield* invalid(`there is no user ${JSON.stringify(user)}: see \`meridian users list\``)
+  if (!isDryRun) yield* store.change({ ...deletion, isDryRun: false })
+  const outcome = `${isDryRun ? "would be deleted" : "can no longer log in"}; its ACLs and open connections remain`
+  return yield* report({ user, isDryRun }, () => `${printable(principalOf(user))} ${outcome}\n${dryRunNote(isDryRun)}`)
 }, quietly)
 
 export const importUsers = Effect.fnUntraced(function* (
@@ -80,16 +87,16 @@ export const importUsers = Effect.fnUntraced(function* (
 ) {
   const all = yield* usersOf(yield* readCredentials(flags.path))
   const store = yield* openUsers(flags)
-  const counts: Record<UserChange, number> = { created: 0, replaced: 0, unchanged: 0, kept: 0 }
+  const changed: Record<UserChange, Array<string>> = { created: [], replaced: [], unchanged: [], kept: [] }
   for (const users of batchesOf(all)) {
     const changes = yield* store.change({ users, replaces: flags.replace, isDryRun: flags.dryRun })
-    for (const change of changes) counts[change]++
+    for (const [index, change] of changes.entries()) changed[change].push(users[index]!.user)
     yield* print(changes.map((change, index) => `${change.padEnd(10)} ${printable(users[index]!.user)}\n`).join(""))
   }
-  const summary = Object.entries(counts).map(([change, count]) => `${count} ${change}`)
-  yield* print(`${flags.dryRun ? "dry run, nothing is changed: " : ""}${summary.join(", ")}\n`)
-  if (counts.kept > 0)
-    yield* print("users marked kept already have different credentials here: --replace overwrites them with Kafka's\n")
+  const counts = Object.entries(changed).map(([change, { length }]) => `${length} ${change}`)
+  const summary = `${flags.dryRun ? "dry run, nothing is changed: " : ""}${counts.join(", ")}\n`
+  const advice = "users marked kept already have different credentials here: --replace overwrites them with Kafka's\n"
+  return yield* report({ ...changed, isDryRun: flags.dryRun }, ({ kept }) => summary + (kept.length > 0 ? advice : ""))
 }, quietly)
 
 /** Validates all credentials before the first one is stored. */
@@ -140,16 +147,10 @@ const openUsers = ({
 }
 
 const openThroughAgents = (flags: ClusterFlags): Effect.Effect<UserStore, CommandFailed> =>
-  Effect.map(readClusterTarget(flags), (target) => {
-    const send = <A>(command: string, args = {}) =>
-      sendClusterCommand({
-        ...target,
-        command,
-        arguments: args,
-        timeoutMs: programLimits.usersCommandMs
-      }) as Effect.Effect<A, CommandFailed>
-    return { list: send("list-users"), change: (request) => send("store-users", request) } satisfies UserStore
-  })
+  Effect.map(connectCommand(flags, UsersCommand), (send) => ({
+    list: send("list", {}),
+    change: (request) => send("store", request)
+  }))
 
 const openInDatabase = Effect.fnUntraced(function* (
   config: TopologySource

@@ -3,7 +3,7 @@
  * `meridian` process with direct database access. Unlike Kafka's API, these operations accept SCRAM keys in their
  * stored form. They never see a password.
  */
-import { Effect, Option, Schema } from "effect"
+import { Effect, Schema } from "effect"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
@@ -16,14 +16,23 @@ import {
   credentialRowOf,
   iterationsIn
 } from "#core/security/credentials.ts"
-import { SCRAM_MECHANISMS, type ScramMechanism } from "#core/security/scram.ts"
-import { type ClusterCommands, type CommandRefused, invalid, reading, unavailable } from "../cluster-commands.ts"
+import { SCRAM_MECHANISMS } from "#core/security/scram.ts"
+import {
+  type CommandRefused,
+  declareCommand,
+  implement,
+  invalid,
+  NO_ARGUMENTS,
+  unavailable
+} from "../cluster-commands.ts"
 import { changeCredentials, type CredentialChanger } from "./credential-changes.ts"
+
+const Mechanism = Schema.Literals(SCRAM_MECHANISMS)
 
 /** The complete set of credentials that a user should have, as row values. An empty list deletes the user. */
 const StoredUser = Schema.Struct({
   user: Schema.String,
-  credentials: Schema.Array(Schema.Struct({ mechanism: Schema.Literals(SCRAM_MECHANISMS), value: Schema.String }))
+  credentials: Schema.Array(Schema.Struct({ mechanism: Mechanism, value: Schema.String }))
 })
 export type StoredUser = typeof StoredUser.Type
 
@@ -35,18 +44,27 @@ const StoreUsers = Schema.Struct({
 export type StoreUsers = typeof StoreUsers.Type
 
 /** `kept` means that the user already has different credentials, and the request did not allow replacing them. */
-export type UserChange = "created" | "replaced" | "unchanged" | "kept"
+const UserChange = Schema.Literals(["created", "replaced", "unchanged", "kept"])
+export type UserChange = typeof UserChange.Type
 
-export interface ListedCredential {
-  readonly user: string
-  readonly mechanism: ScramMechanism
-  readonly iterations: number
-}
+const ListedCredential = Schema.Struct({ user: Schema.String, mechanism: Mechanism, iterations: Schema.Int })
+export type ListedCredential = typeof ListedCredential.Type
 
-export const userCommands = (log: SecurityLog, entropy: Entropy["Service"]): ClusterCommands => ({
-  "list-users": reading(() => listUsers(log)),
-  "store-users": (args, actor) => storeUsers({ log, entropy, actor }, args)
+export const UsersCommand = declareCommand("users", {
+  list: {
+    arguments: NO_ARGUMENTS,
+    result: Schema.Array(ListedCredential),
+    permission: "Describe",
+    releasedAs: "list-users"
+  },
+  store: { arguments: StoreUsers, result: Schema.Array(UserChange), permission: "Alter", releasedAs: "store-users" }
 })
+
+export const userHandlers = (log: SecurityLog, entropy: Entropy["Service"]) =>
+  implement(UsersCommand, {
+    list: () => listUsers(log),
+    store: (requested, actor) => storeUsers({ log, entropy, actor }, requested)
+  })
 
 export const listUsers = (log: SecurityLog): Effect.Effect<ReadonlyArray<ListedCredential>, CommandRefused> =>
   Effect.map(currentRows(log), (rows) =>
@@ -56,12 +74,8 @@ export const listUsers = (log: SecurityLog): Effect.Effect<ReadonlyArray<ListedC
 /** Stores the users, and returns one result for each in the same order. */
 export const storeUsers = Effect.fnUntraced(function* (
   changer: CredentialChanger,
-  args: unknown
+  requested: StoreUsers
 ): Effect.fn.Return<ReadonlyArray<UserChange>, CommandRefused> {
-  // The schema's own error message is dropped, because it would quote SCRAM keys.
-  const requested = Option.getOrUndefined(Schema.decodeUnknownOption(StoreUsers)(args))
-  if (requested === undefined)
-    return yield* invalid("arguments: not valid for `meridian users`: use the same version as the agents")
   const rows = yield* currentRows(changer.log)
   const changes: Array<UserChange> = []
   const changed: Array<SecurityRow> = []

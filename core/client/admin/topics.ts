@@ -13,8 +13,8 @@ import { listOffsetsAt, type PartitionPlace, type When } from "./list-offsets.ts
 const DELETE_BY_NAME = 5
 
 /**
- * Creates a topic. If the topic already exists, the call succeeds, because an earlier attempt may have created the
- * topic and lost the response.
+ * Creates a topic. If the topic already exists, the call succeeds with `existed`, because an earlier attempt may have
+ * created the topic and lost the response.
  */
 export const createTopic = (
   cluster: Cluster,
@@ -26,7 +26,7 @@ export const createTopic = (
     readonly replicas?: number
   },
   timeoutMs: number
-): Effect.Effect<void, ClusterError> => {
+): Effect.Effect<"created" | "existed", ClusterError> => {
   const operation = `CreateTopics ${topic.name}`
   const configs = Object.entries(topic.configs ?? {}).map(([name, value]) => ({ name, value }))
   const { name, partitions: numPartitions, replicas: replicationFactor = -1 } = topic
@@ -38,10 +38,11 @@ export const createTopic = (
       const controller = yield* findController(view, operation)
       const [result] = (yield* cluster.request(controller, { api: CreateTopics, body: { topics, timeoutMs } })).topics
       const code = result?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
-      const refusal = code === errorCodes.TOPIC_ALREADY_EXISTS ? undefined : refusalOf(code, operation)
-      if (refusal === undefined) return
+      if (code === errorCodes.TOPIC_ALREADY_EXISTS) return "existed" as const
+      const refusal = refusalOf(code, operation)
+      if (refusal === undefined) return "created" as const
       const message = result?.errorMessage ?? ""
-      yield* message === "" ? refusal : changedError(refusal, { cause: `${String(refusal.cause)}: ${message}` })
+      return yield* message === "" ? refusal : changedError(refusal, { cause: `${String(refusal.cause)}: ${message}` })
     })
   )
 }

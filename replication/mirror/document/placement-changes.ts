@@ -10,14 +10,14 @@ import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
 import { fedBackTopicsOf, holdOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { pinIn } from "#core/model/ownership.ts"
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
-import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
-import { isSealed, namesText } from "../mirrored-topic.ts"
-import { mirrorsOf, mirrorTopicsBySource, storedDocumentOf, topicsOfMirror } from "../mirrors-in-log.ts"
-import { makePlacementLookup } from "../ownership/inherited-placement.ts"
-import { type PlacementChange, type SourcePreview } from "./preview.ts"
-import { promotedOf } from "../promotion/promoted-topics.ts"
-import { isIncluded, renamed } from "./topic-patterns.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { isSealed, namesText } from "../mirrored-topic.ts"
+import { mirrorTopicsBySource, storedDocumentOf, topicsOfMirror, mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
+import { makePlacementLookup } from "../ownership/inherited-placement.ts"
+import { promotedOf } from "../promotion/promoted-topics.ts"
+import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
+import { type PlacementChange, type SourcePreview } from "./preview.ts"
+import { isIncluded, renamed } from "./topic-patterns.ts"
 
 type Placed = Required<Omit<PlacementChange, "to">>
 
@@ -68,7 +68,7 @@ const pauseWarnings = (
   name: string,
   changes: ReadonlyArray<PlacementChange>
 ): ReadonlyArray<string> => {
-  const isPaused = mirrorsOf(state).some((mirror) => mirror.document.name === name && mirror.isPaused)
+  const isPaused = mirrorIn(state.configsOf(mirrorResource(name)))?.isPaused === true
   if (!isPaused || changes.every(({ topic }) => topic === undefined)) return []
   return [`the mirror is paused, so its topics keep their placement until you run \`meridian mirror resume ${name}\``]
 }

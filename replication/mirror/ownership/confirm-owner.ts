@@ -30,8 +30,9 @@ import { allRecordsOf, findUnshared, type Unshared } from "./unshared-records.ts
 
 interface Confirmation {
   readonly mirror: string
-  readonly owner: unknown
+  readonly owner: "meridian" | "source"
   readonly patterns: ReadonlyArray<string>
+  readonly isDryRun?: boolean
 }
 
 const isUnconfirmed = (topic: TopicState | undefined): boolean =>
@@ -88,19 +89,30 @@ const unsharedText = (ranges: ReadonlyArray<string>): string => {
 /** Returns the names of the selected topics whose owner was unconfirmed. */
 export const confirmOwner = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
-  { mirror, owner, patterns }: Confirmation
+  { mirror, owner, patterns, isDryRun = false }: Confirmation
 ): Effect.fn.Return<ReadonlyArray<string>, Failure> {
   const { state } = log
-  if (owner !== "meridian" && owner !== "source") return yield* invalid("owner: must be meridian or source")
   const topics = unconfirmedTopicsOf(state, mirror).filter(({ name }) => isSelected(patterns, name))
+  const names = topics.map(({ name }) => name).toSorted()
+  const problem = owner === "source" ? discardProblem(state, mirror, topics) : undefined
+  if (problem !== undefined) return yield* invalid(problem)
+  if (isDryRun) return names
   if (owner === "meridian") yield* changeOwnership(log, topics, () => ({ kind: "confirm" }))
   else yield* discardTopics(log, mirror, topics)
   const failed = topics.find(({ topicId }) => (state.topicById(topicId) === undefined) !== (owner === "source"))
-  if (failed === undefined) return topics.map(({ name }) => name).toSorted()
+  if (failed === undefined) return names
   return yield* new MirrorError({
     message: `another command has changed topic ${failed.name} meanwhile: see \`meridian mirror status ${mirror}\``
   })
 })
+
+const discardProblem = (state: LogState, mirror: string, topics: ReadonlyArray<TopicState>): string | undefined => {
+  const inSnapshot = topics.find(({ topicId }) => state.snapshots.includes(topicId))
+  if (inSnapshot !== undefined) return inSnapshotText(state, inSnapshot)
+  const sourceNames = sourceNamesOf(state, mirror)
+  const { document } = mirrorIn(state.configsOf(mirrorResource(mirror)))!
+  return topics.flatMap((topic) => lostPinProblem(document, topic, sourceNames.get(topic.name)) ?? [])[0]
+}
 
 /** The topics are deleted last, so that an interrupted command can select them again. */
 const discardTopics = Effect.fnUntraced(function* (
@@ -108,12 +120,7 @@ const discardTopics = Effect.fnUntraced(function* (
   mirror: string,
   topics: ReadonlyArray<TopicState>
 ): Effect.fn.Return<void, Failure> {
-  const inSnapshot = topics.find(({ topicId }) => log.state.snapshots.includes(topicId))
-  if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
   const sourceNames = sourceNamesOf(log.state, mirror)
-  const { document } = mirrorIn(log.state.configsOf(mirrorResource(mirror)))!
-  const [unpinned] = topics.flatMap((topic) => lostPinProblem(document, topic, sourceNames.get(topic.name)) ?? [])
-  if (unpinned !== undefined) return yield* invalid(unpinned)
   const isDue =
     ({ topicId }: TopicState): Precondition =>
     (state) =>

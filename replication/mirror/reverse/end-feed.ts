@@ -18,11 +18,22 @@ import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 
-export const endFeeds = (log: CommitLog["Service"], topics: ReadonlyArray<TopicState>): Effect.Effect<void, Failure> =>
-  Effect.forEach(topics, (topic) => endFeed(log, topic), {
+/** A dry run fails if a rollback holds one of the topics, as the real run would. */
+export const endFeeds = (
+  log: CommitLog["Service"],
+  topics: ReadonlyArray<TopicState>,
+  { isDryRun } = { isDryRun: false }
+): Effect.Effect<void, Failure> =>
+  Effect.forEach(topics, (topic) => (isDryRun ? checkNotHeld(topic) : endFeed(log, topic)), {
     concurrency: mirrorLimits.mirrorRecordsAtOnce,
     discard: true
   })
+
+const checkNotHeld = (topic: TopicState): Effect.Effect<void, Failure> =>
+  holdOf(topic) === undefined ? Effect.void : Effect.fail(rollbackError(topic))
+
+const rollbackError = ({ name }: TopicState): MirrorError =>
+  new MirrorError({ message: `the feed of ${name} was not ended, because a rollback has started` })
 
 const endFeed = Effect.fnUntraced(function* (log: CommitLog["Service"], topic: TopicState) {
   const promotion = promotionOf(log.state, topic)
@@ -33,7 +44,7 @@ const endFeed = Effect.fnUntraced(function* (log: CommitLog["Service"], topic: T
       : undefined
   if (promotion !== undefined) yield* submitWhile(log, isUnchanged, buildFeedEnd(log.state, promotion))
   if (promotionOf(log.state, topic)?.isFedBack === false) return
-  return yield* new MirrorError({ message: `the feed of ${topic.name} was not ended, because a rollback has started` })
+  return yield* rollbackError(topic)
 })
 
 export const buildFeedEnd = (state: Pick<LogState, "configsOf">, promotion: PromotionRecord): Configure => {

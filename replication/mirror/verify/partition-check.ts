@@ -5,17 +5,12 @@
  * It adds up the ranges, searches for deleted keys if compaction has removed records at the source, and derives the verdict.
  */
 import { Effect } from "effect"
-import { type MirrorResponses } from "../commands.ts"
+import { type ArgumentsOf, type Send } from "#core/agent/cluster-commands.ts"
+import { type MirrorCommand, type MirrorResponses } from "../mirror-requests.ts"
 import { type OffsetRange } from "./compare-batches.ts"
 import { type DeletedKeys, findDeletedKeys } from "./deleted-keys.ts"
 import { MirrorError } from "../mirror-error.ts"
 import { type VerifiedPartition } from "./verify.ts"
-
-/** Sends one mirror command to any agent. */
-export type SendMirrorCommand<E> = <Action extends keyof MirrorResponses>(
-  action: Action,
-  args?: Readonly<Record<string, unknown>>
-) => Effect.Effect<MirrorResponses[Action], E>
 
 export interface CheckedPartition extends VerifiedPartition {
   /** The partition, as `topic/partition`. */
@@ -26,7 +21,7 @@ export interface CheckedPartition extends VerifiedPartition {
 }
 
 export const checkPartition = Effect.fnUntraced(function* <E>(
-  send: SendMirrorCommand<E>,
+  send: Send<MirrorCommand, E>,
   mirror: string,
   topic: MirrorResponses["topics"][number],
   partition: number
@@ -49,8 +44,8 @@ export const checkPartition = Effect.fnUntraced(function* <E>(
 })
 
 const compareAllRanges = Effect.fnUntraced(function* <E>(
-  send: SendMirrorCommand<E>,
-  request: object,
+  send: Send<MirrorCommand, E>,
+  request: ArgumentsOf<MirrorCommand, "verify">,
   label: string
 ): Effect.fn.Return<VerifiedPartition, E | MirrorError> {
   let sum: VerifiedPartition | undefined

@@ -16,11 +16,9 @@ import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { SEGMENTS_PREFIX, segmentKey } from "#core/segment/segment-key.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
 import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
-import {
-  StorageCommand,
-  layer as storageLayer,
-  type StorageStatus
-} from "#replication/garbage-collection/storage-command.ts"
+import { storageHandlers } from "#replication/garbage-collection/storage-command.ts"
+import { type StorageStatus } from "#replication/garbage-collection/storage-requests.ts"
+import { runCommand } from "../../support/cluster-commands.ts"
 import { movesOf, sharedBytesOf } from "#replication/move/move-progress.ts"
 import { endCleanMoves } from "#replication/move/old-copies.ts"
 import { makeSharedSegmentSearch } from "#replication/move/shared-segments.ts"
@@ -107,9 +105,10 @@ const readStorageStatus = (started: Started) => {
     Layer.succeed(MetadataStore, started.cluster.metadata),
     Layer.succeed(PeerDirectory, { members: () => [], allMembers: () => [], allAgents: () => [] } as never)
   )
-  const command = Layer.provide(storageLayer({ topology, bucketSets: bucketSetsOf(started) }), services)
-  const status = StorageCommand.use(({ run }) => run({ action: "status" }))
-  return Effect.provide(status, command) as Effect.Effect<StorageStatus, unknown>
+  return storageHandlers({ topology, bucketSets: bucketSetsOf(started) }).pipe(
+    Effect.flatMap((handlers) => runCommand(handlers, "storage", { action: "status" })),
+    Effect.provide(services)
+  ) as Effect.Effect<StorageStatus, unknown>
 }
 
 const regionsWithRecords = ({ cluster }: Started) =>

@@ -85,19 +85,24 @@ it.effect("a placement that the cluster cannot provide is refused with the fix",
   })
 )
 
-it.effect("meridian topic create succeeds only if the topic has the requested placement", () =>
+it.effect("meridian topic create succeeds only if the topic has the requested placement, configs and partitions", () =>
   Effect.gen(function* () {
     const { agents, placementOf, level5 } = yield* started
     yield* level5
     const bootstrapServer = `127.0.0.1:${agents[0].port}`
-    const run = (placement) => createByCommand({ name: "t", placement, partitions: 3, bootstrapServer })
-    const refusalOf = (placement) => Effect.map(Effect.flip(run(placement)), ({ message }) => message)
-    assert.include(yield* refusalOf("local"), "--placement: must be")
-    assert.include(yield* refusalOf("local:eu-west-2"), "eu-west-1")
-    yield* run("local:eu-west-1")
-    assert.include(yield* refusalOf("async"), "already exists with the placement local:eu-west-1")
+    const run = (flags) => createByCommand({ name: "t", partitions: 3, topicConfigs: [], bootstrapServer, ...flags })
+    const refusalOf = (flags) => Effect.map(Effect.flip(run(flags)), ({ message }) => message)
+    assert.include(yield* refusalOf({ placement: "local" }), "--placement: must be")
+    assert.include(yield* refusalOf({ placement: "async", region: "eu-west-1" }), "give only one of them")
+    assert.include(yield* refusalOf({ topicConfigs: ["retention.ms"] }), "write NAME=VALUE")
+    assert.include(yield* refusalOf({ region: "eu-west-2" }), "eu-west-1")
+    yield* run({ region: "eu-west-1", topicConfigs: ["retention.ms=5000"] })
+    yield* run({ placement: "local:eu-west-1" })
+    assert.include(
+      yield* refusalOf({ placement: "async", partitions: 4, topicConfigs: ["retention.ms=1"] }),
+      "already exists with meridian.placement=local:eu-west-1, retention.ms=5000, 3 partitions"
+    )
     assert.strictEqual(placementOf("t"), "local:eu-west-1")
-    assert.lengthOf(agents[0].log.state.topicByName("t").partitions, 3)
   })
 )
 

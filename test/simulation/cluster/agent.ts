@@ -23,7 +23,6 @@ import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { RepairStatus } from "#replication/repair/repairer.ts"
 import * as Composition from "../../../bin/agent/composition.ts"
 import { Mirrors } from "#replication/mirror/mirrors.ts"
-import { type RegionRequest } from "#replication/buckets/region-command.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
 import { ControlPlane } from "../../../bin/agent/control-plane.ts"
 import { type Process } from "../engine/process.ts"
@@ -31,6 +30,7 @@ import { type topologyOf } from "./bucket-plan.ts"
 import { Gauges } from "./gauges.ts"
 import { REGIONS } from "./regions.ts"
 import { surroundingsOf } from "../../support/agent-parts.ts"
+import { runCommand } from "../../support/cluster-commands.ts"
 
 export const CLIENT_PORT = 9092
 export const PEER_PORT = 9192
@@ -75,7 +75,7 @@ export interface RunningAgent {
   readonly links: PeerLinks["Service"]
   readonly gauges: Gauges
   /** Runs the command that `meridian region` sends. */
-  readonly changeRegion: (action: RegionRequest, region: string) => Effect.Effect<unknown, CommandRefused>
+  readonly changeRegion: (action: string, region: string) => Effect.Effect<unknown, CommandRefused>
   readonly mirrors: Mirrors["Service"]
   /** Runs the command that `meridian mirror` sends. */
   readonly changeMirror: (args: CommandArguments) => Effect.Effect<unknown, CommandRefused>
@@ -149,8 +149,6 @@ const partsOf = ({
 /** Even a short scenario reaches the newest format level. */
 const UPGRADE_DELAY_MS_MAX = 5_000
 
-const OPERATOR = { principal: "User:operator" }
-
 /**
  * Runs an agent until it is interrupted or exits by itself, and returns the reason for the exit. `started` is called
  * when the agent serves clients.
@@ -167,7 +165,7 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
         parts.network
       )
       const context = yield* Layer.build(Layer.provideMerge(Composition.layer(partsOf(parts)), outside))
-      const { commands } = Context.get(context, ControlPlane)
+      const { handlers } = Context.get(context, ControlPlane)
       started({
         isFenced: Context.get(context, PeerDirectory).isFenced,
         memberCount: () => Context.get(context, PeerDirectory).members().length,
@@ -177,9 +175,9 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
         repair: Context.get(context, RepairStatus),
         moves: Context.get(context, MoveStatus),
         runs: Context.get(context, RunReader),
-        changeRegion: (action, region) => commands["region"]!({ action, region }, OPERATOR),
+        changeRegion: (action, region) => runCommand(handlers, "region", { action, region }),
         mirrors: Context.get(context, Mirrors),
-        changeMirror: (args) => commands["mirror"]!(args, OPERATOR),
+        changeMirror: (args) => runCommand(handlers, "mirror", args),
         status: Context.get(context, AgentStatus),
         links: Context.get(context, PeerLinks),
         gauges

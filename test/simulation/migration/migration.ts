@@ -1,7 +1,7 @@
 /** Starts the actors of a migration, and connects its checkers to the two clusters. See ../README.md. */
 import { Effect } from "effect"
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { type MirrorResponses } from "#replication/mirror/commands.ts"
+import { type MirrorResponses } from "#replication/mirror/mirror-requests.ts"
 import { type CopyChange, type PartitionTruth } from "../checkers/truth.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Fault, type Schedule } from "../faults/fault.ts"

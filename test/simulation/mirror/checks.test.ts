@@ -14,6 +14,7 @@ import { type PromoteFlags, promoteTopics } from "../../../bin/commands/mirror/p
 import { promotionText } from "../../../bin/commands/mirror/promotion-text.ts"
 import { previewText } from "../../../bin/commands/mirror/text.ts"
 import { verifyTopics } from "../../../bin/commands/mirror/verify.ts"
+import { WantsJson } from "../../../bin/commands/shared/output.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { type SourceLog, type SourceTransaction } from "../outside/source/source-log.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
@@ -35,7 +36,9 @@ const promote = (m: ScriptedMirror, flags: Partial<PromoteFlags> = {}, meanwhile
     return promoteTopics(watched, { name: "old", topics: [], excludedTopics: [], ...NO_FLAGS, ...flags })
   })
 const check = (m: ScriptedMirror, json = false) =>
-  m.command((ask) => showStatus(ask, "old", { check: true, json, partitions: false, groups: false }))
+  m.command((ask) =>
+    Effect.provideService(showStatus(ask, "old", { check: true, partitions: false, groups: false }), WantsJson, json)
+  )
 const verify = (m: ScriptedMirror) => m.command((ask) => verifyTopics(ask, "old", []))
 
 const assertEnds = ({ exitCode, output }: ReturnType<typeof check>, expectedCode: number, expected: RegExp): void => {

@@ -11,7 +11,7 @@ import { eachCommittedRecord } from "#replication/mirror/ownership/translated-ra
 import { errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
-import { type MirrorResponses } from "#replication/mirror/commands.ts"
+import { type MirrorResponses } from "#replication/mirror/mirror-requests.ts"
 import { type Send } from "../../../bin/commands/mirror/mirror.ts"
 import { mirrorStatusText } from "../../../bin/commands/mirror/status-text.ts"
 import { CommandFailed } from "../../../bin/process/command-failed.ts"

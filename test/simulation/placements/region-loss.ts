@@ -12,8 +12,7 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { INLINE_CONFIG, localSetOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import type { AbandonResponse } from "#replication/buckets/abandon-command.ts"
-import { type RegionRequest } from "#replication/buckets/region-command.ts"
+import { type AbandonResponse } from "#replication/buckets/region-requests.ts"
 import { type Run } from "../checkers/references.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { REGIONS } from "../cluster/regions.ts"
@@ -97,7 +96,7 @@ export class RegionLoss {
   }
 
   /** Returns the response, or undefined if the command has failed. Sometimes the agent is killed during the command. */
-  #send(action: RegionRequest): unknown {
+  #send(action: string): unknown {
     const { world, cluster } = this.#simulation
     const agent = this.#random.pick(cluster.agents)
     const { process, running } = agent
@@ -112,7 +111,7 @@ export class RegionLoss {
     return exit !== undefined && Exit.isSuccess(exit) ? exit.value : undefined
   }
 
-  #sendUntilDone(action: RegionRequest): unknown {
+  #sendUntilDone(action: string): unknown {
     const { world } = this.#simulation
     for (const untilMs = world.nowMs + 3 * COMMAND_MS_MAX; world.failure === undefined;) {
       const response = this.#send(action)

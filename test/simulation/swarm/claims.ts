@@ -5,8 +5,9 @@ import { placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type MirrorStatus } from "#replication/mirror/status/mirror-status.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
-import { type SnapshotResponses } from "#replication/snapshots/snapshot-command.ts"
-import { statusText } from "../../../bin/commands/metadata/status-text.ts"
+import { type SnapshotRanges, type SnapshotSummary } from "#replication/snapshots/snapshot-requests.ts"
+import { type TopicDescription } from "#replication/topics/topic-requests.ts"
+import { readStatus } from "../../../bin/commands/metadata/status-text.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { readPartition } from "./audit.ts"
@@ -59,6 +60,8 @@ export const testClaims = Effect.fnUntraced(function* (user: SwarmUser) {
   }
   if (swarm.has("snapshot")) yield* testSnapshots(user)
   const written = yield* testWrites(user)
+  for (const topic of swarm.has("move") ? swarm.topics : [])
+    yield* challenge(user, topic, "the description of a topic is wrong", refuteDescription(user, topic))
   if (swarm.has("shadow-acls")) yield* testDenials(user, written)
   if (swarm.has("scrub")) yield* testScrub(user)
   yield* challenge(user, "", "the status of the database differs from the cluster", refuteMetadataStatus(user))
@@ -70,16 +73,26 @@ const refuteMetadataStatus = Effect.fnUntraced(function* ({ swarm: { cluster, mo
   while (cluster.agents.some(({ running }) => running?.isFenced())) yield* Effect.sleep(RETRY_MS)
   const seqBefore = model.state.seq
   const store = cluster.database.storeOf(client.process)
-  const text = yield* Effect.orElseSucceed(statusText(store, { cluster: "simulated", home: REGIONS[0] }), String)
-  const [, shards = "", agents = ""] = text.split("\n\n")
-  const [, holder, , , , , lastSeq] = shards.split("\n").at(-1)!.trim().split(/ +/)
+  const status = yield* Effect.orElseSucceed(
+    readStatus(store, { cluster: "simulated", home: REGIONS[0] }),
+    () => undefined
+  )
+  const { holder, lastSeq } = status?.shards.at(-1) ?? {}
   const isTrue =
     holder === model.state.holder?.name &&
     seqBefore <= Number(lastSeq) &&
     Number(lastSeq) <= model.state.seq &&
-    cluster.agents.every(({ name }) => agents.includes(name))
+    cluster.agents.every(({ name }) => status!.agents.some((agent) => agent.name === name))
   if (isTrue) coverage.used.add("metadata status")
-  return isTrue ? undefined : { text }
+  return isTrue ? undefined : { status }
+})
+
+/** `meridian topic describe` must show the topic's placement. */
+const refuteDescription = Effect.fnUntraced(function* (user: SwarmUser, name: string) {
+  const described = yield* send<TopicDescription>(user, "topic describe", { name })
+  const topic = user.swarm.model.state.topicByName(name)
+  const placement = topic && placementText(placementOf(topic.configs))
+  return described?.placement === placement ? undefined : { described, placement }
 })
 
 /** Without faults, the status must come to report every placement as writable, and that must be true. Returns the written topics. */
@@ -181,8 +194,9 @@ const refuteDryRun = Effect.fnUntraced(function* (user: SwarmUser, topic: string
 /** A listed snapshot must still have its offsets, and must cut no transaction. */
 const testSnapshots = Effect.fnUntraced(function* (user: SwarmUser) {
   const { model } = user.swarm
-  for (const { name } of (yield* insist(send<SnapshotResponses["list"]>(user, "snapshot list"))).snapshots) {
-    const shown = yield* send<SnapshotResponses["show"]>(user, "snapshot show", { name })
+  for (const { name } of (yield* insist(send<{ snapshots: Array<SnapshotSummary> }>(user, "snapshot list")))
+    .snapshots) {
+    const shown = yield* send<SnapshotRanges>(user, "snapshot show", { name })
     if (shown === undefined || Date.parse(shown.expiresAt) < EPOCH_MS + user.world.nowMs) continue
     user.swarm.count("claims that a snapshot exists")
     const isIncluded = new Map<object, boolean>()

@@ -159,7 +159,7 @@ const carryOver: Action = Effect.fnUntraced(function* (user, topic) {
 })
 
 const endFeed: Action = Effect.fnUntraced(function* (user, topic) {
-  for (const ended of (yield* sendMirror(user, "end-feed", { topics: [topic] })) ?? [])
+  for (const ended of ((yield* sendMirror(user, "end-feed", { topics: [topic] })) ?? []) as ReadonlyArray<string>)
     user.swarm.coverage.observe("end-feed", ended)
 })
 

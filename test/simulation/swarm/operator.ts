@@ -6,7 +6,7 @@ import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
-import { type Created } from "#replication/snapshots/create-snapshot.ts"
+import { type Created } from "#replication/snapshots/snapshot-requests.ts"
 import { createWithPlacement } from "../../../bin/commands/topic/create-with-placement.ts"
 import { CLIENT_PORT } from "../cluster/agent.ts"
 import { REGIONS } from "../cluster/regions.ts"
@@ -77,12 +77,14 @@ const addTopic: Action = Effect.fnUntraced(function* ({ swarm, client, random })
   const bootstrap = swarm.cluster.agents.map(({ name: host }) => ({ host, port: CLIENT_PORT }))
   swarm.model.requested.placements.push({ topic: topic.name, placement: topic.placement })
   const actual = yield* makeCluster({ bootstrap, clientId: client.process.name }).pipe(
-    Effect.flatMap((cluster) => createWithPlacement(cluster, topic)),
+    Effect.flatMap((cluster) =>
+      createWithPlacement(cluster, { ...topic, configs: { [PLACEMENT_CONFIG]: topic.placement } })
+    ),
     Effect.provide(client.network),
     Effect.scoped,
     Effect.orElseSucceed(() => undefined)
   )
-  if (actual !== topic.placement || swarm.topics.includes(topic.name)) return
+  if (actual?.placement !== topic.placement || swarm.topics.includes(topic.name)) return
   swarm.coverage.used.add("topic create")
   swarm.coverage.observe("new-topic")
   swarm.topics.push(topic.name)

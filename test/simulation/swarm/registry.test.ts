@@ -2,14 +2,13 @@
  * Goal: nobody adds a command or a feature to the product without deciding how `swarm` exercises it.
  * Method: the registry is compared with the product's own definitions. Only a run shows what is really exercised.
  */
-import { globSync, readFileSync } from "node:fs"
-import { join } from "node:path"
 import { assert, it } from "vitest"
 import { DYNAMIC_CONFIGS } from "#core/config/broker-config.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
+import { collectKinds } from "#core/log/features/registry.ts"
+import { meridian } from "../../../bin/commands/all-commands.ts"
 import { DRAWS } from "../faults/generate.ts"
 import { COMMANDS, CONFIGS, EFFECTS, FAULTS, FEATURE_NAMES, FEATURES } from "./registry.ts"
-import { repository } from "../../support/repository.ts"
 
 const assertRegistered = (table: object, names: Iterable<string>): void =>
   assert.deepEqual(Object.keys(table).sort(), [...new Set(names)].sort(), "update test/simulation/swarm/registry.ts")
@@ -19,15 +18,11 @@ const commandsBelow = ({ name, subcommands }): ReadonlyArray<string> => {
   return below.length === 0 ? [name] : below.map((words) => `${name} ${words}`)
 }
 
-it("registers every command of the program", async () => {
-  const modules = await Promise.all(
-    globSync("bin/commands/*/flags.ts", { cwd: repository }).map((file) => import(join(repository, file)))
-  )
-  const commands = modules
-    .flatMap((module) => Object.values<any>(module))
-    .filter((each) => each?.subcommands !== undefined)
-  assertRegistered(COMMANDS, commands.flatMap(commandsBelow))
-})
+it("registers every command of the program", () =>
+  assertRegistered(
+    COMMANDS,
+    meridian.subcommands.flatMap(({ commands }) => commands.flatMap(commandsBelow))
+  ))
 
 it("registers every config that Meridian adds to Kafka's", () => {
   const names = [...topicConfigByName.keys(), ...DYNAMIC_CONFIGS.map(({ name }) => name)]
@@ -37,13 +32,7 @@ it("registers every config that Meridian adds to Kafka's", () => {
   )
 })
 
-it("registers every kind of log effect", () => {
-  const [table] = /^const KINDS = \{[^}]*\}/m.exec(readFileSync(join(repository, "core/log/format/entry.ts"), "utf8"))!
-  assertRegistered(
-    EFFECTS,
-    Array.from(table.matchAll(/([\w-]+)"?: \d+/g), ([, kind]) => kind!)
-  )
-})
+it("registers every kind of log effect", () => assertRegistered(EFFECTS, Object.keys(collectKinds("effects"))))
 
 it("registers every fault of the simulation", () => assertRegistered(FAULTS, Object.keys(DRAWS)))
 

@@ -131,6 +131,7 @@ export const COMMANDS = {
   "users delete": "users",
   "users import": "users",
   "topic create": "new-topic",
+  "topic describe": "move",
   drill: REAL_PROCESS,
   "segment inspect": NO_CLUSTER,
   "topology check": NO_CLUSTER,

@@ -9,7 +9,7 @@
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
 import { type Admin, Kafka, logLevel, Partitioners } from "kafkajs"
-import { type SnapshotRanges } from "#replication/snapshots/snapshot-report.ts"
+import { type SnapshotRanges } from "#replication/snapshots/snapshot-requests.ts"
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import { eachLine, run, type Running, start, stop } from "../../peers/child-process.ts"
 import { kcatConsume, kcatMetadata } from "../../peers/kcat.ts"

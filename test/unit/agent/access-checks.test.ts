@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { makeHandlerLookup, requestOf } from "#core/agent/cluster-commands.ts"
 import { confirmIfMissingOrDenied } from "#core/agent/security/access-checks.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { offsetCommit } from "#core/agent/handlers/08-offset-commit.ts"
@@ -13,21 +14,27 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { aclKey } from "#core/security/acl-codes.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { clusterCommandsOf } from "../../../bin/agent/control-plane.ts"
+import { StatusCommand } from "#replication/status/status-request.ts"
+import { RegionCommand } from "#replication/buckets/region-requests.ts"
+import { MirrorCommand } from "#replication/mirror/mirror-requests.ts"
+import { SnapshotCommand } from "#replication/snapshots/snapshot-requests.ts"
 import { aclOf, authorizerOf } from "../../samples/acls.ts"
 
 const context = { apiVersion: 10, principal: "User:ann", peer: "10.0.0.1:1", clientId: "c" } as RequestContext
 
-/** Each part of the agent carries out whatever it is asked. */
-const done = () => Effect.succeed("done")
-const commands = clusterCommandsOf(() => ({ mirror: done, region: done, snapshot: done, storage: done, status: done }))
+/** Every declared request succeeds. */
+const findHandler = makeHandlerLookup(
+  [StatusCommand, MirrorCommand, SnapshotCommand, RegionCommand].flatMap((command) =>
+    Object.keys(command.actions).map((action) => ({ ...requestOf(command, action), run: () => Effect.void }))
+  )
+)
 
 /** It knows every name of a topic and no id, and has no coordinator. */
 const behind = (line: string): AgentServices => {
   const authorizer = authorizerOf("enforce")
   const barrier = Effect.sync(() => authorizer.policy.index.add(aclKey(aclOf(line))))
   const state = { topicByName: () => ({ partitions: [] }), topicById: () => undefined }
-  return { authorizer, commands, log: { state, barrier } } as unknown as AgentServices
+  return { authorizer, findHandler, log: { state, barrier } } as unknown as AgentServices
 }
 
 describe("an agent that is behind the log", () => {
@@ -60,7 +67,7 @@ describe("a cluster command", () => {
     ["mirror", "plan", "Describe,Alter"],
     ["mirror", "apply", "Alter"],
     ["mirror", "verify", "Alter"],
-    ["mirror", undefined, "Alter"],
+    ["mirror", "confirm-owner-preview", "Alter"],
     ["snapshot", "list", "Describe,Alter"],
     ["snapshot", "show", "Describe,Alter"],
     ["snapshot", "create", "Alter"],
@@ -69,7 +76,7 @@ describe("a cluster command", () => {
     ["region", "abandon-preview", "Describe,Alter"],
     ["region", "abandon", "Alter"],
     ["region", "drain", "Alter"]
-  ] as const)("%s %s is carried out with %s", ([command, action, expected]) =>
+  ] as const)("%s %s is allowed by %s", ([command, action, expected]) =>
     Effect.gen(function* () {
       const request = { command, arguments: JSON.stringify({ action }) }
       for (const operation of ["AlterConfigs", "Describe", "Alter"]) {

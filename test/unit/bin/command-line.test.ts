@@ -127,6 +127,9 @@ describe("mistakes on the command line", () => {
     ))
   it("a dialect that is none", () =>
     assertRefused(["metadata", "sql", "--dialect", "mysql"], "--dialect", "cockroachdb"))
+  it.each(["60", "1.5s", "5w", "999ms", "61m"])("the duration %s", (written) =>
+    assertRefused(["drill", "--kill-region", "r", "--for", written], "--for", "unit ms, s, m, h or d, from 1s to 1h")
+  )
   it("a wrong log level", () => assertRefused(["playground", "--log-level", "loud"], "--log-level", '"loud"'))
 })
 
@@ -158,10 +161,12 @@ describe("a topology file", () => {
     assert.notMatch(stderr, /^ +at /m, "no stack trace")
   })
 
-  it("that is sound is summed up, exit code 0", async () => {
+  it("that is valid is summarized, exit code 0", async () => {
     const { exitCode, stdout } = await run("topology", "check", topologyFile(TOPOLOGY))
     assert.strictEqual(exitCode, 0)
     assert.include(stdout, "1 region, 1 bucket; quorum writes 1 of 1")
+    const asJson = await run("topology", "check", "--config", topologyFile(TOPOLOGY), "--json")
+    assert.deepInclude(JSON.parse(asJson.stdout), { cluster: "test", buckets: ["b1"] })
   })
 
   it("that lacks the agent's region or zone", async () => {
@@ -266,8 +271,9 @@ describe("metadata commands", () => {
     return file
   }
 
-  it("make nothing of a database that is not there, but for migrate", async () => {
+  it("do not create a missing database, except for migrate", async () => {
     const file = topologyOn("sqlite:metadata.db")
+    assert.include((await run("metadata", "migrate", "--config", file, "--dry-run")).stdout, "would be created")
     const checked = await run("metadata", "check", "--config", file)
     assert.strictEqual(checked.exitCode, 0, checked.stderr)
     assert.include(checked.stdout, "can be used: the first agent creates it")
@@ -283,13 +289,15 @@ describe("metadata commands", () => {
     assert.match(stdout, /^cluster test, home region r1\n\nshard +holder/)
   })
 
-  it("name a server that is away, with field and fix, exit code 2", async () => {
+  it("report an unreachable server, with field and fix, exit code 2", async () => {
     const file = topologyOn("postgres://app:secret@127.0.0.1:1/x")
     const { exitCode, stdout, stderr } = await run("metadata", "check", "--config", file)
     assert.strictEqual(exitCode, 2)
     assert.match(stdout, /^metadata\.url: app@127\.0\.0\.1:1\/x\n {2}cannot be used: nothing is listening/)
     assert.match(stderr, /nothing is listening at 127\.0\.0\.1:1 \(metadata\.url\): start the database/)
     assert.notInclude(stdout + stderr, "secret")
+    const asJson = await run("metadata", "check", "--config", file, "--json")
+    assert.include(JSON.parse(asJson.stdout), { isUsable: false })
     await assertRefused(["metadata", "status", "--config", file], "nothing is listening at 127.0.0.1:1")
     await assertRefused(["metadata", "migrate", "--config", file], "nothing is listening at 127.0.0.1:1")
   })
@@ -373,9 +381,9 @@ describe("help", () => {
     assert.match(stdout, /^meridian v\d+\.\d+\.\d+\n$/)
   })
 
-  it("--help lists the commands, exit code 0", async () => {
-    const { exitCode, stdout } = await runMeridian("--help")
+  it.each([[], ["config"]])("%s --help fits into 100 columns without a terminal, exit code 0", async (...words) => {
+    const { exitCode, stdout } = await runMeridian(...words, "--help")
     assert.strictEqual(exitCode, 0)
-    for (const command of ["playground", "agent", "segment", "topology", "bench"]) assert.include(stdout, command)
+    assert.match(stdout, /^DESCRIPTION\n(.{0,100}\n)+$/)
   })
 })

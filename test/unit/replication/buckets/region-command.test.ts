@@ -16,9 +16,10 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import * as RegionCommand from "#replication/buckets/region-command.ts"
+import { regionHandlers } from "#replication/buckets/region-command.ts"
 import { type AgentReport, encodeReport } from "#regions/status/agent-report.ts"
 import { startAgent } from "../../regions/started-agent.ts"
+import { runCommand } from "../../../support/cluster-commands.ts"
 
 const REGIONS = ["r1", "r2", "r3"]
 const topology = {
@@ -45,7 +46,7 @@ const reportWith = (topology: AgentReport["topology"]): Buffer =>
     ...(topology === undefined ? {} : { topology })
   })
 const REPORT = reportWith({ digest: "d", regions: REGIONS, buckets: REGIONS })
-/** All other agents say the same; or they are too old to say anything. */
+/** All other agents send the same report, or are too old to send one. */
 const linksThat = (report: Buffer | "older") =>
   ({
     link: () => ({
@@ -79,8 +80,7 @@ const openCommand = Effect.fnUntraced(function* (
     writes: name === awayBucket ? "suspended" : "healthy",
     putMs: 10 * (index + 1)
   }))
-  const { run } = yield* Effect.service(RegionCommand.RegionCommand).pipe(
-    Effect.provide(RegionCommand.layer({ topology, bucketSets, incarnationOf: () => incarnation })),
+  const handlers = yield* regionHandlers({ topology, bucketSets, incarnationOf: () => incarnation }).pipe(
     Effect.provide(entropy.layer),
     Effect.provideService(ClusterView, asked.view),
     Effect.provideService(CommitLog, log as never),
@@ -89,7 +89,7 @@ const openCommand = Effect.fnUntraced(function* (
     Effect.provideService(PeerLinks, linksThat(others)),
     Effect.provideService(QuorumStatus, { buckets: () => buckets } as never)
   )
-  return run
+  return (args) => runCommand(handlers, "region", args)
 })
 
 type Opening = Parameters<typeof openCommand>
@@ -99,8 +99,8 @@ const change = (asked: Opening[0], action: string, region: string, options?: Ope
 
 const drain = (asked: Parameters<typeof change>[0], region: string) => change(asked, "drain", region)
 
-describe("a region with one other that listens for its clients", () => {
-  it.effect("is drained also by an agent of a third, and not without that one", () =>
+describe("a region whose clients only one other region has a guest listener for", () => {
+  it.effect("can be drained through any agent, but only while that region runs", () =>
     Effect.gen(function* () {
       const store = yield* memoryMetadata.make
       yield* startAgent(store, { name: "a", region: "r1" })
@@ -190,7 +190,7 @@ describe("a region that is evacuated", () => {
     return asked!
   })
 
-  it.effect("stops counting, says what is left to do and what a write waits for, and counts again", () =>
+  it.effect("leaves the quorum, reports the remaining work and what a write waits for, and can be restored", () =>
     Effect.gen(function* () {
       const asked = yield* cluster
       const log = makeLog()
@@ -247,7 +247,7 @@ describe("a region that is evacuated", () => {
     })
   )
 
-  it.effect("stays while agents of an older version would go on counting its buckets", () =>
+  it.effect("is refused while agents of an older version would keep its buckets in the quorum", () =>
     Effect.gen(function* () {
       const asked = yield* cluster
       for (const others of ["older", reportWith(undefined)] as const) {
@@ -260,12 +260,12 @@ describe("a region that is evacuated", () => {
         assert.strictEqual(log.state.configsOf().size, 0)
         assert.strictEqual((yield* change(asked, "drain", "r1", { log, others }))._tag, "Success")
       }
-      // One that has only just started says nothing yet.
+      // An agent that has just started sends no report yet.
       assert.strictEqual((yield* change(asked, "evacuate", "r1", { others: Buffer.alloc(0) }))._tag, "Success")
     })
   )
 
-  it.effect("stays where writes would stop, with its clients", () =>
+  it.effect("is refused, and keeps its clients, if writes would stop", () =>
     Effect.gen(function* () {
       const log = makeLog()
       const refused = yield* change(yield* cluster, "evacuate", "r1", { log, awayBucket: "r2" })

@@ -6,9 +6,12 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { type CommandArguments } from "#core/agent/cluster-commands.ts"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { runSnapshotCommand } from "#replication/snapshots/snapshot-command.ts"
+import { snapshotHandlers } from "#replication/snapshots/snapshot-command.ts"
 import { listText, rangesText, sparkOptionsOf, timedOutText } from "../../../../bin/commands/snapshot/text.ts"
+import { runCommand } from "../../../support/cluster-commands.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
 import { profileWith } from "../../../samples/profiles.ts"
@@ -29,8 +32,12 @@ const start = Effect.fnUntraced(function* (formatUpgradeDelayMs = 0, retentionCh
     yield* inTime(log.submit(createTopicOf(name, index + 1)))
   yield* inTime(log.submit(commitOf(2_000_000, [runOf([batchOf({ offsetCount: 5 })])])))
   if (formatUpgradeDelayMs === 0) yield* advanceUntil("the format level is raised", () => log.state.formatLevel >= 5)
+  const handlers = yield* snapshotHandlers.pipe(
+    Effect.provideService(CommitLog, log),
+    Effect.provideService(MetadataStore, world.store)
+  )
   const send = (args: CommandArguments) =>
-    runSnapshotCommand({ log, store: world.store }, args).pipe(
+    runCommand(handlers, "snapshot", args).pipe(
       Effect.catch(({ reason, message }) => Effect.succeed(`${reason}: ${message}`)),
       Effect.provide(new LogCollector().layer)
     )
@@ -61,7 +68,8 @@ describe("the cluster command snapshot", () => {
       const shown = yield* run({ action: "show", name: "daily" })
       assert.deepNestedInclude(shown, { "topics[0].partitions[0]": { partition: 0, startOffset: 0, endOffset: 5 } })
       assert.deepEqual<unknown>(yield* inTime(create()), { outcome: "existed", snapshot: shown })
-      assert.include(yield* inTime(create({ topics: ["orders", "payments"] })), "already exists with other topics")
+      assert.include(yield* inTime(create({ topics: ["*s"] })), "already exists with other topics")
+      assert.include(yield* inTime(create({ topics: ["or*", "orders"] })), { outcome: "existed" })
       assert.nestedInclude(yield* run({ action: "list" }), { "snapshots[0].partitionCount": 2 })
       for (const existed of [true, false])
         assert.deepEqual(yield* run({ action: "delete", name: "daily" }), { existed })
@@ -89,7 +97,7 @@ describe("the cluster command snapshot", () => {
         [{ name: "two words" }, "name:"],
         [{ name: "x".repeat(101) }, "name:"],
         [{ topics: [] }, "topics:"],
-        [{ topics: ["orders", 7] }, "topics:"],
+        [{ topics: ["orders", 7] }, "topics.1:"],
         [{ topics: ["order"] }, '--topic: there is no topic "order"'],
         [{ ttlMs: 31 * 86_400_000 }, "ttlMs:"],
         [{ waitMs: 0.5 }, "waitMs:"]

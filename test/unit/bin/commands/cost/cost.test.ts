@@ -31,8 +31,7 @@ const FLAGS: CostFlags = {
   retentionHours: 24,
   prices: undefined,
   priceAs: undefined,
-  betweenRegions: "direct",
-  json: false
+  betweenRegions: "direct"
 }
 
 const topologyText = (urls: ReadonlyArray<string>, settings: Record<string, number> = {}): string =>
@@ -227,7 +226,7 @@ describe("the report", () => {
 
   it("for programs has the same", () => {
     const report = measured()
-    const document = JSON.parse(jsonReport(report)) as Record<string, unknown>
+    const document = jsonReport(report)
     assert.strictEqual(document["dollarsPerMonth"], report.cost.totalPerHour * 730)
     assert.deepStrictEqual(document["dollarsPerHour"], { ...report.cost.perHour, total: report.cost.totalPerHour })
     assert.strictEqual((document["buckets"] as ReadonlyArray<unknown>).length, 2)
@@ -357,7 +356,7 @@ describe("the report", () => {
     const plan = { ...FLAGS, produceMibPerSecond: 2 }
     assert.match(
       problemIn(planOf(plan, topology, LIST_PRICES)),
-      /is 0 and there is no put\.budget.*give --flush-interval-ms$/
+      /is 0 and there is no put\.budget.*give --flush-interval$/
     )
     const free = reported(planOf({ ...plan, flushIntervalMs: 250 }, topology, LIST_PRICES))
     assert.strictEqual(free.cost.totalPerHour, 0)
@@ -370,7 +369,7 @@ describe("the report", () => {
   it("of nothing produced has no price per GiB", () => {
     const none = reported(planOf({ ...FLAGS, produceMibPerSecond: 0 }, topologyOf(S3), LIST_PRICES))
     assert.include(textReport(none), "nothing is produced, so there is no price per GiB")
-    assert.isNull((JSON.parse(jsonReport(none)) as { dollarsPerGibProduced: unknown }).dollarsPerGibProduced)
+    assert.isNull(jsonReport(none).dollarsPerGibProduced)
   })
 })
 
@@ -388,7 +387,7 @@ describe("wrong flags", () => {
     )
     assert.match(
       problemOf({ flushIntervalMs: 50 })!,
-      /^--flush-interval-ms applies only to a planned load: add --produce-mib/
+      /^--flush-interval applies only to a planned load: add --produce-mib/
     )
   })
 
@@ -481,7 +480,7 @@ describe("the way to other regions' buckets", () => {
     const report = planned(way)
     assert.closeTo(report.cost.totalPerHour - planned("direct").cost.totalPerHour, added, 1e-9)
     assert.match(textReport(report), text)
-    assert.closeTo(JSON.parse(jsonReport(report)).dollarsPerHourBetweenRegions, added, 1e-9)
+    assert.closeTo(jsonReport(report).dollarsPerHourBetweenRegions, added, 1e-9)
   })
 })
 
@@ -503,7 +502,7 @@ describe("the cost by placement", () => {
     assert.strictEqual(local.cost.perHour.transfer, 0)
     assert.closeTo(local.cost.perHour.storage * 2, quorum.cost.perHour.storage, 1e-9)
     assert.match(textReport(local), /local:west \(above\) +\d+\.\d\d +7\d %/)
-    assert.strictEqual(JSON.parse(jsonReport(local)).placement, "local:west")
+    assert.strictEqual(jsonReport(local).placement, "local:west")
   })
 
   it("refuses a placement that the topology cannot provide, and one without a planned load", () => {

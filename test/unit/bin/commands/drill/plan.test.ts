@@ -1,10 +1,10 @@
 /** Goal: a drill that cannot be done as it is asked for says so at once, with the flag and the fix. Method: flags as users may give them. */
 import { assert, describe, it } from "@effect/vitest"
-import { type DrillFlags, parseDuration, parseRegions, planDrill } from "../../../../../bin/commands/drill/plan.ts"
+import { type DrillFlags, parseRegions, planDrill } from "../../../../../bin/commands/drill/plan.ts"
 
 const FLAGS: DrillFlags = {
   killRegion: "west",
-  for: "60s",
+  forMs: 60_000,
   how: undefined,
   dir: undefined,
   bootstrapServer: undefined,
@@ -58,8 +58,6 @@ describe("the plan of a drill", () => {
 
   const refused: ReadonlyArray<readonly [Partial<DrillFlags>, RegExp]> = [
     [{}, /^--kill-region west: unknown region; the temporary playground has us-east-1, us-west-2, eu-west-1$/],
-    [{ for: "60" }, /^--for "60" is not a duration: use a value such as 60s or 5m$/],
-    [{ for: "2h" }, /^--for 2h is out of range: use 1s to 1h$/],
     [{ config: "topology.yaml" }, /^--config applies only to a deployment: .*--bootstrap-server/],
     [{ dir: "there", portBase: 7_000 }, /^--port-base and --http-port-base apply only to a temporary playground/],
     [{ ...DEPLOYMENT, httpPortBase: 7_000 }, /^--port-base and --http-port-base apply only/],
@@ -87,13 +85,6 @@ describe("the plan of a drill", () => {
     const { bootstrapServer, allow } = DEPLOYMENT
     assert.typeOf(planDrill({ ...FLAGS, bootstrapServer, allow }, { ...SCRIPT, canPrompt: true }), "object")
   })
-})
-
-it("times have a unit", () => {
-  assert.deepStrictEqual(["1500ms", "30s", "5m", "1h"].map(parseDuration), [1_500, 30_000, 300_000, 3_600_000])
-  for (const text of ["", "s", "-1s", "1.5s", "1 s", "5w"])
-    assert.match(problemOf(parseDuration(text)), /is not a duration/)
-  for (const text of ["0s", "999ms", "61m"]) assert.match(problemOf(parseDuration(text)), /out of range/)
 })
 
 it("a region may have several addresses, also of IPv6", () => {

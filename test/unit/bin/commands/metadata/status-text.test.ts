@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as memory from "#backends/metadata/memory.ts"
-import { statusText } from "../../../../../bin/commands/metadata/status-text.ts"
+import { readStatus, statusText } from "../../../../../bin/commands/metadata/status-text.ts"
 import { fill, nonceOf, writeCheckpoint } from "../../../../contract/metadata-store/rows.ts"
 
 const TOPOLOGY = { cluster: "orders", home: "east" }
@@ -22,7 +22,7 @@ const tableOf = (text: string, first: string): ReadonlyArray<Readonly<Record<str
 describe("the status of a metadata database", () => {
   it.effect("of an empty one has one shard without rows, and no agents", () =>
     Effect.gen(function* () {
-      const text = yield* statusText(yield* memory.make, TOPOLOGY)
+      const text = statusText(yield* readStatus(yield* memory.make, TOPOLOGY))
       assert.match(text, /^cluster orders, home region east\n/)
       assert.deepInclude(tableOf(text, "shard")[0], { shard: "0", holder: "-", epoch: "-", "last seq": "-", rows: "0" })
       assert.match(text, /no agent is running/)
@@ -40,7 +40,7 @@ describe("the status of a metadata database", () => {
       const note = { epoch: 4, holder: "west-1", holderRegion: "west", homeRegion: "east" }
       yield* store.noteShard({ ...note, shard: 0, trimmedSeq: 12 })
       yield* store.noteShard({ ...note, shard: 2, epoch: 1, trimmedSeq: 0 })
-      const [first, second] = tableOf(yield* statusText(store, TOPOLOGY), "shard")
+      const [first, second] = tableOf(statusText(yield* readStatus(store, TOPOLOGY)), "shard")
       assert.deepEqual(first, {
         shard: "0",
         holder: "west-1",
@@ -72,7 +72,7 @@ describe("the status of a metadata database", () => {
       yield* store.register({ ...agent, name: "east-1", peerHost: "10.0.0.1", peerPort: 7092 }, 60_000)
       yield* store.register({ ...agent, name: "east-2", session: nonceOf(2), peerHost: "", peerPort: 0 }, 60_000)
       yield* store.deregister({ name: "east-1", session: nonceOf(1) })
-      assert.deepEqual(tableOf(yield* statusText(store, TOPOLOGY), "node"), [
+      assert.deepEqual(tableOf(statusText(yield* readStatus(store, TOPOLOGY)), "node"), [
         { node: "2", agent: "east-2", region: "east", zone: "east-a", clients: "10.0.0.1:9092", peers: "-" }
       ])
     })

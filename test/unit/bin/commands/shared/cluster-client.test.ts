@@ -1,16 +1,21 @@
 /**
- * Goal: a command gets its answer from any agent that can give one, soon, and says of each other one why not.
- * Method: servers on this machine, of which one takes connections and says nothing.
+ * Goal: a command soon gets the response of any working agent, and reports why the other agents failed.
+ * Method: servers on this machine that respond, refuse, hang or close the connection.
  */
 import { createServer, type Socket } from "node:net"
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
+import { MirrorCommand } from "#replication/mirror/mirror-requests.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { encodeResponse } from "#core/protocol/frame.ts"
-import { noResponseText, sendClusterCommand } from "../../../../../bin/commands/shared/cluster-client.ts"
+import {
+  connectCommand,
+  noResponseText,
+  sendClusterCommand
+} from "../../../../../bin/commands/shared/cluster-client.ts"
 import { programLimits } from "../../../../../bin/limits.ts"
 import { listenInScope } from "../../../../support/local-server.ts"
 import { untilEffect } from "../../../../support/until.ts"
@@ -36,20 +41,31 @@ const respondTo = (socket: Socket, chunk: Buffer, answer: Answer): void => {
 
 const agentThat = (answer: Answer) => listening((socket, chunk) => respondTo(socket, chunk, answer))
 
-it.effect("asks the next agent where one is silent, or cannot do it now", () =>
+it.effect("tries the next agent if one does not respond or is unavailable", () =>
   Effect.gen(function* () {
     let isSilentAsked = false
     const silent = yield* listening(() => (isSilentAsked = true))
     const starting = yield* agentThat({ errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, errorMessage: "it starts" })
-    const sound = yield* agentThat({ errorCode: errorCodes.NONE, errorMessage: null })
+    const working = yield* agentThat({ errorCode: errorCodes.NONE, errorMessage: null })
     const ask = (...addresses: ReadonlyArray<typeof silent>) =>
       sendClusterCommand({ addresses, command: "status", timeoutMs: programLimits.statusRequestMs })
-    const asking = yield* Effect.forkChild(ask(silent, starting, sound))
+    const asking = yield* Effect.forkChild(ask(silent, starting, working))
     yield* untilEffect("the silent agent has a request", () => isSilentAsked)
     // The clock stops here, long before the request to the silent agent times out.
     yield* TestClock.adjust(programLimits.commandNextAgentMs)
     assert.strictEqual(yield* Fiber.join(asking), 7)
     assert.match((yield* Effect.flip(ask(starting))).message, /^127.0.0.1:\d+ reports: it starts$/)
+  }).pipe(Effect.scoped)
+)
+
+it.effect.each([
+  [errorCodes.NONE, null, "has an unknown form"],
+  [errorCodes.INVALID_REQUEST, "action: must be one of apply, list", "runs an older version"]
+] as const)("explains the response %d %s of an agent of another version", ([errorCode, errorMessage, expected]) =>
+  Effect.gen(function* () {
+    const { host, port } = yield* agentThat({ errorCode, errorMessage })
+    const send = yield* connectCommand({ bootstrapServer: `${host}:${port}` }, MirrorCommand)
+    assert.include((yield* Effect.flip(send("delete-preview", { name: "old" }))).message, expected)
   }).pipe(Effect.scoped)
 )
 
@@ -105,7 +121,7 @@ it.effect("says that a command that timed out may have taken effect", () =>
 it.effect("says that a command may have taken effect if an agent has not finished it", () =>
   Effect.gen(function* () {
     const errorMessage = "mirror did not finish within 10 ms"
-    const slow = yield* agentThat({ errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, errorMessage })
+    const slow = yield* agentThat({ errorCode: errorCodes.REQUEST_TIMED_OUT, errorMessage })
     assert.match(yield* failureAt(slow), /did not finish .*may have taken effect/)
     let isAsked = false
     const servers = [yield* serverThat(() => (isAsked = true)), yield* serverThat((_, respond) => respond())]

@@ -1,0 +1,48 @@
+/** Handles the cluster command `topic`. */
+import { Effect } from "effect"
+import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { didYouMean, showValue } from "#core/config/problem.ts"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { bucketSetOfTopic, isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { sizeOfTopic } from "../garbage-collection/storage-report.ts"
+import { movesOf } from "../move/move-progress.ts"
+import { AgentStatus } from "../status/agent-status.ts"
+import { TopicCommand } from "./topic-requests.ts"
+
+export const topicHandlers = Effect.gen(function* () {
+  const [log, status] = [yield* CommitLog, yield* AgentStatus]
+  return implement(TopicCommand, {
+    describe: Effect.fnUntraced(function* ({ name }) {
+      yield* Effect.mapError(log.barrier, unavailable)
+      const state = stateIn(yield* status.cluster, name)
+      const topic = log.state.topicByName(name)
+      if (topic === undefined) {
+        const names = log.state.topics().map((each) => each.name)
+        return yield* invalid(`there is no topic ${showValue(name)}${didYouMean(name, names)}`)
+      }
+      const { topicId, configs } = topic
+      return {
+        name,
+        topicId,
+        partitions: topic.partitions.length,
+        bytes: sizeOfTopic(topic),
+        placement: placementText(placementOf(configs)),
+        bucketSet: bucketSetOfTopic(configs),
+        isInline: isInline(configs),
+        state,
+        move: movesOf(log.state).find((move) => move.topicId === topicId) ?? null
+      }
+    })
+  })
+})
+
+/**
+ * The status lists the topics that have a problem first, so the topics that it omits after an available one are
+ * available too. It is cached, and may not have a topic that has just been created.
+ */
+const stateIn = ({ topics: { total, shown } }: ClusterStatus, name: string): string | null => {
+  const listed = shown.find((topic) => topic.name === name)
+  if (listed !== undefined) return listed.state ?? null
+  return shown.length < total && shown.at(-1)?.state === "available" ? "available" : null
+}

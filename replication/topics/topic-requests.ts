@@ -1,0 +1,32 @@
+/** Declares the cluster command `topic`, which reports the facts about a topic that Kafka's APIs do not have. */
+import { Schema } from "effect"
+import { declareCommand } from "#core/agent/cluster-commands.ts"
+
+const Move = Schema.Struct({
+  /** One of `MOVE_PHASES`. */
+  phase: Schema.String,
+  /** The bucket sets that may hold records or old copies. */
+  fromSets: Schema.Array(Schema.String),
+  startedAtMs: Schema.Finite,
+  /** The bytes that are not in the topic's bucket set yet. */
+  remainingBytes: Schema.Finite,
+  totalBytes: Schema.Finite
+})
+
+const TopicDescription = Schema.Struct({
+  name: Schema.String,
+  topicId: Schema.String,
+  partitions: Schema.Int,
+  bytes: Schema.Finite,
+  placement: Schema.String,
+  bucketSet: Schema.String,
+  isInline: Schema.Boolean,
+  /** The topic's state in the cluster status, or null if the status does not show it. */
+  state: Schema.NullOr(Schema.String),
+  move: Schema.NullOr(Move)
+})
+export type TopicDescription = typeof TopicDescription.Type
+
+export const TopicCommand = declareCommand("topic", {
+  describe: { arguments: Schema.Struct({ name: Schema.String }), result: TopicDescription, permission: "Describe" }
+})

@@ -1,0 +1,8 @@
+/** Runs a cluster command in an agent's table, without a connection, an authorization or a timeout. */
+import { Effect } from "effect"
+import { type CommandArguments, CommandRefused, type Handler, makeHandlerLookup } from "#core/agent/cluster-commands.ts"
+
+export const runCommand = (handlers: ReadonlyArray<Handler>, command: string, args: CommandArguments) => {
+  const handler = makeHandlerLookup(handlers)(command, args)
+  return handler instanceof CommandRefused ? Effect.fail(handler) : handler.run(args, { principal: "User:operator" })
+}
