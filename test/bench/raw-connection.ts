@@ -7,6 +7,7 @@
  */
 import { connect, type Socket } from "node:net"
 import { connect as connectTls } from "node:tls"
+import { int16, int32, string } from "../support/big-endian.ts"
 
 export const produceKey = 0
 const produceVersion = 7
@@ -108,7 +109,7 @@ export function produceFrame(
   topic: string,
   batches: ReadonlyArray<{ readonly partition: number; readonly batch: Buffer }>
 ): Buffer {
-  const body = [int16(-1), int16(-1), int32(30_000), int32(1), text(topic), int32(batches.length)]
+  const body = [int16(-1), int16(-1), int32(30_000), int32(1), string(topic), int32(batches.length)]
   for (const { partition, batch } of batches) body.push(int32(partition), int32(batch.length), batch)
   return frame(produceKey, produceVersion, body)
 }
@@ -138,8 +139,8 @@ export function fetchFrame(options: {
   const { topic, partition, bytesMax, waitMs } = options
   const reader = [int32(-1), int32(waitMs), int32(1), int32(bytesMax), Buffer.of(0)]
   const noSession = [int32(0), int32(-1)]
-  const wanted = [int32(1), text(topic), int32(1), int32(partition), int32(-1), offset, none, int32(bytesMax)]
-  return frame(fetchKey, fetchVersion, [...reader, ...noSession, ...wanted, int32(0), text("")])
+  const wanted = [int32(1), string(topic), int32(1), int32(partition), int32(-1), offset, none, int32(bytesMax)]
+  return frame(fetchKey, fetchVersion, [...reader, ...noSession, ...wanted, int32(0), string("")])
 }
 
 /**
@@ -168,24 +169,7 @@ export function fetched(answer: Buffer): { readonly bytes: number; readonly next
 }
 
 function frame(apiKey: number, version: number, body: readonly Buffer[]): Buffer {
-  const all = Buffer.concat([int32(0), int16(apiKey), int16(version), int32(0), text(clientId), ...body])
+  const all = Buffer.concat([int32(0), int16(apiKey), int16(version), int32(0), string(clientId), ...body])
   all.writeInt32BE(all.length - 4, 0)
   return all
-}
-
-function int16(value: number): Buffer {
-  const bytes = Buffer.alloc(2)
-  bytes.writeInt16BE(value)
-  return bytes
-}
-
-function int32(value: number): Buffer {
-  const bytes = Buffer.alloc(4)
-  bytes.writeInt32BE(value)
-  return bytes
-}
-
-function text(value: string): Buffer {
-  const bytes = Buffer.from(value)
-  return Buffer.concat([int16(bytes.length), bytes])
 }

@@ -13,6 +13,7 @@ import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { KafkaClient } from "../integration/kafka-client.ts"
+import { int32 } from "../support/big-endian.ts"
 import { FUZZ_TOPICS, goldenFrames } from "./corpus.ts"
 import { scaled, testSeed } from "../support/random-runs.ts"
 import { until } from "../support/until.ts"
@@ -32,11 +33,6 @@ interface Attack {
   readonly endsBy: "agent" | "client" | "either" | "reset"
 }
 
-const int32 = (value: number): Buffer => {
-  const bytes = Buffer.alloc(4)
-  bytes.writeInt32BE(value)
-  return bytes
-}
 const framed = (frame: Buffer): Buffer => Buffer.concat([int32(frame.length), frame])
 const text = (value: string): Buffer => Buffer.from(value, "latin1")
 const APIVERSIONS = framed(Buffer.from("001200000000002affff", "hex"))

@@ -1,7 +1,7 @@
 /**
  * Two JavaScript clients from npm: kafkajs as a producer, and @platformatic/kafka as a producer and a consumer.
  *
- * Neither has a public API for consuming without a group, so kafkajs only produces here. The consumer below uses
+ * Neither has a public API for consuming without a group, so kafkajs does not consume here. The consumer below uses
  * @platformatic/kafka's public fetch by broker, topic id and offset. Each client partitions by key with its own
  * partitioner.
  */
@@ -22,14 +22,27 @@ const messagesPerSend = 500
 const emptyFetchesMax = 50
 const fetchBytesMax = 4 * 1024 * 1024
 
+const kafkajsAt = (bootstrap: string): Kafka =>
+  new Kafka({ clientId: "system-test", brokers: bootstrap.split(","), logLevel: logLevel.ERROR })
+
 export async function kafkajsProduce(task: ProduceTask): Promise<void> {
-  const kafka = new Kafka({ clientId: "system-test", brokers: task.bootstrap.split(","), logLevel: logLevel.ERROR })
-  const producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 })
+  const producer = kafkajsAt(task.bootstrap).producer({ idempotent: true, maxInFlightRequests: 1 })
   await producer.connect()
   try {
     for (const messages of slices(task.records)) await producer.send({ topic: task.topic, acks: -1, messages })
   } finally {
     await producer.disconnect()
+  }
+}
+
+/** Commits an offset of partition 0 for a group without members. */
+export async function kafkajsCommit(bootstrap: string, groupId: string, topic: string, offset: number): Promise<void> {
+  const admin = kafkajsAt(bootstrap).admin()
+  await admin.connect()
+  try {
+    await admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: String(offset) }] })
+  } finally {
+    await admin.disconnect()
   }
 }
 

@@ -20,6 +20,13 @@ export interface ConsumedRecord extends InputRecord {
   readonly offset: number
 }
 
+/** The topic on which a client program works. */
+export interface TopicTask {
+  readonly bootstrap: string
+  readonly topic: string
+  readonly deadlineMs: number
+}
+
 const lineFeed = 0x0a
 const headerBytesMax = 100
 

@@ -4,17 +4,17 @@
  * Method: processes that race for slots and settle what is ambiguous, while backends are ended many times a second, connections
  * are reset around appends, and the whole server is killed with -9 and started again.
  */
-import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
-import { type Child, childOf, temporaryDirectory } from "../contract/metadata-store/files.ts"
+import { type Child, childOf } from "../contract/metadata-store/files.ts"
 import { type Store } from "../contract/metadata-store/rows.ts"
 import { type FaultProxy, startFaultProxy } from "../peers/postgres/fault-proxy.ts"
-import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { scopedServer } from "../support/local-server.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
 const WRITERS = 3
@@ -139,8 +139,7 @@ describe("appends of several writers", () => {
     "are settled over kill -9 of the server and its restart, and nothing acknowledged is lost",
     () =>
       Effect.gen(function* () {
-        const logFile = join(yield* temporaryDirectory, "killed.log")
-        const server = yield* scopedServer(() => startPostgres({ logFile }))
+        const server = yield* startOwnServer()
         const database = yield* Effect.promise(() => makeDatabase(server.url()))
         const store = yield* postgres.make(optionsOf(serverOf(database)))
         const children = yield* writers(database)

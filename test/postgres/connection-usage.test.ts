@@ -1,18 +1,15 @@
 /** Tests on a real PostgreSQL server that an ordinary user sees how many connections all clients use. */
-import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import { Effect, Redacted } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
-import { temporaryDirectory } from "../contract/metadata-store/files.ts"
-import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
-import { scopedServer } from "../support/local-server.ts"
+import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { untilEffect } from "../support/until.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
 it.live("the usage counts the connections of other users, against the limit for ordinary users", () =>
   Effect.gen(function* () {
-    const logFile = join(yield* temporaryDirectory, "postgresql.log")
-    const server = yield* scopedServer(() => startPostgres({ logFile }))
+    const server = yield* startOwnServer()
     const url = yield* Effect.promise(() => makeDatabase(server.url()))
     yield* Effect.promise(() => sql(url, "CREATE ROLE plain LOGIN PASSWORD 'plain'"))
     const [{ max_connections }] = yield* Effect.promise(() => sql(url, "SHOW max_connections"))

@@ -9,18 +9,16 @@ import { Effect, Fiber, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { rowOf } from "../contract/metadata-store/rows.ts"
-import { makeDatabase, type PostgresOptions, sql, startPostgres } from "../peers/postgres/postgres.ts"
-import { scopedServer } from "../support/local-server.ts"
+import { makeDatabase, type PostgresOptions, sql } from "../peers/postgres/postgres.ts"
 import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { untilEffect } from "../support/until.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
 const RESUME_MS = 2_000
 
-const startServer = Effect.fnUntraced(function* (region: string, options: Partial<PostgresOptions> = {}) {
-  const logFile = join(yield* temporaryDirectory, `${region}.log`)
-  return yield* scopedServer(() => startPostgres({ logFile, settings: { "meridian.region": region }, ...options }))
-})
+const startServer = (region: string, options: Partial<PostgresOptions> = {}) =>
+  startOwnServer({ settings: { "meridian.region": region }, ...options })
 
 const openStore = (...urls: ReadonlyArray<string>) =>
   Effect.tap(postgres.open(optionsOf(...urls.map((url) => serverOf(url)))), ({ prepare }) =>

@@ -11,14 +11,14 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { fill, rowOf, writeCheckpoint } from "../contract/metadata-store/rows.ts"
 import { isPgBouncerInstalled, startPgBouncer } from "../peers/postgres/pgbouncer.ts"
-import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { scopedServer } from "../support/local-server.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
 const pooled = Effect.gen(function* () {
-  const directory = yield* temporaryDirectory
-  const server = yield* scopedServer(() => startPostgres({ logFile: join(directory, "postgresql.log") }))
-  const logFile = join(directory, "pgbouncer.log")
+  const server = yield* startOwnServer()
+  const logFile = join(yield* temporaryDirectory, "pgbouncer.log")
   const pooler = yield* scopedServer(() => startPgBouncer({ serverPort: server.port, sessions: 3, logFile }))
   const database = yield* Effect.promise(() => makeDatabase(server.url()))
   return { database, url: pooler.through(database) }

@@ -3,19 +3,18 @@
  * and never goes over to another database or an old copy of its own.
  * Method: proxies before one server stand for several of one database; a real standby that is promoted for the rest.
  */
-import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { limits } from "#core/model/limits.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { readAll, rowOf } from "../contract/metadata-store/rows.ts"
 import { startFaultProxy } from "../peers/postgres/fault-proxy.ts"
-import { makeDatabase, type PostgresOptions, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { scopedServer } from "../support/local-server.ts"
 import { untilEffect } from "../support/until.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
 const proxyTo = (port: number) => scopedServer(() => startFaultProxy(port))
@@ -186,20 +185,14 @@ describe("an agent with several servers", () => {
   )
 })
 
-const server = (logName: string, options: Partial<PostgresOptions> = {}) =>
-  Effect.gen(function* () {
-    const logFile = join(yield* temporaryDirectory, `${logName}.log`)
-    return yield* scopedServer(() => startPostgres({ logFile, ...options }))
-  })
-
 describe("a primary and its standby", () => {
   it.live(
     "the standby is passed over until it is promoted; the old primary is then never used again",
     () =>
       Effect.gen(function* () {
-        const primary = yield* server("primary", { settings: { wal_level: "replica" } })
+        const primary = yield* startOwnServer({ settings: { wal_level: "replica" } })
         const database = yield* Effect.promise(() => makeDatabase(primary.url()))
-        const standby = yield* server("standby", { primary })
+        const standby = yield* startOwnServer({ primary })
         const name = new URL(database).pathname.slice(1)
         const endpoint = (url: string, index: number) => serverOf(url, { field: `metadata.endpoints[${index}].url` })
         const { store, outOfUse, prepare } = yield* postgres.open(

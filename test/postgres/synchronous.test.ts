@@ -2,17 +2,15 @@
  * Goal: where a standby must confirm commits, nothing that it did not confirm is acknowledged, nor relied on by a reader.
  * Method: a real server that waits for a standby which does not exist; its waiting sessions are cancelled and ended.
  */
-import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { nonceOf, readAll, rowOf, type Store } from "../contract/metadata-store/rows.ts"
-import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { withLimits } from "../support/limits.ts"
-import { scopedServer } from "../support/local-server.ts"
 import { untilEffect } from "../support/until.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
 const facts = ({ reason, outcome }: MetadataError): string => `${reason} ${outcome}`
@@ -21,8 +19,7 @@ const WAITING = "wait_event = 'SyncRep' AND datname = current_database()"
 
 /** A store whose first row is confirmed, on a server that from then on waits for a standby. */
 const waitingForStandby = Effect.gen(function* () {
-  const logFile = join(yield* temporaryDirectory, "postgresql.log")
-  const server = yield* scopedServer(() => startPostgres({ logFile, settings: { wal_level: "replica" } }))
+  const server = yield* startOwnServer({ settings: { wal_level: "replica" } })
   const database = yield* Effect.promise(() => makeDatabase(server.url()))
   const ask = (...statements: ReadonlyArray<string>) => Effect.promise(() => sql(database, ...statements))
   const store = yield* postgres.make(optionsOf(serverOf(database)))
@@ -154,8 +151,7 @@ describe("a commit that no standby confirmed", () => {
 it.live("an agent notices when the server starts to wait for a standby", () =>
   Effect.gen(function* () {
     yield* withLimits({ postgresStandbyReadMs: 20 })
-    const logFile = join(yield* temporaryDirectory, "postgresql.log")
-    const server = yield* scopedServer(() => startPostgres({ logFile, settings: { wal_level: "replica" } }))
+    const server = yield* startOwnServer({ settings: { wal_level: "replica" } })
     const database = yield* Effect.promise(() => makeDatabase(server.url()))
     const opened = yield* postgres.open(optionsOf(serverOf(database)))
     yield* opened.prepare({ migrate: "auto" })

@@ -9,18 +9,14 @@ import { Effect, Redacted, Schedule } from "effect"
 import { type PostgresServer } from "#backends/metadata/postgres/login.ts"
 import { inspect } from "#backends/metadata/postgres/inspection.ts"
 import { TEST_AUTHORITY } from "../samples/certificates.ts"
-import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { isInstalled } from "../peers/child-process.ts"
-import { POSTGRES_PASSWORD, sql, startPostgres } from "../peers/postgres/postgres.ts"
-import { scopedServer } from "../support/local-server.ts"
+import { POSTGRES_PASSWORD, sql } from "../peers/postgres/postgres.ts"
+import { startOwnServer } from "./own-server.ts"
 import { serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
 const hasOpenssl = isInstalled("openssl", ["version"])
 
-const encryptedServer = Effect.gen(function* () {
-  const logFile = join(yield* temporaryDirectory, "tls.log")
-  return yield* scopedServer(() => startPostgres({ logFile, tls: "self-signed" }))
-})
+const encryptedServer = startOwnServer({ tls: "self-signed" })
 
 describe("a server with TLS", () => {
   it.live.skipIf(!hasOpenssl)("is used as sslmode says (needs openssl)", () =>

@@ -19,8 +19,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PostgresServer } from "./login.ts"
-import { watchStandby } from "./standby-watch.ts"
-import { watchConnections } from "./connection-usage.ts"
+import { watchConnections, watchStandby } from "./server-watches.ts"
 import { PostgresDatabase } from "./database.ts"
 import { refusal } from "./failure.ts"
 import { type SchemaSession } from "./migration-guard.ts"
@@ -69,7 +68,7 @@ export interface Postgres {
   readonly watchRegions: (
     migrate: PrepareOptions["migrate"]
   ) => Effect.Effect<() => DatabaseSurvival | undefined, never, Scope.Scope>
-  /** Watches the usage of the server's connections until the scope closes. See connection-usage.ts. */
+  /** Watches the usage of the server's connections until the scope closes. See server-watches.ts. */
   readonly watchConnections: Effect.Effect<() => number | undefined, never, Scope.Scope>
   /** Watches whether commits wait for a synchronous standby, until the scope closes. It is only for PostgreSQL. */
   readonly watchStandby: Effect.Effect<() => boolean | undefined, never, Scope.Scope>

@@ -16,6 +16,7 @@ import { link, mkdir, open, readFile, readdir, readlink, stat, unlink } from "no
 import { hostname } from "node:os"
 import { join } from "node:path"
 import { threadId } from "node:worker_threads"
+import { isAlive } from "#backends/is-alive.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { parseJson } from "#core/model/json.ts"
 import { blockingCalls } from "./call.ts"
@@ -269,14 +270,5 @@ const readProcessStart = async (pid: string): Promise<string | undefined> => {
     return status.slice(status.lastIndexOf(")") + 2).split(" ")[19]
   } catch {
     return undefined
-  }
-}
-
-const isAlive = (pid: number): boolean => {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch (error) {
-    return errnoOf(error) === "EPERM"
   }
 }

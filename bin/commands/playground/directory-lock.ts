@@ -10,7 +10,7 @@ import { Effect, type Scope } from "effect"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { explainFileError } from "../../process/file-error.ts"
-import { isAlive } from "../../process/is-alive.ts"
+import { isAlive } from "#backends/is-alive.ts"
 
 export const LOCK_FILE = "playground.lock"
 

@@ -7,7 +7,7 @@
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { isAlive } from "../../process/is-alive.ts"
+import { isAlive } from "#backends/is-alive.ts"
 
 export interface OutageRequest {
   /** A random id, which the response repeats. */

@@ -5,8 +5,6 @@
  *
  * Assignment and rebalance times are medians over several rounds. Run it with `npm run bench -- consumer-groups`.
  */
-import { setFlagsFromString } from "node:v8"
-import { runInNewContext } from "node:vm"
 import { type AssignedMember, type Assignor } from "#core/groups/consumer/assignor.ts"
 import { type ConsumerHeartbeatResponse } from "#core/groups/consumer/consumer-types.ts"
 import { rangeAssignor } from "#core/groups/consumer/range-assignor.ts"
@@ -14,6 +12,7 @@ import { type GroupTopic, type GroupTopics } from "#core/groups/consumer/topics.
 import { uniformAssignor } from "#core/groups/consumer/uniform-assignor.ts"
 import { type GroupAction } from "#core/groups/group-types.ts"
 import { Groups } from "#core/groups/groups.ts"
+import { usedBytesNow } from "../../support/collect-garbage.ts"
 import { type BenchmarkOptions, type Figures, median, printTable, rounded } from "../benchmark.ts"
 import { defaultGroupSettings } from "../../unit/groups/default-settings.ts"
 
@@ -22,15 +21,6 @@ const PARTITIONS = 100
 const MEMBERS = 300
 const GROUPS = 3_000
 const ROUNDS = 9
-
-setFlagsFromString("--expose-gc")
-const collect = runInNewContext("gc") as () => void
-
-const usedBytes = (): number => {
-  for (let times = 0; times < 3; times += 1) collect()
-  const { heapUsed, external } = process.memoryUsage()
-  return heapUsed + external
-}
 
 const cpuMs = (run: () => void): number => {
   const before = process.cpuUsage()
@@ -148,10 +138,10 @@ const memberOf = (groupId: string, index: number): Member => ({ groupId, id: mem
 const memory = (): { readonly memberBytes: number; readonly heartbeatMicros: number } => {
   const clients = new Clients(topicsOf(1, 30))
   const members = Array.from({ length: 3 * GROUPS }, (_, index) => memberOf(`group-${Math.floor(index / 3)}`, index))
-  const before = usedBytes()
+  const before = usedBytesNow()
   settle(clients, members, ["topic-0"])
   for (const member of members) member.has = null
-  const memberBytes = (usedBytes() - before) / members.length
+  const memberBytes = (usedBytesNow() - before) / members.length
   const tookMs = cpuMs(() => {
     for (let round = 0; round < 10; round += 1) {
       for (const { groupId, id, epoch } of members) clients.beat(groupId, id, epoch, [], null)

@@ -9,18 +9,12 @@ import { encodeGroupSnapshot } from "#core/groups/group-record.ts"
 import { type GroupAction, type GroupSnapshot } from "#core/groups/group-types.ts"
 import { Groups } from "#core/groups/groups.ts"
 import { type BenchmarkOptions, type Figures, median, printTable, rounded } from "../benchmark.ts"
-import { collectGarbage } from "../../support/collect-garbage.ts"
+import { usedBytesNow } from "../../support/collect-garbage.ts"
 import { defaultGroupSettings } from "../../unit/groups/default-settings.ts"
 
 const GROUPS = 10_000
 const SIZES = [3, 30, 300]
 const ROUNDS = 15
-
-const usedBytes = (): number => {
-  for (let times = 0; times < 3; times += 1) collectGarbage()
-  const { heapUsed, external } = process.memoryUsage()
-  return heapUsed + external
-}
 
 const memberId = (index: number): string =>
   `consumer-group-1-00000000-0000-0000-0000-${String(index).padStart(12, "0")}`
@@ -53,9 +47,9 @@ export const load = (count: number, members: number): Groups => {
 }
 
 const loaded = (members: number): { readonly groups: Groups; readonly bytes: number } => {
-  const before = usedBytes()
+  const before = usedBytesNow()
   const groups = load(GROUPS, members)
-  return { groups, bytes: (usedBytes() - before) / GROUPS }
+  return { groups, bytes: (usedBytesNow() - before) / GROUPS }
 }
 
 const heartbeatMicros = (groups: Groups, rounds: number): number => {

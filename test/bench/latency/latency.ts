@@ -8,6 +8,7 @@
  * settings for S3, Google Cloud Storage and Azure. The figures do not include the PUT latency of such a store.
  */
 import { join } from "node:path"
+import { delay } from "../../peers/child-process.ts"
 import { startPlayground } from "../../system/harness.ts"
 import { type Benchmark, type Figures, printTable, quantile, randomBatch, rounded } from "../benchmark.ts"
 import { RawConnection, checkProduced, produceFrame } from "../raw-connection.ts"
@@ -63,14 +64,10 @@ export async function measureLatencies(connection: RawConnection, count: number,
   const frame = produceFrame("latency", [{ partition: 0, batch: randomBatch(1) }])
   const timesMs: number[] = []
   for (let index = 0; index < count; index++) {
-    if (pauseMs > 0) await pause(pauseMs)
+    if (pauseMs > 0) await delay(pauseMs)
     const startedAtMs = performance.now()
     checkProduced(await connection.request(frame))
     timesMs.push(performance.now() - startedAtMs)
   }
   return timesMs
-}
-
-async function pause(ms: number): Promise<void> {
-  await new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -21,14 +21,10 @@ import {
 } from "../../system/regions/distant-regions.ts"
 import { until } from "../../support/until.ts"
 import { type Figures, isMet, median, printTable, quantile, randomBatch, rounded } from "../benchmark.ts"
+import { type ProgramOptions } from "../own-network-run.ts"
 import { checkProduced, fetched, fetchFrame, produceFrame, RawConnection } from "../raw-connection.ts"
 import { roundTripMs, WAN } from "../wan.ts"
-
-interface Options {
-  readonly dir: string
-  readonly openDir: string
-  readonly quick: boolean
-}
+import { measureLatencies } from "./latency.ts"
 
 const [home] = DISTANT_REGIONS
 const topic = "latency"
@@ -98,14 +94,7 @@ async function spentMs({ agents }: DistantRegions, region: RegionName) {
 
 async function produceTimes(bootstrap: string, count: number, pauseMs: number): Promise<number[]> {
   const connection = await RawConnection.open(bootstrap)
-  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(1) }])
-  const timesMs: number[] = []
-  for (let index = -warmUps; index < count; index++) {
-    if (pauseMs > 0) await delay(pauseMs)
-    const startedAtMs = performance.now()
-    checkProduced(await connection.request(frame))
-    if (index >= 0) timesMs.push(performance.now() - startedAtMs)
-  }
+  const timesMs = (await measureLatencies(connection, warmUps + count, pauseMs)).slice(warmUps)
   connection.close()
   return timesMs
 }
@@ -189,7 +178,7 @@ async function returning(regions: DistantRegions, quick: boolean): Promise<Figur
   return { beforeP99Ms: before[1], backP99Ms: back[1] }
 }
 
-async function main({ dir, openDir, quick }: Options): Promise<Figures> {
+async function main({ dir, openDir, quick }: ProgramOptions): Promise<Figures> {
   const started = async (name: string, settings: Readonly<Record<string, number>>): Promise<DistantRegions> => {
     const own = join(dir, name)
     mkdirSync(own)
@@ -209,5 +198,5 @@ async function main({ dir, openDir, quick }: Options): Promise<Figures> {
   return { produce, return: back, delivery: await delivering(bound, quick) }
 }
 
-console.log(JSON.stringify(await main(JSON.parse(process.argv[2] ?? "") as Options)))
+console.log(JSON.stringify(await main(JSON.parse(process.argv[2] ?? "") as ProgramOptions)))
 process.exit()

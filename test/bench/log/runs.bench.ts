@@ -8,7 +8,6 @@
  * collection, so other load on the machine affects them little.
  */
 import { randomBytes } from "node:crypto"
-import { setTimeout as delay } from "node:timers/promises"
 import { checkpointSlices, decodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeCommand, encodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
 import { type Command } from "#core/log/format/command.ts"
@@ -18,7 +17,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { applyRow, checkedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { NODE_FLAGS } from "../../../bin/launcher/process-settings.mjs"
-import { collectGarbage } from "../../support/collect-garbage.ts"
+import { usedBytes } from "../../support/collect-garbage.ts"
 import { type Figures, measureInProcess, printTable, rounded, threadCpuMs } from "../benchmark.ts"
 
 interface Case {
@@ -123,16 +122,6 @@ function sequence(shape: Case) {
     }
   }
   return { rows, runs, totalMs }
-}
-
-async function usedBytes(): Promise<number> {
-  // Buffers are released some time after the collection that found them unused.
-  for (let round = 0; round < 2; round += 1) {
-    collectGarbage()
-    await delay(50)
-  }
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
 }
 
 async function measure(shape: Case): Promise<Figures> {

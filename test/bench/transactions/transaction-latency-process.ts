@@ -17,20 +17,15 @@ import {
   startDistantRegions
 } from "../../system/regions/distant-regions.ts"
 import { type Figures, median, printTable, rounded } from "../benchmark.ts"
+import { type ProgramOptions } from "../own-network-run.ts"
 import { PARTITIONS, startTransactionLoad, untilProtocol2 } from "./transaction-load.ts"
-
-interface Options {
-  readonly dir: string
-  readonly openDir: string
-  readonly quick: boolean
-}
 
 const SETTINGS = {
   "flush 0 ms": { "flush.interval.ms": 0, "put.budget.per.second": 0 },
   defaults: {}
 } as const
 
-async function measureRegion(regions: DistantRegions, region: RegionName, { dir, quick }: Options) {
+async function measureRegion(regions: DistantRegions, region: RegionName, { dir, quick }: ProgramOptions) {
   const load = await startTransactionLoad(dir, (command) => regions.atClientsOf(region, command))
   const bootstrap = regions.bootstrap[region]
   await untilProtocol2(bootstrap)
@@ -59,7 +54,7 @@ async function measureRegion(regions: DistantRegions, region: RegionName, { dir,
   }
 }
 
-async function main(options: Options): Promise<Figures> {
+async function main(options: ProgramOptions): Promise<Figures> {
   const missing = await kafkaMissing()
   if (missing !== undefined) {
     console.log(`  left out: ${missing}`)
@@ -87,5 +82,5 @@ async function main(options: Options): Promise<Figures> {
   return figures
 }
 
-console.log(JSON.stringify(await main(JSON.parse(process.argv[2] ?? "") as Options)))
+console.log(JSON.stringify(await main(JSON.parse(process.argv[2] ?? "") as ProgramOptions)))
 process.exit()

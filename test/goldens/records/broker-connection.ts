@@ -4,6 +4,7 @@
  */
 import net from "node:net"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { int16, int32, string } from "../../support/big-endian.ts"
 
 export const API_PRODUCE = 0
 const API_FETCH = 1
@@ -115,18 +116,3 @@ export class Reader {
     return this.#bytes.subarray(this.#at - length, this.#at)
   }
 }
-
-export const int16 = (value: number): Buffer => {
-  const bytes = Buffer.alloc(2)
-  bytes.writeInt16BE(value)
-  return bytes
-}
-
-export const int32 = (value: number): Buffer => {
-  const bytes = Buffer.alloc(4)
-  bytes.writeInt32BE(value)
-  return bytes
-}
-
-export const string = (value: string | null): Buffer =>
-  value === null ? int16(-1) : Buffer.concat([int16(Buffer.byteLength(value)), Buffer.from(value)])

@@ -6,7 +6,8 @@
  *
  * The topics are those of `topics` in verdict-cases.ts and must exist, each with one partition (README.md).
  */
-import { API_PRODUCE, connect, fetchBatches, int16, int32, type Reader, string } from "./broker-connection.ts"
+import { int16, int32, string } from "../../support/big-endian.ts"
+import { API_PRODUCE, connect, fetchBatches, type Reader } from "./broker-connection.ts"
 import { topics, verdictCases, type VerdictCase } from "./verdict-cases.ts"
 
 const main = async (address: string): Promise<void> => {

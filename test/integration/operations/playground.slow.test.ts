@@ -11,28 +11,23 @@ import { DatabaseSync } from "node:sqlite"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { onTestFinished } from "vitest"
-import * as TcpConnector from "#backends/network/tcp-connector.ts"
-import { type Connection, connect } from "#core/client/connection.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { RecordCursor } from "#core/records/record-cursor.ts"
 import { PLAYGROUND_REGIONS, topologyText } from "../../../bin/commands/playground/plan.ts"
 import { checkPort } from "../../../bin/process/port-check.ts"
 import { startByNpm, startMeridian } from "../../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
-import { isAlive } from "../../../bin/process/is-alive.ts"
+import { isAlive } from "#backends/is-alive.ts"
+import { recordsOf } from "../connected-clients.ts"
+import { KafkaClient } from "../kafka-client.ts"
 import { HOST, areFree, freeBase, portsOf, start, startBy } from "../started-playground.ts"
 
-const withClient = <A>(port: number, use: (client: Connection) => Effect.Effect<A, unknown>): Promise<A> =>
-  Effect.runPromise(
-    Effect.scoped(Effect.flatMap(connect({ host: HOST, port, clientId: "test" }), use)).pipe(
-      Effect.provide(TcpConnector.layer)
-    )
-  )
+const withClient = async <A>(port: number, use: (client: KafkaClient) => Promise<A>): Promise<A> => {
+  const client = await KafkaClient.connect(port)
+  return await use(client).finally(() => client.close())
+}
 
 const brokersAt = (port: number) =>
   withClient(port, (client) => client.request(Metadata, 12, { topics: [] })).then(({ brokers }) =>
@@ -42,42 +37,18 @@ const brokersAt = (port: number) =>
 const TOPIC = "playground"
 
 const produce = (port: number, ...values: ReadonlyArray<string>) =>
-  withClient(port, (client) =>
-    Effect.gen(function* () {
-      yield* client.request(CreateTopics, 5, {
-        topics: [{ name: TOPIC, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }],
-        timeoutMs: 10_000,
-        validateOnly: false
-      })
-      const records = buildBatch({
-        records: values.map((value) => ({ key: null, value: Buffer.from(value) })),
-        timestampMs: Date.now()
-      })
-      const { responses } = yield* client.request(Produce, 9, {
-        acks: -1,
-        timeoutMs: 10_000,
-        topicData: [{ name: TOPIC, partitionData: [{ index: 0, records }] }]
-      })
-      assert.strictEqual(responses[0]!.partitionResponses[0]!.errorCode, 0)
-    })
-  )
+  withClient(port, async (client) => {
+    const topics = [{ name: TOPIC, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }]
+    await client.request(CreateTopics, 5, { topics })
+    const records = values.map((value) => ({ key: null, value: Buffer.from(value) }))
+    assert.strictEqual((await client.produce(TOPIC, buildBatch({ records, timestampMs: Date.now() }))).errorCode, 0)
+  })
 
-/** Values from the partition's beginning; empty while the topic is not known there. */
-const consume = (port: number): Promise<ReadonlyArray<string>> =>
-  withClient(port, (client) =>
-    Effect.map(
-      client.request(Fetch, 11, {
-        maxWaitMs: 100,
-        minBytes: 1,
-        topics: [{ topic: TOPIC, partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000_000 }] }],
-        forgottenTopicsData: []
-      }),
-      ({ responses }) => {
-        const partition = responses[0]!.partitions[0]!
-        return partition.errorCode === 0 ? valuesOf(partition.records) : []
-      }
-    )
-  )
+/** Returns the partition's values, or none while the agent does not know the topic. */
+const consume = async (port: number): Promise<ReadonlyArray<string>> => {
+  const { errorCode, records } = await withClient(port, (client) => client.fetch(TOPIC, { maxWaitMs: 100 }))
+  return errorCode === 0 ? recordsOf(records).map(({ value }) => value) : []
+}
 
 /** An agent learns of what others appended with a short delay. */
 const consumed = (port: number, count: number): Promise<ReadonlyArray<string>> =>
@@ -85,16 +56,6 @@ const consumed = (port: number, count: number): Promise<ReadonlyArray<string>> =
     const values = await consume(port)
     return values.length >= count && values
   })
-
-const valuesOf = (records: Buffer | null): ReadonlyArray<string> => {
-  const values: Array<string> = []
-  const cursor = new RecordCursor()
-  for (let at = 0; records !== null && at < records.length; at += 12 + records.readInt32BE(at + 8)) {
-    cursor.open(records, at)
-    while (cursor.next()) values.push(cursor.bytes.toString("utf8", cursor.valueStart, cursor.valueEnd))
-  }
-  return values
-}
 
 const httpStatus = async (port: number, path: string): Promise<number> =>
   (await fetch(`http://${HOST}:${port}${path}`)).status

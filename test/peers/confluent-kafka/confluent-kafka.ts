@@ -5,7 +5,7 @@
  */
 import { fileURLToPath } from "node:url"
 import { isInstalled, run } from "../child-process.ts"
-import { type ConsumedRecord, type InputRecord, decodeFrames, encodeFrames } from "../record-frames.ts"
+import { type ConsumedRecord, decodeFrames, encodeFrames, type InputRecord, type TopicTask } from "../record-frames.ts"
 
 export const systemPython = "/usr/bin/python3"
 export const confluentClient = fileURLToPath(new URL("client.py", import.meta.url))
@@ -15,33 +15,22 @@ export function confluentMissing(): string | undefined {
   return "python3-confluent-kafka is missing: apt-get install python3-confluent-kafka"
 }
 
-export async function confluentProduce(options: {
-  readonly bootstrap: string
-  readonly topic: string
-  readonly records: readonly InputRecord[]
-  readonly deadlineMs: number
-}): Promise<void> {
+export async function confluentProduce(
+  options: TopicTask & { readonly records: readonly InputRecord[] }
+): Promise<void> {
   await run(systemPython, [confluentClient, "produce", options.bootstrap, options.topic], {
     deadlineMs: options.deadlineMs,
     input: encodeFrames(options.records)
   })
 }
 
-export async function confluentConsume(options: {
-  readonly bootstrap: string
-  readonly topic: string
-  readonly deadlineMs: number
-}): Promise<ConsumedRecord[]> {
+export async function confluentConsume(options: TopicTask): Promise<ConsumedRecord[]> {
   const args = [confluentClient, "consume", options.bootstrap, options.topic]
   return decodeFrames((await run(systemPython, args, { deadlineMs: options.deadlineMs })).stdout)
 }
 
 /** Uses the admin client to create a topic, add partitions, query it and delete it. Fails with the client's error. */
-export async function confluentAdmin(options: {
-  readonly bootstrap: string
-  readonly topic: string
-  readonly deadlineMs: number
-}): Promise<void> {
+export async function confluentAdmin(options: TopicTask): Promise<void> {
   const args = [confluentClient, "admin", options.bootstrap, options.topic]
   await run(systemPython, args, { deadlineMs: options.deadlineMs })
 }

@@ -1,7 +1,7 @@
 /** franz-go, through the small program beside this file, built once into the peer cache. */
 import { run } from "../child-process.ts"
 import { buildGoProgram, goMissing } from "../go.ts"
-import { type ConsumedRecord, type InputRecord, decodeFrames, encodeFrames } from "../record-frames.ts"
+import { type ConsumedRecord, decodeFrames, encodeFrames, type InputRecord, type TopicTask } from "../record-frames.ts"
 
 /** The minimum Go version, from go.mod. */
 const goMinorMin = 26
@@ -10,22 +10,13 @@ export async function franzGoMissing(): Promise<string | undefined> {
   return await goMissing(goMinorMin)
 }
 
-export async function franzGoProduce(options: {
-  readonly bootstrap: string
-  readonly topic: string
-  readonly records: readonly InputRecord[]
-  readonly deadlineMs: number
-}): Promise<void> {
+export async function franzGoProduce(options: TopicTask & { readonly records: readonly InputRecord[] }): Promise<void> {
   const input = encodeFrames(options.records)
   const program = await installFranzGo()
   await run(program, ["produce", options.bootstrap, options.topic], { deadlineMs: options.deadlineMs, input })
 }
 
-export async function franzGoConsume(options: {
-  readonly bootstrap: string
-  readonly topic: string
-  readonly deadlineMs: number
-}): Promise<ConsumedRecord[]> {
+export async function franzGoConsume(options: TopicTask): Promise<ConsumedRecord[]> {
   const args = ["consume", options.bootstrap, options.topic]
   return decodeFrames((await run(await installFranzGo(), args, { deadlineMs: options.deadlineMs })).stdout)
 }

@@ -7,10 +7,9 @@
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { Kafka, logLevel } from "kafkajs"
 import { dashboardQueries, ruleQueries, rulesFile } from "../../support/dashboards.ts"
 import { run, stop } from "../../peers/child-process.ts"
-import { platformaticConsume, platformaticProduce } from "../../peers/javascript-clients.ts"
+import { kafkajsCommit, platformaticConsume, platformaticProduce } from "../../peers/javascript-clients.ts"
 import { installPrometheus, type Prometheus, startPrometheus } from "../../peers/prometheus.ts"
 import { until } from "../../support/until.ts"
 import { alertCaseCount, alertTests } from "./alert-cases.ts"
@@ -40,7 +39,7 @@ export const prometheus: SystemTest = {
     })
     await platformaticProduce({ bootstrap: cluster.bootstrap[0]!, topic, records })
     assert.equal((await platformaticConsume({ bootstrap: cluster.bootstrap[1]!, topic })).length, count)
-    await commit(cluster.bootstrap[2]!)
+    await kafkajsCommit(cluster.bootstrap[2]!, group, topic, committed)
     const { agents } = cluster
     for (const agent of agents) {
       await until(`${agent.name} tells the lag`, stepDeadlineMs, async () => {
@@ -99,18 +98,6 @@ async function askQueries(server: Prometheus): Promise<string> {
   })
   assert.deepEqual(await server.query('ALERTS{alertstate="firing"}'), [])
   return `Prometheus answers ${panels.length} queries of dashboards, ${filled.length} with data, and ${others.length} of rules and docs`
-}
-
-async function commit(bootstrap: string): Promise<void> {
-  const kafka = new Kafka({ clientId: "system-test", brokers: bootstrap.split(","), logLevel: logLevel.ERROR })
-  const admin = kafka.admin()
-  await admin.connect()
-  try {
-    const partitions = [{ partition: 0, offset: String(committed) }]
-    await admin.setOffsets({ groupId: group, topic, partitions })
-  } finally {
-    await admin.disconnect()
-  }
 }
 
 function documentedQueries(): readonly string[] {

@@ -6,9 +6,8 @@
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { Kafka, logLevel } from "kafkajs"
 import { type Page, startChromium } from "../../peers/chromium.ts"
-import { platformaticProduce } from "../../peers/javascript-clients.ts"
+import { kafkajsCommit, platformaticProduce } from "../../peers/javascript-clients.ts"
 import { until } from "../../support/until.ts"
 import { type SystemTest } from "../system-test.ts"
 
@@ -37,7 +36,7 @@ export const statusPage: SystemTest = {
     await cluster.createTopic(topic, 2)
     const records = Array.from({ length: 30 }, () => ({ key: null, value: Buffer.from("value") }))
     await platformaticProduce({ bootstrap: cluster.bootstrap[1]!, topic, records: records as never })
-    await commit(cluster.bootstrap[0]!)
+    await kafkajsCommit(cluster.bootstrap[0]!, group, topic, 0)
     await shows(page, "#topics tbody", topic)
     await shows(page, "#consumer-groups tbody", group)
     assert.equal(await page.evaluate("document.querySelectorAll('img').length"), 0, "a name is no markup")
@@ -110,15 +109,4 @@ export async function shows(page: Page, selector: string, text: string): Promise
       .replace(/\s+/g, " ")
       .includes(text)
   )
-}
-
-async function commit(bootstrap: string): Promise<void> {
-  const kafka = new Kafka({ clientId: "system-test", brokers: bootstrap.split(","), logLevel: logLevel.ERROR })
-  const admin = kafka.admin()
-  await admin.connect()
-  try {
-    await admin.setOffsets({ groupId: group, topic, partitions: [{ partition: 0, offset: "0" }] })
-  } finally {
-    await admin.disconnect()
-  }
 }

@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { until } from "../../support/until.ts"
 import { repository } from "../../support/repository.ts"
-import { isAlive } from "../../../bin/process/is-alive.ts"
+import { isAlive } from "#backends/is-alive.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const COUNTER = `

@@ -1,5 +1,6 @@
 /** A connection without a network: the test plays the peer. */
 import { type AcceptedTransport, type ByteSink } from "#core/ports/network.ts"
+import { int32 } from "../../support/big-endian.ts"
 
 export class MemoryTransport implements AcceptedTransport {
   readonly peer = "test:1"
@@ -66,8 +67,4 @@ export class MemoryTransport implements AcceptedTransport {
   }
 }
 
-export const framed = (body: Buffer): Buffer => {
-  const prefix = Buffer.alloc(4)
-  prefix.writeInt32BE(body.length)
-  return Buffer.concat([prefix, body])
-}
+export const framed = (body: Buffer): Buffer => Buffer.concat([int32(body.length), body])
