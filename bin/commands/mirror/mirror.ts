@@ -138,16 +138,14 @@ export const deleteMirror = Effect.fnUntraced(function* (
     linesText(listed("warning: the mirror has not copied these records, and its deletion ends this report", losses)) +
       warningsText(warnings)
   )
+  const preview = dryRun ? yield* send("delete-preview", { name, deletesTopics: deleteTopics }) : undefined
   if (deleteTopics && !dryRun) {
     // A pause makes forwarded writes fail, so a deletion that is going to be refused must not pause the mirror.
     yield* deletableTopics(send, name, [])
     yield* send("pause", { name })
   }
   const deletedTopics = deleteTopics ? yield* deleteCopies(send, name, [], { withoutSource: true, dryRun }) : []
-  const deleted = yield* dryRun
-    ? send("delete-preview", { name, deletesTopics: deleteTopics })
-    : send("delete", { name })
-  const endedFeeds = deleted?.endedFeeds ?? []
+  const endedFeeds = (preview ?? (yield* send("delete", { name })))?.endedFeeds ?? []
   const ended = `these topics ${dryRun ? "would no longer be" : "are no longer"} written to the source, and cannot be rolled back`
   const lines = [
     ...(endedFeeds.length > 0 ? [`${ended}: ${namesText(endedFeeds)}`] : []),
