@@ -40,7 +40,7 @@ import { NameGuard } from "./topics/name-guard.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { PartitionWatches } from "#core/fetch/partition-watches.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
-import { makeProducerAdmission } from "#core/produce/admission/producer-limit.ts"
+import { makeProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { LoginBudget } from "#core/server/login-budget.ts"
 import { RefusalLog } from "#core/server/refusal-log.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
@@ -53,7 +53,7 @@ import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { type InlineCheck } from "#core/produce/inline-route.ts"
+import { type InlineCheck } from "#core/produce/inline-lane.ts"
 import { type AgentServices } from "./handler.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
@@ -104,7 +104,7 @@ export class Agent extends Context.Service<
 export const layer = (options: AgentOptions) =>
   Layer.effect(Agent, make(options)).pipe(
     Layer.provide(IndexPages.layer),
-    Layer.provide(SegmentBuffer.layer(options.settings, { ...options.settings, checkInline: options.checkInline }))
+    Layer.provide(SegmentBuffer.layerForClients({ ...options.settings, checkInline: options.checkInline }))
   )
 
 const make = Effect.fnUntraced(function* (options: AgentOptions) {

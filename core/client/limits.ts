@@ -90,7 +90,9 @@ export const clientLimits = {
    * The number of consecutive failures before a reader reports that a partition has no leader. The first failures are
    * not reported, because brokers need some time to learn of a new topic.
    */
-  readerFailuresQuiet: 4
+  readerFailuresQuiet: 4,
+  /** The minimum time between two checks of topic ids at one broker (topic-ids.ts). */
+  topicIdCheckMs: 10
 } as const
 
 assert(

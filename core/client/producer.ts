@@ -19,6 +19,7 @@ import { type Cluster, type View } from "./cluster.ts"
 import { changedError, ClusterError } from "./cluster-error.ts"
 import { checkErrorCode, leaderIn, noLeader, refusalOf, retrying, retryPause, toClusterError } from "./leaders.ts"
 import { clientLimits } from "./limits.ts"
+import { buildProduceRequest, PRODUCE_BY_NAME } from "./produce-request.ts"
 
 export interface ProducerBatch {
   readonly topic: string
@@ -46,9 +47,6 @@ export interface ProducerOptions {
   readonly onRetry?: (error: ClusterError) => void
 }
 
-/** Versions from 13 on identify topics by id. */
-export const PRODUCE_BY_NAME = 12
-export const ACKS_ALL = -1
 const EPOCH_MAX = 32_767
 
 interface PartitionState {
@@ -172,9 +170,8 @@ export const sendBatch = Effect.fnUntraced(function* (attempt: {
   const { topic, partition } = attempt.batch
   const leader = leaderIn(view, topic, partition)
   if (leader === undefined) return yield* noLeader(view, topic, operation)
-  const topicData = [{ name: topic, partitionData: [{ index: partition, records }] }]
   const timeoutMs = Math.max(1, Math.min(attempt.timeoutMs, cluster.requestTimeoutMs))
-  const body = { transactionalId: attempt.transactionalId ?? null, acks: ACKS_ALL, timeoutMs, topicData }
+  const body = buildProduceRequest([{ topic, partition, records }], timeoutMs, attempt.transactionalId)
   const { responses } = yield* Effect.mapError(
     cluster.request(leader, { api: Produce, versionMax: PRODUCE_BY_NAME, body }),
     (error) => toClusterError(operation, error)

@@ -7,7 +7,7 @@
  * - Only a log entry changes the state. A deadline tells agents when to submit that entry, so no decision about the
  *   owner depends on a clock.
  */
-import { PLACEMENT_CONFIG, pinnedRegionOf } from "./topic-placement.ts"
+import { pinIn } from "./topic-placement.ts"
 
 export type Ownership = Vacancy | TopicOwnership
 
@@ -188,10 +188,6 @@ export const afterDeletion = (
 /** Only a pin is kept, because another placement would override a pinned default when a later mirror copies the topic. */
 export const asRetired = ({ name, sourceTopic, placement }: Omit<RetiredName, "kind">): RetiredName =>
   pinIn(placement) === undefined ? { kind: "retired", name } : { kind: "retired", name, sourceTopic, placement }
-
-/** Returns the placement if it pins a topic to a region. */
-export const pinIn = (placement = "quorum"): string | undefined =>
-  pinnedRegionOf(new Map([[PLACEMENT_CONFIG, placement]])) === undefined ? undefined : placement
 
 /** Returns whether a topic may be created or undeleted under the name, with `first` as its state. */
 export const admits = (state: Vacancy, first: TopicOwnership): boolean =>

@@ -1,5 +1,5 @@
 /**
- * A topic's placement determines where its records are stored, and when they are acknowledged [pure].
+ * Answers where a topic's records may be, and where a segment is [pure]. Both follow from the topic's placement.
  *
  *     placement      bucket set     acknowledged when
  *     quorum         quorum         a quorum of failure domains has the segment
@@ -8,6 +8,30 @@
  *
  * The placement is a function of the topic's own configs. The cluster's default is copied into them when the topic is
  * created, so a later change of the default never moves data or lowers the durability of an existing topic.
+ *
+ * The rule for pinned topics (invariant 14): only the agents of the topic's region handle its records, and only that
+ * region's buckets store them. Code that serves a topic must check `isForeignTopic`. Code that reads a segment must check
+ * `isForeignSet`, because a local set can hold other topics' records too. A long task must repeat its check.
+ *
+ *     enforced in                                     how
+ *     core/agent/topics/replicas.ts                   Produce and Fetch refuse a foreign topic
+ *     core/agent/handlers/02-list-offsets.ts          so does a search by timestamp
+ *     core/fetch/partition-watches.ts                 a waiting fetch ends when its topic's region changes
+ *     core/fetch/cache/read-policy.ts                 the cache reads only the requested runs of a foreign set
+ *     core/produce/placement-gate.ts                  a write waits for a barrier if the log state may lack a pin
+ *     core/log/pin-delay.ts                           a pin waits until no agent can know only a deleted namesake
+ *     core/produce/write-policy.ts                    a batch goes to its placement's set, and a pinned one never inline
+ *     replication/rewrite/work-division.ts            the region's agents plan and execute rewrites
+ *     replication/rewrite/input-reader.ts             only a move reads a foreign set, and only the runs that it moves
+ *     replication/repair/repairer.ts                  the region's agents repair copies
+ *     replication/scrub/bucket-scrub.ts               a scrub only lists a foreign set
+ *     replication/tiering/tiering-plan.ts             the region's agents move segments between its buckets
+ *     replication/buckets/restorable-runs.ts          an abandonment does not read a foreign set
+ *     replication/buckets/restore-runs.ts             it restores no foreign topic either
+ *     replication/mirror/mirrored-topic.ts            the region's agents copy a mirror topic, and feed it back
+ *     replication/mirror/pinned-reads.ts              a mirror's other reads fail with `foreignReadProblem`
+ *     replication/mirror/ownership/inherited-placement.ts   a new copy of a deleted mirror topic inherits its pin
+ *     replication/recovery/recovered-topics.ts        a recovery pins the topics that it finds in a local set
  */
 
 export const PLACEMENT_CONFIG = "meridian.placement"
@@ -32,6 +56,7 @@ const LOCAL_SET_PREFIX = "local="
 const LOCAL_PREFIX = "local:"
 
 type Configs = ReadonlyMap<string, string>
+type Topic = { readonly configs: Configs }
 
 /** Returns undefined if the text is not a placement. It does not check that the region exists. */
 export const parsePlacement = (text: string): TopicPlacement | undefined => {
@@ -56,13 +81,34 @@ export const pinnedRegionOf = (topicConfigs: Configs): string | undefined => {
   return placement.kind === "local" ? placement.region : undefined
 }
 
+/** Returns the placement if it pins a topic to a region. */
+export const pinIn = (placement = "quorum"): string | undefined =>
+  parsePlacement(placement)?.kind === "local" ? placement : undefined
+
+/** Returns where the topic's records may be, as seen from `region`. */
+export const residencyOf = ({ configs }: Topic, region: string): "anywhere" | "here" | "elsewhere" => {
+  const pinned = pinnedRegionOf(configs)
+  return pinned === undefined ? "anywhere" : pinned === region ? "here" : "elsewhere"
+}
+
+/** Returns whether the topic is pinned to another region, so that an agent of `region` must not read or write it. */
+export const isForeignTopic = (topic: Topic, region: string): boolean => residencyOf(topic, region) === "elsewhere"
+
+/** Works like `isForeignTopic`, but returns the error message for a command. */
+export const foreignReadProblem = (topic: Topic & { readonly name: string }, region: string): string | undefined =>
+  isForeignTopic(topic, region)
+    ? `${topic.name} is pinned to ${pinnedRegionOf(topic.configs)}, so only an agent there can read it: send the command to one`
+    : undefined
+
 export const localSetOf = (region: string): string => LOCAL_SET_PREFIX + region
+
+export const isLocalSet = (bucketSet: string): boolean => bucketSet.startsWith(LOCAL_SET_PREFIX)
 
 /** Returns the region of a local bucket set, or undefined for any other set. */
 export const regionOfLocalSet = (bucketSet: string): string | undefined =>
-  bucketSet.startsWith(LOCAL_SET_PREFIX) ? bucketSet.slice(LOCAL_SET_PREFIX.length) : undefined
+  isLocalSet(bucketSet) ? bucketSet.slice(LOCAL_SET_PREFIX.length) : undefined
 
-/** Whether the set is the local set of another region. Background work must not read its segments from `region`. */
+/** Returns whether the set is the local set of another region, so that an agent of `region` must not read it freely. */
 export const isForeignSet = (bucketSet: string, region: string): boolean =>
   (regionOfLocalSet(bucketSet) ?? region) !== region
 

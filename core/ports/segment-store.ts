@@ -27,35 +27,54 @@ export type RelayedPutOutcome =
   /** The bucket has not acknowledged the segment, but may have stored it. */
   | { readonly kind: "failed"; readonly why: string }
 
-/** A copy whose first attempt is made by another agent. If that attempt fails, the writer writes the copy itself. */
-export interface RelayedCopy {
-  readonly bucket: string
-  readonly put: Effect.Effect<RelayedPutOutcome>
-  /**
-   * Called when the acknowledged copies and this copy together would be a quorum. From then on the segment may be
-   * committed, so its missing copies are reported even if the write fails.
-   */
-  readonly onOnlyMissing: (ackedBuckets: ReadonlyArray<string>) => void
-}
-
 export interface WriteOptions {
-  /** If true, the write may return before its quorum, as soon as the writer's region has the segment. */
-  readonly isAsync?: boolean
-  readonly relayed?: RelayedCopy
+  /** A copy whose first attempt is made by another agent. If that attempt fails, the writer writes the copy itself. */
+  readonly relayed?: { readonly bucket: string; readonly put: Effect.Effect<RelayedPutOutcome> }
+  readonly observer?: WriteObserver
   /** If true, an earlier write of the same bytes has an unknown outcome, so a bucket may have the segment already. */
   readonly mayExist?: boolean
 }
 
+/** Lets a commit path (core/produce/commit-path.ts) act before a write has its quorum. */
+export interface WriteObserver {
+  /** Called after each acknowledgement that does not complete the quorum. */
+  readonly onProgress: (progress: WriteProgress) => void
+  /** Returns whether the unfinished copies are still needed, although a quorum has become impossible. */
+  readonly continuesWithoutQuorum?: (progress: WriteProgress) => boolean
+}
+
+export type CopyStatus = "waiting" | "running" | "acknowledged" | "failed" | "skipped"
+
+export interface CopyProgress {
+  readonly bucket: { readonly name: string; readonly region: string }
+  readonly domain: string
+  readonly status: CopyStatus
+}
+
+/** A live view of a write, which follows its later changes. */
+export interface WriteProgress {
+  /** The writer's region. */
+  readonly region: string
+  /** The number of failure domains in a quorum. */
+  readonly needed: number
+  readonly copies: ReadonlyArray<CopyProgress>
+  /** Declares that the caller stops waiting. Returns false if the write has ended, or if too many writes are detached. */
+  readonly tryDetach: () => boolean
+  /** Reports all copies without an acknowledgement to repair, which a failed write does not do itself. */
+  readonly reportMissing: () => void
+}
+
+type Copies = Pick<WriteProgress, "copies">
+
+export const domainsOf = ({ copies }: Copies, ...statuses: ReadonlyArray<CopyStatus>): Set<string> =>
+  new Set(copies.filter(({ status }) => statuses.includes(status)).map(({ domain }) => domain))
+
+export const ackedBucketsOf = ({ copies }: Copies): ReadonlyArray<string> =>
+  copies.filter(({ status }) => status === "acknowledged").map(({ bucket }) => bucket.name)
+
 export interface SegmentWritten {
   /** The names of the buckets that had acknowledged the whole segment when the write returned. */
   readonly ackedBuckets: ReadonlyArray<string>
-  /** Present only if an async write has returned without a quorum. */
-  readonly atRisk?: {
-    /** The region that has the segment. */
-    readonly region: string
-    /** Waits for the other copies, for a limited time, and returns the buckets of the quorum, if there is one. */
-    readonly quorum: Effect.Effect<ReadonlyArray<string> | undefined>
-  }
 }
 
 /**

@@ -1,8 +1,9 @@
 /**
- * Keeps each partition's batches in order while they travel through different lanes [pure].
+ * The lane router, which owns every batch from its append until its final outcome [pure].
  *
  * A lane is one way to make batches durable and commit them, such as segments in one bucket set. Each lane commits its
- * own batches in order, and knows nothing of the others, so a slow or failed lane delays no other lane.
+ * own batches in order, and knows nothing of the others, so a slow or failed lane delays no other lane. The router keeps
+ * what all lanes need: the order of each partition, the references to pooled buffers, and the lost batches.
  *
  * Invariant: all unresolved batches of a partition that have entered a lane are in the same lane. A batch for another
  * lane is held until those batches are resolved, and every later batch of the partition is held behind it. Held
@@ -11,66 +12,83 @@
  * A lane may resolve batches as `declined`, if it does so in order and also declines all later batches that it has.
  * The router then chooses their lane again, and holds them in the order in which they arrived.
  *
- * `DEFERRED` declines a batch without that promise, because a rollback's hold can end between two batches of a lane.
- * The later batches of an idempotent producer are then out of sequence, and are routed again too. A batch without a
- * sequence can be overtaken. It gets a retriable error, so that it is never reordered without its producer's knowledge.
+ * A *deferred* batch is routed again too, but without that promise: the sequencer has refused it because of a rollback's
+ * hold, which can end between two batches of a lane. The later batches of an idempotent producer are then out of
+ * sequence, and are routed again as well. A batch without a sequence can be overtaken. It gets a retriable error, so
+ * that it is never reordered without its producer's knowledge.
  */
-import { type CommitLogError } from "#core/log/commit-log.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { isDeferred } from "#core/log/format/batch-result.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type ForwardError } from "./forward-error.ts"
-import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
-import { partitionKeyOf } from "#core/log/format/partition.ts"
-
-export type BatchFailure = QuorumNotReached | CommitLogError | ForwardError
-export type BatchOutcome = BatchCommitResult | BatchFailure
-
-export const DECLINED: BatchCommitResult = { result: "declined", baseOffset: -1, appendTimeMs: -1 }
-export const DEFERRED: BatchCommitResult = { ...DECLINED }
-export const UNKNOWN_TOPIC: BatchCommitResult = { ...DECLINED, result: "unknownTopic" }
-const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
-
-/** Called once, with an outcome for each batch. */
-export type OnResolved = (outcomes: ReadonlyArray<BatchOutcome>) => void
+import { type BatchOutcome, behindLost, DECLINED, type ProducedBatch } from "./produced-batch.ts"
+import { LostBatches } from "./retries/lost-batches.ts"
 
 export interface Lane {
-  /** Adds the batches, in order and synchronously. It retains pooled batches until it has copied them. */
-  readonly append: (batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved) => void
+  /** Adds the batches, in order and synchronously. The lane must resolve each of them once. */
+  readonly append: (batches: ReadonlyArray<PendingBatch>) => void
+  /** If true, the router defers a batch that the sequencer refuses as `held`, and therefore keeps its bytes. */
+  readonly defersHeld?: boolean
 }
 
-/** The batches of one `append` call, which may be spread over several lanes or segments. */
-export class PendingAppend {
-  readonly #outcomes: Array<BatchOutcome> = []
-  readonly #onResolved: OnResolved
-  #unresolved: number
-
-  constructor(batchCount: number, onResolved: OnResolved) {
-    assert(batchCount > 0, "an append must contain batches")
-    this.#unresolved = batchCount
-    this.#onResolved = onResolved
-  }
-
-  resolve(index: number, outcome: BatchOutcome): void {
-    this.#outcomes[index] = outcome
-    if (--this.#unresolved === 0) this.#onResolved(this.#outcomes)
-  }
-}
-
-/** A batch without an outcome. `index` is its index in its `append` call. */
-export interface Waiting {
-  readonly pending: PendingAppend
-  readonly index: number
+/** A batch as a lane sees it. Its bytes are valid until the lane calls `noteCopied` or resolves it. */
+export interface PendingBatch {
   readonly batch: SegmentBatch
+  /** Returns whether the batch must be refused. A lane checks this when it fixes the batch's place in its order. */
+  isBehindLost(nowMs: number): boolean
+  /** Records that the batch will not be committed, so that its producer's later batches wait for its retry. */
+  markLost(): void
+  /** Lets the router release the bytes early. The lane must not decline the batch afterwards. */
+  noteCopied(): void
+  resolve(outcome: BatchOutcome): void
+  /** Resolves the batch with the sequencer's result, or with a retriable error if that result would mislead the client. */
+  resolveDecided(result: BatchCommitResult): void
+  /** Sets the function that is called when all batches of the same call of `Lane.append` are resolved. */
+  onAllResolved(listener: () => void): void
 }
 
-interface Routed extends Waiting {
-  readonly lane: Lane
-  readonly flight: Flight
-  /** The number of batches that reached the router before this one. */
-  readonly arrival: number
-  readonly isDeferred?: boolean
+/** Fails batches that their producers will send again. */
+export const refuse = (batches: ReadonlyArray<PendingBatch>, failure: BatchOutcome): void => {
+  for (const pending of batches) pending.markLost()
+  for (const pending of batches) pending.resolve(failure)
+}
+
+/** Passes batches to `route`, at once or later, or resolves them itself. It keeps the order of each partition. */
+export type Gate = <B extends PendingBatch>(
+  batches: ReadonlyArray<B>,
+  route: (batches: ReadonlyArray<B>) => void
+) => void
+
+interface RouterOptions {
+  readonly state: LogState
+  readonly nowMs: () => number
+  readonly gate: Gate
+  /** Called when a batch has passed the gate, and again if it is declined or deferred. */
+  readonly laneOf: (batch: SegmentBatch) => Lane
+}
+
+/** What the router shares with its batches. */
+interface RouterState extends RouterOptions {
+  readonly lost: LostBatches
+  /** The appends that have batches without a final outcome. */
+  readonly appends: Set<Append>
+}
+
+/** One call of `LaneRouter.append`. Its batches may be spread over several lanes. */
+interface Append {
+  readonly batches: Array<Routed>
+  readonly onResolved: (outcomes: ReadonlyArray<BatchOutcome>) => void
+  unresolved: number
+}
+
+/** One call of `Lane.append`. The outcomes of its batches take effect together. */
+interface LaneAppend {
+  readonly onResolved: () => void
+  listener: (() => void) | undefined
+  unresolved: number
 }
 
 /** The unresolved batches of one partition. */
@@ -85,37 +103,48 @@ interface Flight {
   acceptedArrival: number
 }
 
-export class LaneRouter implements Lane {
-  readonly #laneOf: (batch: SegmentBatch) => Lane
+const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
+
+export class LaneRouter {
+  readonly #shared: RouterState
   readonly #flights = new Map<string, Flight>()
   #arrivals = 0
 
-  /** `laneOf` is called when a batch arrives, and again if a lane declines it. */
-  constructor(laneOf: (batch: SegmentBatch) => Lane) {
-    this.#laneOf = laneOf
+  constructor(options: RouterOptions) {
+    this.#shared = { ...options, lost: new LostBatches(), appends: new Set() }
   }
 
-  readonly append: Lane["append"] = (batches, onResolved) => {
-    const pending = new PendingAppend(batches.length, onResolved)
+  /** Adds the batches, in order and synchronously. The caller may release their pooled buffers at once. */
+  readonly append = (batches: ReadonlyArray<SegmentBatch>, onResolved: Append["onResolved"]): void => {
+    assert(batches.length > 0, "an append must contain batches")
+    const append: Append = { batches: [], onResolved, unresolved: batches.length }
+    for (const batch of batches) append.batches.push(new Routed(this.#shared, append, batch, this.#arrivals++))
+    this.#shared.appends.add(append)
+    this.#shared.gate(append.batches, this.#route)
+  }
+
+  /** Works like `PendingBatch.markLost`, for a batch that the agent has refused with a retriable error. */
+  readonly markLost = (batch: ProducedBatch): void => this.#shared.lost.add(batch, this.#shared.nowMs())
+
+  /** Drops all batches, after the lanes have stopped. Their clients retry on other agents. */
+  close(): void {
+    for (const flight of this.#flights.values()) flight.held = []
+    for (const { batches } of this.#shared.appends) for (const routed of batches) routed.release()
+  }
+
+  readonly #route = (batches: ReadonlyArray<Routed>): void => {
     const entering: Array<Routed> = []
-    for (const [index, batch] of batches.entries()) {
-      const lane = this.#laneOf(batch)
-      const flight = this.#flightOf(batch, lane)
-      const routed = { pending, index, batch, lane, flight, arrival: this.#arrivals++ }
+    for (const routed of batches) {
+      const lane = (routed.lane = this.#shared.laneOf(routed.batch))
+      const flight = (routed.flight = this.#flightOf(routed.batch, lane))
       if (flight.lane === lane && flight.held.length === 0) {
         flight.inLane++
         entering.push(routed)
       } else {
-        bufferPool.retain(batch.batch)
         flight.held.push(routed)
       }
     }
     this.#enter(entering)
-  }
-
-  /** Drops the held batches when the agent stops. Their clients retry on other agents. */
-  close(): void {
-    for (const { held } of this.#flights.values()) held.splice(0).forEach(release)
   }
 
   #flightOf(batch: SegmentBatch, lane: Lane): Flight {
@@ -126,31 +155,32 @@ export class LaneRouter implements Lane {
   }
 
   #enter(entering: ReadonlyArray<Routed>): void {
-    for (const [lane, routed] of Map.groupBy(entering, (each) => each.lane)) {
-      const batches = routed.map(({ batch }) => batch)
-      lane.append(batches, (outcomes) => this.#resolve(routed, outcomes))
+    for (const [lane, batches] of Map.groupBy(entering, (routed) => routed.lane)) {
+      const laneAppend = { onResolved: () => this.#resolve(batches), listener: undefined, unresolved: batches.length }
+      for (const routed of batches) routed.laneAppend = laneAppend
+      lane.append(batches)
     }
   }
 
   /** Held batches enter their lanes before any caller learns an outcome, so that no new batch can overtake them. */
-  #resolve(resolved: ReadonlyArray<Routed>, outcomes: ReadonlyArray<BatchOutcome>): void {
-    const isFinal = resolved.map((routed, at) => this.#noteOutcome(routed, outcomes[at]!))
+  #resolve(resolved: ReadonlyArray<Routed>): void {
+    const final = resolved.filter((routed) => this.#noteOutcome(routed))
     const emptied = resolved.flatMap(({ flight }) => (--flight.inLane === 0 ? flight : []))
     const overtaken = emptied.flatMap(takeOvertaken)
     const entering = emptied.flatMap((flight) => this.#changeLane(flight))
     if (entering.length > 0) this.#enter(entering)
-    entering.forEach(release)
-    overtaken.forEach(release)
-    for (const { pending, index } of overtaken) pending.resolve(index, OVERTAKEN)
-    for (const [at, { pending, index }] of resolved.entries()) if (isFinal[at]) pending.resolve(index, outcomes[at]!)
+    for (const routed of overtaken) routed.finish(OVERTAKEN)
+    for (const routed of final) routed.finish(routed.outcome)
   }
 
-  /** Returns whether the outcome is final. Otherwise the batch is held again. */
-  #noteOutcome(routed: Routed, outcome: BatchOutcome): boolean {
-    const { flight, arrival } = routed
+  /** Returns whether the lane's outcome is final. Otherwise the batch is held again. */
+  #noteOutcome(routed: Routed): boolean {
+    const { lane, flight, arrival, outcome } = routed
     const result = "result" in outcome ? outcome.result : undefined
-    if (result === "declined" || (result === "outOfOrderSequence" && isBehindDeferred(routed))) {
-      this.#holdAgain({ ...routed, isDeferred: outcome === DEFERRED })
+    // Any other temporary refusal must reach the producer, because the batch would return to the same lane at once.
+    routed.isDeferred = result === "held" && lane.defersHeld === true
+    if (routed.isDeferred || result === "declined" || (result === "outOfOrderSequence" && isBehindDeferred(routed))) {
+      this.#holdAgain(routed)
       return false
     }
     if (result === "accepted" && producerOf(routed) < 0)
@@ -158,12 +188,12 @@ export class LaneRouter implements Lane {
     return true
   }
 
-  /** A lane reports a whole append at once, so an append that also waits for another partition can be reported last. */
+  /** An append that also waits for another partition can take effect after a later one, so the order is restored here. */
   #holdAgain(routed: Routed): void {
     const { flight, batch, arrival } = routed
-    bufferPool.retain(batch.batch)
+    routed.lane = this.#shared.laneOf(batch)
     const at = flight.held.findLastIndex((other) => other.arrival < arrival) + 1
-    flight.held.splice(at, 0, { ...routed, lane: this.#laneOf(batch) })
+    flight.held.splice(at, 0, routed)
   }
 
   /** Moves a partition whose lane is empty to the lane of its first held batch. Returns the batches that may enter. */
@@ -180,6 +210,83 @@ export class LaneRouter implements Lane {
   }
 }
 
+/** The one object that the router allocates for each batch. */
+class Routed implements PendingBatch {
+  readonly batch: SegmentBatch
+  /** The number of batches that reached the router before this one. */
+  readonly arrival: number
+  /** These two are set once the batch has passed the gate. */
+  lane!: Lane
+  flight!: Flight
+  laneAppend: LaneAppend | undefined
+  /** The outcome in the batch's last lane. */
+  outcome!: BatchOutcome
+  isDeferred = false
+  readonly #router: RouterState
+  readonly #append: Append
+  #isRetained = true
+
+  constructor(router: RouterState, append: Append, batch: SegmentBatch, arrival: number) {
+    bufferPool.retain(batch.batch)
+    this.batch = batch
+    this.arrival = arrival
+    this.#router = router
+    this.#append = append
+  }
+
+  isBehindLost(nowMs: number): boolean {
+    return this.#router.lost.isBehindLost(this.batch, this.#router.state, nowMs)
+  }
+
+  markLost(): void {
+    this.#router.lost.add(this.batch, this.#router.nowMs())
+  }
+
+  noteCopied(): void {
+    if (this.lane.defersHeld !== true) this.release()
+  }
+
+  resolve(outcome: BatchOutcome): void {
+    const { laneAppend } = this
+    if (laneAppend === undefined) return this.finish(outcome)
+    this.outcome = outcome
+    if (--laneAppend.unresolved > 0) return
+    laneAppend.listener?.()
+    laneAppend.onResolved()
+  }
+
+  /**
+   * A batch that the sequencer has refused for the moment counts as lost, because its producer will retry it. Batches
+   * that were already submitted behind it get a retriable error instead of "out of order".
+   */
+  resolveDecided(decided: BatchCommitResult): void {
+    const { lost, state, nowMs } = this.#router
+    const outcome = lost.impliedAcks.screen(this.batch, decided, state)
+    if (isDeferred(outcome.result)) this.markLost()
+    const mayFollowRefusal = outcome.result === "outOfOrderSequence" && this.batch.summary.transaction !== undefined
+    this.resolve(mayFollowRefusal && this.isBehindLost(nowMs()) ? behindLost() : outcome)
+  }
+
+  onAllResolved(listener: () => void): void {
+    this.laneAppend!.listener = listener
+  }
+
+  finish(outcome: BatchOutcome): void {
+    const append = this.#append
+    this.release()
+    this.outcome = outcome
+    if (--append.unresolved > 0) return
+    this.#router.appends.delete(append)
+    append.onResolved(append.batches.map(outcomeOf))
+  }
+
+  release(): void {
+    if (this.#isRetained) bufferPool.release(this.batch.batch)
+    this.#isRetained = false
+  }
+}
+
+const outcomeOf = ({ outcome }: Routed): BatchOutcome => outcome
 const producerOf = ({ batch }: Routed): number => batch.summary.producerId
 
 const isBehindDeferred = (routed: Routed): boolean =>
@@ -188,12 +295,10 @@ const isBehindDeferred = (routed: Routed): boolean =>
   )
 
 const isOvertaken = (routed: Routed): boolean =>
-  routed.isDeferred === true && producerOf(routed) < 0 && routed.arrival < routed.flight.acceptedArrival
+  routed.isDeferred && producerOf(routed) < 0 && routed.arrival < routed.flight.acceptedArrival
 
 const takeOvertaken = (flight: Flight): ReadonlyArray<Routed> => {
   const overtaken = flight.held.filter(isOvertaken)
   if (overtaken.length > 0) flight.held = flight.held.filter((routed) => !isOvertaken(routed))
   return overtaken
 }
-
-const release = ({ batch }: Routed): void => bufferPool.release(batch.batch)

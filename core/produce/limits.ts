@@ -34,7 +34,7 @@ export const produceLimits = {
   putBudgetSavedMs: 1_000,
   /** A lane whose oldest write has waited this long for the buckets is treated as failing (segment-buffer.ts). */
   laneStalledMs: 3_000,
-  /** How long after a response a segment may wait for the producers' next requests (group-flush.ts). */
+  /** How long after a response a segment may wait for the producers' next requests (flush-policy.ts). */
   groupFlushMs: 3,
   /**
    * The maximum number of (producer, partition) pairs for which the agent tracks a batch that failed to commit and has

@@ -17,19 +17,16 @@
  * - One barrier runs at a time, however many batches are waiting.
  */
 import { Effect } from "effect"
-import { unavailable } from "#core/log/commit-log.ts"
+import { type CommitLog, unavailable } from "#core/log/commit-log.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
-import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type Lane, type OnResolved, PendingAppend } from "./lanes.ts"
-import { type LaneServices } from "./segment-lane.ts"
-import { type WriteForwarding } from "./write-forwarding.ts"
+import { type Gate, type PendingBatch, refuse } from "./lanes.ts"
+import { type IsForwarded } from "./write-forwarding.ts"
 
-interface Parts extends Pick<LaneServices, "log" | "lost" | "clock">, Pick<WriteForwarding, "isForwarded"> {
-  readonly next: Lane
+interface Parts {
+  readonly log: Pick<CommitLog["Service"], "state" | "lease">
+  readonly isForwarded: IsForwarded
   readonly fork: (effect: Effect.Effect<void>) => void
 }
 
@@ -41,9 +38,8 @@ interface Target {
 
 /** The batches of one topic from one `append` call. */
 interface Delayed {
-  readonly batches: ReadonlyArray<SegmentBatch>
-  readonly onResolved: OnResolved
-  readonly release: () => void
+  readonly batches: ReadonlyArray<PendingBatch>
+  readonly route: () => void
   readonly topicId: Uuid
   /** The topic's name, and the region to which it was pinned, when the batches were admitted. */
   readonly admitted: Target
@@ -51,7 +47,7 @@ interface Delayed {
   isConfirmed: boolean | undefined
 }
 
-export class PlacementGate implements Lane {
+export class PlacementGate {
   readonly #parts: Parts
   readonly #queues = new Map<Uuid, Array<Delayed>>()
   /** The topics that are known to have had a record, so that their partitions are searched only once. */
@@ -64,25 +60,18 @@ export class PlacementGate implements Lane {
     this.#parts = parts
   }
 
-  readonly append: Lane["append"] = (batches, onResolved) => {
-    const hasLease = this.#parts.log.lease.isValid()
-    if (hasLease && !batches.some(({ topicId }) => this.#queues.has(topicId) || this.#isFirstWrite(topicId))) {
-      return this.#parts.next.append(batches, onResolved)
-    }
-    const pending = new PendingAppend(batches.length, onResolved)
-    for (const [topicId, indexes] of Map.groupBy(batches.keys(), (index) => batches[index]!.topicId)) {
-      const own = indexes.map((index) => batches[index]!)
-      this.#enqueue(topicId, own, (outcomes) => indexes.forEach((index, at) => pending.resolve(index, outcomes[at]!)))
+  readonly admit: Gate = (batches, route) => {
+    if (this.#parts.log.lease.isValid() && !batches.some(this.#isDelayed)) return route(batches)
+    for (const [topicId, own] of Map.groupBy(batches, ({ batch }) => batch.topicId)) {
+      this.#enqueue(topicId, own, () => route(own))
     }
     if (this.#isConfirming) return
     this.#isConfirming = true
     this.#parts.fork(this.#confirmAll)
   }
 
-  /** Drops the delayed batches when the agent stops. Their clients retry on other agents. */
-  close(): void {
-    for (const queue of this.#queues.values()) for (const { release } of queue.splice(0)) release()
-  }
+  readonly #isDelayed = ({ batch: { topicId } }: PendingBatch): boolean =>
+    this.#queues.has(topicId) || this.#isFirstWrite(topicId)
 
   #isPlacementKnown(topicId: Uuid): boolean {
     return this.#parts.log.lease.isValid() && !this.#isFirstWrite(topicId)
@@ -97,10 +86,8 @@ export class PlacementGate implements Lane {
     return false
   }
 
-  #enqueue(topicId: Uuid, batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved): void {
-    const release = bufferPool.hold(batches.map(({ batch }) => batch))
-    const admitted = this.#targetOf(topicId)
-    const delayed: Delayed = { batches, onResolved, release, topicId, admitted, isConfirmed: undefined }
+  #enqueue(topicId: Uuid, batches: ReadonlyArray<PendingBatch>, route: () => void): void {
+    const delayed: Delayed = { batches, route, topicId, admitted: this.#targetOf(topicId), isConfirmed: undefined }
     if (!this.#queues.has(topicId)) this.#queues.set(topicId, [])
     this.#queues.get(topicId)!.push(delayed)
     if (this.#isPlacementKnown(topicId)) this.#settle(delayed, true)
@@ -123,29 +110,22 @@ export class PlacementGate implements Lane {
 
   #settle(delayed: Delayed, isConfirmed: boolean): void {
     delayed.isConfirmed = isConfirmed
-    this.#drain(delayed.topicId)
-  }
-
-  #drain(topicId: Uuid): void {
+    const { topicId } = delayed
     const queue = this.#queues.get(topicId) ?? []
     while (queue[0]?.isConfirmed !== undefined) {
-      const delayed = queue.shift()!
+      const first = queue.shift()!
       if (queue.length === 0) this.#queues.delete(topicId)
-      const { admitted, isConfirmed } = delayed
-      const { name, region = admitted.region } = this.#targetOf(topicId)
-      if (!isConfirmed) this.#refuse(delayed, "the topic's placement could not be confirmed")
-      else if (name !== admitted.name) this.#refuse(delayed, "the topic has just been deleted")
-      else if (region !== admitted.region) this.#refuse(delayed, `the topic has just been pinned to ${region}`)
-      else this.#parts.next.append(delayed.batches, delayed.onResolved)
-      delayed.release()
+      const problem = this.#problemOf(first)
+      if (problem === undefined) first.route()
+      else refuse(first.batches, unavailable("definite", problem))
     }
   }
 
-  #refuse({ batches, onResolved }: Delayed, why: string): void {
-    const { lost, clock } = this.#parts
-    for (const batch of batches) lost.add(batch, monotonicMsOf(clock))
-    const failure = unavailable("definite", why)
-    onResolved(batches.map(() => failure))
+  #problemOf({ topicId, admitted, isConfirmed }: Delayed): string | undefined {
+    const { name, region = admitted.region } = this.#targetOf(topicId)
+    if (!isConfirmed) return "the topic's placement could not be confirmed"
+    if (name !== admitted.name) return "the topic has just been deleted"
+    return region === admitted.region ? undefined : `the topic has just been pinned to ${region}`
   }
 
   #targetOf(topicId: Uuid): Target {

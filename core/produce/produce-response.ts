@@ -2,14 +2,13 @@
 import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { errorOfBatchFailure, errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type BatchOutcome } from "./lanes.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type BatchRefused } from "#core/records/validate-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { NO_RESPONSE, type Reply } from "#core/server/reply.ts"
-import { ForwardError } from "./forward-error.ts"
+import { type BatchOutcome, ForwardError } from "./produced-batch.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 
 type Response = ResponseInput<typeof Produce>
@@ -51,19 +50,6 @@ export const allRefused = ({ topicData }: RequestOf<typeof Produce>, errorCode: 
     partitionResponses: partitionData.map(({ index }) => refused(index, errorCode))
   }))
 
-/** Counts the outcomes, and puts them into their places in the response. */
-export const fillInOutcomes = (
-  services: AgentServices,
-  accepted: ReadonlyArray<Accepted>,
-  outcomes: ReadonlyArray<BatchOutcome>,
-  apiVersion: number
-): void => {
-  for (let index = 0; index < accepted.length; index++) {
-    const each = accepted[index]!
-    each.partitionResponses[each.slot] = toPartitionResponse(services, each, outcomes[index]!, apiVersion)
-  }
-}
-
 /** The results that Kafka gets from its transaction coordinator. Their responses have no log start offset. */
 const REFUSED_BY_TRANSACTION: ReadonlySet<BatchResult> = new Set([
   "notInTransaction",
@@ -74,7 +60,8 @@ const REFUSED_BY_TRANSACTION: ReadonlySet<BatchResult> = new Set([
 const UNVERIFIABLE =
   "this producer id may also be in use at a mirror's source, and it is unknown whether the batch is already stored: restart the producer, so that it gets a new id"
 
-const toPartitionResponse = (
+/** Also counts the outcome in the metrics. */
+export const toPartitionResponse = (
   services: AgentServices,
   accepted: Accepted,
   outcome: BatchOutcome,

@@ -1,4 +1,8 @@
-/** What the write path must know about a batch to track its producer [pure]. */
+/** What the write path knows about a batch: the key of its producer, and its outcome. */
+import { Schema } from "effect"
+import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 
 export type ProducedBatch = Pick<SegmentBatch, "topicId" | "partition" | "summary">
@@ -6,3 +10,22 @@ export type ProducedBatch = Pick<SegmentBatch, "topicId" | "partition" | "summar
 /** Returns the key for a producer in a partition. */
 export const keyOf = ({ topicId, partition, summary }: ProducedBatch): string =>
   `${summary.producerId}/${topicId}/${partition}`
+
+/** A result of the sequencer or of a mirror's source, or a failure to get one. */
+export type BatchOutcome = BatchCommitResult | BatchFailure
+export type BatchFailure = QuorumNotReached | CommitLogError | ForwardError
+
+/** A forwarded write was not acknowledged. The producer gets the code and the message. */
+export class ForwardError extends Schema.TaggedError<ForwardError>()("ForwardError", {
+  errorCode: Schema.Number,
+  message: Schema.String
+}) {}
+
+export const DECLINED: BatchCommitResult = { result: "declined", baseOffset: -1, appendTimeMs: -1 }
+export const UNKNOWN_TOPIC: BatchCommitResult = { ...DECLINED, result: "unknownTopic" }
+
+/** Returns the retriable error for a batch that the agent refuses before it has submitted it. */
+export const notCommitted = (why: string): CommitLogError => unavailable("definite", new Error(why))
+
+/** Returns the error for a batch that follows a lost batch of the same producer (retries/lost-batches.ts). */
+export const behindLost = (): CommitLogError => notCommitted("an earlier batch of the same producer was not committed")

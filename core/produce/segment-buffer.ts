@@ -1,87 +1,87 @@
 /**
- * The entrance to an agent's write path. It sends each batch to the lane for its topic's placement
- * (core/model/topic-placement.ts). Each placement has its own open segment, PUT budget and commit order.
- * The small batches of an inline topic take a lane without segments instead (inline-route.ts). So do the batches
- * for a mirror's source (write-forwarding.ts). A batch may first have to wait for a barrier (placement-gate.ts).
+ * The entrance to an agent's write path. It assembles the steps that a batch passes after its admission:
+ *
+ *                                                         ┌─▶ segment-lane.ts, one for each placement ─▶ commit-path.ts
+ *     lanes.ts ─▶ placement-gate.ts ─▶ write-policy.ts ───┼─▶ inline-lane.ts
+ *                                                         └─▶ the forwarding lane (write-forwarding.ts)
  *
  * All lanes draw on one request budget, and a connection's responses are sent in order. A lane whose buckets hang would
  * therefore slow down the other placements. Once several lanes are in use, such a lane refuses new batches at once,
  * with a retriable error.
  */
 import { Context, Effect, FiberSet, Layer } from "effect"
-import { placementOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
+import { placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { AsyncPath } from "./async-path.ts"
+import { type CommitPath, directPathOf, QuorumLanePath } from "./commit-path.ts"
+import { InlineLane, type InlineOptions } from "./inline-lane.ts"
+import { makeLaneServices } from "./lane-services.ts"
+import { LaneRouter } from "./lanes.ts"
 import { PlacementGate } from "./placement-gate.ts"
-import { type InlineOptions, makeInlineRoute } from "./inline-route.ts"
-import { type Lane, LaneRouter, UNKNOWN_TOPIC } from "./lanes.ts"
-import { type ProducedBatch } from "./produced-batch.ts"
-import { makeLaneServices, makeSegmentLane, type SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
-import { withForwarding, WriteForwarding } from "./write-forwarding.ts"
+import { SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
+import { type IsForwarded, type SharedIds, WriteForwarding } from "./write-forwarding.ts"
+import { clientWriterOf, makeLaneChoice } from "./write-policy.ts"
 
 export class SegmentBuffer extends Context.Service<
   SegmentBuffer,
-  Lane & {
-    /**
-     * Records a batch that this agent has temporarily refused, so that its producer's later batches are refused too.
-     * See lost-batches.ts.
-     */
-    readonly refuse: (batch: ProducedBatch) => void
-    readonly isForwarded: WriteForwarding["isForwarded"]
-    readonly sharedIds: WriteForwarding["sharedIds"] | undefined
+  Pick<LaneRouter, "append" | "markLost"> & {
+    readonly isForwarded: IsForwarded
+    readonly sharedIds: SharedIds | undefined
   }
 >()("meridian/core/produce/SegmentBuffer") {
-  /** Without `inline`, all batches are written to segments. */
-  static readonly layer = (options: SegmentLaneOptions, inline?: InlineOptions) =>
-    Layer.effect(SegmentBuffer, make(options, inline))
+  static readonly layerForClients = (options: SegmentLaneOptions & InlineOptions) =>
+    Layer.effect(SegmentBuffer, make(options, options))
+
+  static readonly layerForMirrors = (options: SegmentLaneOptions) => Layer.effect(SegmentBuffer, make(options))
 }
 
-/** The placement of a purged topic is unknown, so its batches must not reach any bucket. */
-const PURGED_LANE: Lane = { append: (batches, onResolved) => onResolved(batches.map(() => UNKNOWN_TOPIC)) }
-
-const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, inline: InlineOptions | undefined) {
+const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClients?: InlineOptions) {
   const services = yield* makeLaneServices
-  const { log, lost, clock, metrics } = services
-  const lanes = new Map<string, SegmentLane>()
-  let usesInline = false
+  const { store, log, clock, metrics } = services
+  const forwarding = forClients && (yield* WriteForwarding)
+  const isForwarded = forwarding?.isForwarded ?? (() => false)
+  // Finalizers run in reverse order, so the lanes have stopped when the router releases their batches.
+  yield* Effect.addFinalizer(() => Effect.sync(() => router.close()))
   const fork = yield* FiberSet.makeRuntime<never, void, never>()
 
-  const segmentLaneOf = (placement: TopicPlacement): SegmentLane => {
+  const direct = directPathOf(store, log)
+  const asyncPath = new AsyncPath(services)
+  const paths: Record<TopicPlacement["kind"], CommitPath> = {
+    quorum: (yield* QuorumLanePath) ?? direct,
+    async: asyncPath.write,
+    local: direct
+  }
+  const inline = forClients && new InlineLane(services, forClients, fork)
+  const lanes = new Map<string, SegmentLane>()
+  const hasNeighbours = (): boolean => lanes.size > 1 || inline?.isUsed === true
+  const segmentsOf = (placement: TopicPlacement): SegmentLane => {
     const name = placementText(placement)
     let lane = lanes.get(name)
     if (lane === undefined) {
-      lane = makeSegmentLane(services, { ...options, placement, hasNeighbours: () => lanes.size > 1 || usesInline })
+      lane = new SegmentLane(services, { ...options, placement, path: paths[placement.kind], hasNeighbours })
       lanes.set(name, lane)
       fork(lane.run)
     }
     return lane
   }
-  const inlineLaneOf = inline && makeInlineRoute(services, inline, fork)
-  // The sequencer refuses the batch of a topic that has just been deleted, whichever lane the batch takes.
-  const localLaneOf = (batch: SegmentBatch): Lane => {
-    const configs = log.state.storedTopicById(batch.topicId)?.configs
-    if (configs === undefined) return PURGED_LANE
-    const inlineLane = inlineLaneOf?.(batch, configs)
-    usesInline ||= inlineLane !== undefined
-    return inlineLane ?? segmentLaneOf(placementOf(configs))
-  }
-  const forwarding = yield* WriteForwarding
-  const router = new LaneRouter(
-    forwarding === undefined ? localLaneOf : withForwarding(forwarding, services, localLaneOf)
-  )
-  yield* Effect.addFinalizer(() => Effect.sync(() => router.close()))
-  const isForwarded = forwarding?.isForwarded ?? (() => false)
-  const gate = new PlacementGate({ log, lost, clock, isForwarded, fork, next: router })
-  yield* Effect.addFinalizer(() => Effect.sync(() => gate.close()))
+  const router: LaneRouter = new LaneRouter({
+    state: log.state,
+    nowMs: () => monotonicMsOf(clock),
+    gate: new PlacementGate({ log, isForwarded, fork }).admit,
+    laneOf: makeLaneChoice(log.state, {
+      writerOf: forClients === undefined ? () => "mirror" : clientWriterOf,
+      isForwarded,
+      forwarding: forwarding?.lane,
+      inlineFor: (batch) => (inline?.admits(batch) === true ? inline : undefined),
+      segmentsOf
+    })
+  })
+  for (const part of [asyncPath, inline, forwarding?.lane]) if (part !== undefined) fork(part.run)
 
-  const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight())
+  const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight)
   yield* metrics.observe("segmentsInFlight", () => [{ value: inFlight().reduce((sum, count) => sum + count, 0) }])
   yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
-  return SegmentBuffer.of({
-    append: gate.append,
-    refuse: (batch) => lost.add(batch, monotonicMsOf(clock)),
-    isForwarded,
-    sharedIds: forwarding?.sharedIds
-  })
+  const { append, markLost } = router
+  return SegmentBuffer.of({ append, markLost, isForwarded, sharedIds: forwarding?.sharedIds })
 })

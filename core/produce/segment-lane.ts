@@ -4,45 +4,29 @@
  * - Batches are added without copying. A segment closes when it is full, or when the flush policy allows a write. An
  *   idle agent writes immediately, so sparse traffic has no added delay. A busy agent writes at most once per
  *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/internals/decisions/0006).
- *   If the interval is 0, a segment waits only for the requests that are about to arrive (group-flush.ts).
+ *   If the interval is 0, a segment waits only for the requests that are about to arrive (flush-policy.ts).
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
  *   batches therefore reach the log in arrival order, whichever PUT finishes first.
- * - No batch is acknowledged before its entry is confirmed (invariant 5). Only the async lane commits a segment before
- *   its quorum. The quorum lane may send its command earlier, but the sequencer then holds it (commit-path.ts).
+ * - No batch is acknowledged before its entry is confirmed (invariant 5). The placement's commit path decides which
+ *   copies the entry needs (commit-path.ts).
  * - The id of a segment whose write has failed is never reused.
  */
-import { Clock, Deferred, Effect, type Exit, Fiber, Latch, type Scope } from "effect"
+import { Deferred, Effect, type Exit, Fiber, Latch } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
-import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
-import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
+import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { assert } from "#core/model/assert.ts"
-import { limits } from "#core/model/limits.ts"
 import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
-import { Entropy } from "#core/ports/entropy.ts"
-import { SegmentStore } from "#core/ports/segment-store.ts"
-import { type CommitPath, QuorumLanePath, type ReadyToCommit } from "./commit-path.ts"
-import { LostBatches } from "./retries/lost-batches.ts"
-import { keyOf } from "./produced-batch.ts"
-import {
-  type BatchFailure,
-  type BatchOutcome,
-  type Lane,
-  type OnResolved,
-  PendingAppend,
-  type Waiting
-} from "./lanes.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type CommitPath, type ReadyToCommit } from "./commit-path.ts"
+import { type BatchFailure, behindLost, keyOf, notCommitted } from "./produced-batch.ts"
 import { produceLimits } from "./limits.ts"
-import { CopyConfirmations, mayCommitAtRisk } from "./copy-confirmations.ts"
-import { GroupFlush } from "./group-flush.ts"
-import { PutBudget } from "./put-budget.ts"
-import { type SealedSegment, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { LogLimiter } from "#core/telemetry/log-limiter.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services.ts"
+import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
+import { GroupFlush, PutBudget } from "./flush-policy.ts"
+import { type SealedSegment, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { Tracing } from "#core/telemetry/tracing.ts"
-import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
-import { type BatchCommitResult, type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type EventName } from "#core/telemetry/log-events.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export interface SegmentLaneOptions {
   readonly segmentBytes: number
@@ -55,209 +39,143 @@ export interface SegmentLaneOptions {
 
 interface PlacedOptions extends SegmentLaneOptions {
   readonly placement: TopicPlacement
+  readonly path: CommitPath
   /** Returns whether the agent uses other lanes too. */
   readonly hasNeighbours: () => boolean
-}
-
-/** What all lanes of a segment buffer share. */
-export interface LaneServices {
-  readonly store: SegmentStore["Service"]
-  readonly quorumPath: CommitPath | undefined
-  readonly written: WrittenSegments["Service"]
-  readonly log: CommitLog["Service"]
-  readonly entropy: Entropy["Service"]
-  readonly metrics: Metrics["Service"]
-  readonly tracing: Tracing
-  readonly scope: Scope.Scope
-  readonly clock: Clock.Clock
-  readonly lost: LostBatches
-}
-
-export const makeLaneServices = Effect.gen(function* () {
-  const services: LaneServices = {
-    store: yield* SegmentStore,
-    quorumPath: yield* QuorumLanePath,
-    written: yield* WrittenSegments,
-    log: yield* CommitLog,
-    entropy: yield* Entropy,
-    metrics: yield* Metrics,
-    tracing: yield* Tracing,
-    scope: yield* Effect.scope,
-    clock: yield* Clock.Clock,
-    lost: new LostBatches()
-  }
-  return services
-})
-
-export interface SegmentLane extends Lane {
-  /** The flusher, which must run for as long as the lane is used. */
-  readonly run: Effect.Effect<never>
-  /** Returns the number of segments that are being written or committed. */
-  readonly inFlight: () => number
 }
 
 interface OpenSegment {
   readonly builder: SegmentBuilder
   /** The segment's batches, indexed by the ticket that `SegmentBuilder.add` returned. */
-  readonly waiting: Array<Waiting>
+  readonly waiting: Array<PendingBatch>
   /**
    * Set if the segment must not be committed, because an earlier segment with a batch from one of the same producers
    * has failed.
    */
   failure: BatchFailure | undefined
-  /** The buffers to which the segment holds a reference: its batches until it is sealed, and then its body. */
-  readonly retained: Array<Buffer>
+  /** The pooled buffer of the sealed segment, until its write has returned. */
+  body: Buffer | undefined
+  /** Completes once the segment has been submitted, or once it is certain that it will not be. */
+  readonly submitted: Turn
 }
-
-type UnackedCommit = Omit<CommitSegment, "ackedBuckets">
-
-/**
- * Completes once a segment has been submitted to the commit log, or once it is certain that it will not be submitted.
- */
-type Submitted = Deferred.Deferred<void>
 
 /** Preserves commit order: a segment is submitted only after the segment that was sealed before it. */
-interface CommitOrder {
-  readonly submitted: Submitted
-  readonly previous: Submitted
-}
+type Turn = Deferred.Deferred<void>
 
-const open = (): OpenSegment => ({ builder: new SegmentBuilder(), waiting: [], failure: undefined, retained: [] })
+const open = (): OpenSegment => ({
+  builder: new SegmentBuilder(),
+  waiting: [],
+  failure: undefined,
+  body: undefined,
+  submitted: Deferred.makeUnsafe()
+})
 
-interface LaneState extends LaneServices {
+/** The state of a lane. Other files use only `append`, `run` and `inFlight`. */
+export class SegmentLane implements Lane {
+  readonly append: Lane["append"] = (batches) => append(this, batches)
+  /** The flusher, which must run for as long as the lane is used. */
+  readonly run: Effect.Effect<never> = Effect.ensuring(
+    flushForever(this),
+    Effect.sync(() => this.unconfirmed.forEach(releaseBody))
+  )
+  /** The number of segments that are being written or committed. */
+  inFlight = 0
+
+  readonly services: LaneServices
   readonly options: PlacedOptions
   /** A latch that is open while there are batches to flush. */
-  readonly notEmpty: Latch.Latch
+  readonly notEmpty = Latch.makeUnsafe(false)
   /** A latch that is open while a segment is full, because a full segment does not wait for the flush interval. */
-  readonly full: Latch.Latch
-  readonly group: GroupFlush
+  readonly full = Latch.makeUnsafe(false)
+  readonly group = new GroupFlush()
+  readonly noteAnswered = (): void => this.group.requestAnswered(monotonicMsOf(this.services.clock))
   /** A latch that opens when the open segment is full, or has all the requests that `group` expects. */
-  readonly grouped: Latch.Latch
+  readonly grouped = Latch.makeUnsafe(false)
   /** A latch that is open while another segment may be written. */
-  readonly slotFree: Latch.Latch
-  inFlight: number
-  /** Clients retry continuously, so all failed segments share one rate limit for logging. */
-  readonly failureLog: LogLimiter
+  readonly slotFree = Latch.makeUnsafe(true)
+  readonly logFailure = makeFailureLog()
   /** The segments that are being written or committed, in order. */
-  readonly unconfirmed: Set<OpenSegment>
+  readonly unconfirmed = new Set<OpenSegment>()
   /** Segments that were closed before the current one, because they were full or a topic's timestamp type changed. */
-  readonly closedEarly: Array<OpenSegment>
-  current: OpenSegment
-  lastSubmitted: Submitted
+  readonly closedEarly: Array<OpenSegment> = []
+  current = open()
   /** The start times of the writes that are waiting for the buckets, oldest first. */
-  readonly writing: Map<OpenSegment, number>
-  hasLastWriteFailed: boolean
-  readonly confirmations: CopyConfirmations
-}
+  readonly writing = new Map<OpenSegment, number>()
+  hasLastWriteFailed = false
 
-export const makeSegmentLane = (services: LaneServices, options: PlacedOptions): SegmentLane => {
-  const lastSubmitted = Deferred.makeUnsafe<void>()
-  Deferred.doneUnsafe(lastSubmitted, Effect.void)
-  const state: LaneState = {
-    ...services,
-    options,
-    notEmpty: Latch.makeUnsafe(false),
-    full: Latch.makeUnsafe(false),
-    group: new GroupFlush(),
-    grouped: Latch.makeUnsafe(false),
-    slotFree: Latch.makeUnsafe(true),
-    inFlight: 0,
-    failureLog: new LogLimiter({ pauseMs: limits.segmentFailureLogMs, keysMax: 1 }),
-    unconfirmed: new Set(),
-    closedEarly: [],
-    current: open(),
-    lastSubmitted,
-    writing: new Map(),
-    hasLastWriteFailed: false,
-    confirmations: new CopyConfirmations(services)
-  }
-  const releaseAll = Effect.sync(() => segmentsOf(state).forEach(releaseBuffers))
-  return {
-    append: (batches, onResolved) => append(state, batches, onResolved),
-    run: Effect.ensuring(Effect.raceFirst(flushForever(state), state.confirmations.run), releaseAll),
-    inFlight: () => state.inFlight
+  constructor(services: LaneServices, options: PlacedOptions) {
+    this.services = services
+    this.options = options
   }
 }
 
-const append = (state: LaneState, batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved): void => {
-  const nowMs = monotonicMsOf(state.clock)
-  const isRefusing = isStalled(state, nowMs) && state.options.hasNeighbours()
-  let hasJoined = false
-  const pending = new PendingAppend(batches.length, (outcomes) => {
-    if (hasJoined) state.group.requestAnswered(monotonicMsOf(state.clock))
-    onResolved(outcomes)
-  })
-  for (let index = 0; index < batches.length; index++) {
-    const batch = batches[index]!
-    if (isRefusing) {
-      state.lost.add(batch, nowMs)
-      pending.resolve(
-        index,
-        unavailable(`the buckets of placement ${placementText(state.options.placement)} are failing`)
-      )
+const append = (lane: SegmentLane, batches: ReadonlyArray<PendingBatch>): void => {
+  const nowMs = monotonicMsOf(lane.services.clock)
+  if (isStalled(lane, nowMs) && lane.options.hasNeighbours()) {
+    return refuse(
+      batches,
+      notCommitted(`the buckets of placement ${placementText(lane.options.placement)} are failing`)
+    )
+  }
+  let joined: PendingBatch | undefined
+  for (const pending of batches) {
+    const { batch } = pending
+    if (pending.isBehindLost(nowMs)) {
+      pending.resolve(behindLost())
       continue
     }
-    if (state.lost.isBehindLost(batch, state.log.state, nowMs)) {
-      pending.resolve(index, behindLost())
-      continue
+    joined = pending
+    if (lane.current.builder.byteLength >= lane.options.segmentBytes || lane.current.failure !== undefined) {
+      closeEarly(lane)
     }
-    hasJoined = true
-    if (state.current.builder.byteLength >= state.options.segmentBytes || state.current.failure !== undefined) {
-      closeEarly(state)
+    if (lane.current.builder.add(batch) < 0) {
+      closeEarly(lane)
+      assert(lane.current.builder.add(batch) >= 0, "an empty builder must accept any batch")
     }
-    if (state.current.builder.add(batch) < 0) {
-      closeEarly(state)
-      assert(state.current.builder.add(batch) >= 0, "an empty builder must accept any batch")
-    }
-    state.current.waiting.push({ pending, index, batch })
-    bufferPool.retain(batch.batch)
-    state.current.retained.push(batch.batch)
+    lane.current.waiting.push(pending)
   }
-  if (!hasJoined) return
-  state.group.requestArrived()
-  if (state.closedEarly.length > 0 || state.current.builder.byteLength >= state.options.segmentBytes) {
-    state.full.openUnsafe()
+  if (joined === undefined) return
+  joined.onAllResolved(lane.noteAnswered)
+  lane.group.requestArrived()
+  if (lane.closedEarly.length > 0 || lane.current.builder.byteLength >= lane.options.segmentBytes) {
+    lane.full.openUnsafe()
   }
-  if (state.group.isComplete || state.full.isOpen()) state.grouped.openUnsafe()
-  state.notEmpty.openUnsafe()
+  if (lane.group.isComplete || lane.full.isOpen()) lane.grouped.openUnsafe()
+  lane.notEmpty.openUnsafe()
 }
 
 /** Returns whether the buckets are failing. While no write is waiting, the next batches find out if they still are. */
-const isStalled = ({ writing, hasLastWriteFailed }: LaneState, nowMs: number): boolean =>
+const isStalled = ({ writing, hasLastWriteFailed }: SegmentLane, nowMs: number): boolean =>
   writing.size > 0 && (hasLastWriteFailed || nowMs - writing.values().next().value! >= produceLimits.laneStalledMs)
 
-/** Returns all segments that are not committed yet, in order. */
-const segmentsOf = (state: LaneState): ReadonlyArray<OpenSegment> => [
-  ...state.unconfirmed,
-  ...state.closedEarly,
-  state.current
-]
-
-const releaseBuffers = ({ retained }: OpenSegment): void => {
-  for (const buffer of retained.splice(0)) bufferPool.release(buffer)
+const releaseBody = (segment: OpenSegment): void => {
+  if (segment.body !== undefined) bufferPool.release(segment.body)
+  segment.body = undefined
 }
 
-const closeEarly = (state: LaneState): void => {
-  state.closedEarly.push(state.current)
-  state.current = open()
+const closeEarly = (lane: SegmentLane): void => {
+  lane.closedEarly.push(lane.current)
+  lane.current = open()
 }
 
 /** Removes and returns the next segment to flush. New batches go into a different segment. */
-const take = (state: LaneState): OpenSegment => {
-  const early = state.closedEarly.shift()
-  const taken = early ?? state.current
-  if (early === undefined) state.current = open()
-  if (state.closedEarly.length === 0) {
-    if (state.current.builder.byteLength < state.options.segmentBytes) state.full.closeUnsafe()
-    if (state.current.builder.isEmpty) state.notEmpty.closeUnsafe()
+const take = (lane: SegmentLane): OpenSegment => {
+  const early = lane.closedEarly.shift()
+  const taken = early ?? lane.current
+  if (early === undefined) lane.current = open()
+  if (lane.closedEarly.length === 0) {
+    if (lane.current.builder.byteLength < lane.options.segmentBytes) lane.full.closeUnsafe()
+    if (lane.current.builder.isEmpty) lane.notEmpty.closeUnsafe()
   }
   return taken
 }
 
-const flushForever = Effect.fnUntraced(function* (state: LaneState) {
-  const { options, notEmpty, slotFree, full } = state
+const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
+  const { options, notEmpty, slotFree, full } = lane
   const budget = new PutBudget(options.putBudgetPerSecond)
   let flushedAtMs = Number.NEGATIVE_INFINITY
+  let previous: Turn = Deferred.makeUnsafe()
+  Deferred.doneUnsafe(previous, Effect.void)
   while (true) {
     yield* notEmpty.await
     yield* slotFree.await
@@ -266,24 +184,23 @@ const flushForever = Effect.fnUntraced(function* (state: LaneState) {
     const budgetWaitMs = budget.waitMs(nowMs)
     const waitMs = Math.max(intervalLeftMs, budgetWaitMs)
     if (waitMs > 0) yield* Effect.raceFirst(Effect.sleep(waitMs), full.await)
-    else if (options.flushIntervalMs === 0) yield* awaitGroup(state, nowMs)
-    if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) state.metrics.counters.putBudgetWaits++
+    else if (options.flushIntervalMs === 0) yield* awaitGroup(lane, nowMs)
+    if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) lane.services.metrics.counters.putBudgetWaits++
     // Requests that arrive in the same turn of the event loop join the same segment.
     yield* Effect.yieldNow
     flushedAtMs = yield* monotonicMs
     budget.take(flushedAtMs)
-    const order: CommitOrder = { submitted: Deferred.makeUnsafe<void>(), previous: state.lastSubmitted }
-    state.lastSubmitted = order.submitted
-    state.inFlight++
-    if (state.inFlight >= options.segmentsInFlight) slotFree.closeUnsafe()
-    const segment = take(state)
-    state.group.segmentClosed()
-    state.unconfirmed.add(segment)
-    yield* Effect.forkIn(flushInOrder(state, segment, order), state.scope, { startImmediately: true })
+    lane.inFlight++
+    if (lane.inFlight >= options.segmentsInFlight) slotFree.closeUnsafe()
+    const segment = take(lane)
+    lane.group.segmentClosed()
+    lane.unconfirmed.add(segment)
+    yield* Effect.forkIn(flushInOrder(lane, segment, previous), lane.services.scope, { startImmediately: true })
+    previous = segment.submitted
   }
 })
 
-const awaitGroup = ({ group, grouped, full }: LaneState, nowMs: number): Effect.Effect<void> => {
+const awaitGroup = ({ group, grouped, full }: SegmentLane, nowMs: number): Effect.Effect<void> => {
   const waitMs = full.isOpen() ? 0 : group.waitMs(nowMs)
   grouped.closeUnsafe()
   return waitMs > 0 ? Effect.raceFirst(Effect.sleep(waitMs), grouped.await) : Effect.void
@@ -294,156 +211,116 @@ const awaitGroup = ({ group, grouped, full }: LaneState, nowMs: number): Effect.
  * still counts as in flight until the previous segment is submitted. No later segment could be committed before then
  * anyway, and keeping the count up limits how many later segments are waiting.
  */
-const flushInOrder = (
-  state: LaneState,
-  segment: OpenSegment,
-  { submitted, previous }: CommitOrder
-): Effect.Effect<void> =>
-  flush(state, segment, { submitted, previous }).pipe(
-    Effect.catch((error) => failed(state, segment, error)),
-    Effect.catchCause((cause) =>
-      Effect.andThen(
-        logEvent("produce.internal_error", { cause }),
-        failed(state, segment, new CommitLogError({ reason: "Unavailable", outcome: "indefinite", cause }))
-      )
-    ),
-    Effect.andThen(Effect.sync(() => state.unconfirmed.delete(segment))),
+const flushInOrder = (lane: SegmentLane, segment: OpenSegment, previous: Turn): Effect.Effect<void> =>
+  flush(lane, segment, previous).pipe(
+    Effect.catch((error) => failed(lane, segment, error)),
+    Effect.catchCause((cause) => Effect.flatMap(reportDefect(cause), (error) => failed(lane, segment, error))),
+    Effect.andThen(Effect.sync(() => lane.unconfirmed.delete(segment))),
     Effect.andThen(Deferred.await(previous)),
     // Let the next segment proceed even if this one was never submitted. Making `submitted` wait for `previous` instead
     // would build an unbounded chain of Deferreds during an outage.
-    Effect.andThen(Deferred.succeed(submitted, undefined)),
+    Effect.andThen(Deferred.succeed(segment.submitted, undefined)),
     Effect.ensuring(
       Effect.sync(() => {
-        state.inFlight--
-        state.slotFree.openUnsafe()
+        lane.inFlight--
+        lane.slotFree.openUnsafe()
         // If a defect or an interruption left `submitted` incomplete, the next segment waits for the previous segment
         // instead of this one.
-        Deferred.doneUnsafe(submitted, Deferred.await(previous))
+        Deferred.doneUnsafe(segment.submitted, Deferred.await(previous))
       })
     )
   )
 
-const flush = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegment, order: CommitOrder) {
+const flush = Effect.fnUntraced(function* (lane: SegmentLane, segment: OpenSegment, previous: Turn) {
   if (segment.failure !== undefined) return yield* segment.failure
-  const segmentId = state.written.segmentIdOf(state.entropy.uuid())
-  const createdAtMs = state.log.nowMs()
+  const segmentId = lane.services.written.segmentIdOf(lane.services.entropy.uuid())
+  const createdAtMs = lane.services.log.nowMs()
   const sealed = segment.builder.seal({ segmentId, createdAtMs }, (bytes) => bufferPool.allocate(bytes))
-  releaseBuffers(segment)
-  segment.retained.push(sealed.chunks[0])
-  const flushing = writeAndCommit(state, sealed, {
-    ...order,
-    segment,
-    unacked: {
-      kind: "commit-segment",
-      segmentId,
-      createdAtMs,
-      bucketSet: bucketSetOf(state.options.placement),
-      segmentBytes: sealed.segmentBytes,
-      blockOffsets: sealed.blockOffsets,
-      runs: sealed.runs
-    }
-  })
+  segment.body = sealed.chunks[0]
+  for (const pending of segment.waiting) pending.noteCopied()
+  const address = { segmentId, createdAtMs, bucketSet: bucketSetOf(lane.options.placement) }
+  const flushing = writeAndCommit(lane, segment, previous, address, sealed)
   const attributes = () => ({
     "meridian.segment": segmentId,
     "meridian.bytes": sealed.segmentBytes,
     "meridian.batches": segment.waiting.length
   })
-  const result = yield* state.tracing.span({ name: "flush segment", attributes }, flushing)
-  yield* logRefusal(state, segment, { result: result.runs[0]?.[0]?.result, segmentId, createdAtMs })
-  resolve(segment, (ticket) => {
+  const result = yield* lane.services.tracing.span({ name: "flush segment", attributes }, flushing)
+  const refusal = REFUSALS[result.runs[0]![0]!.result]
+  if (refusal !== undefined) {
+    lane.services.metrics.counters.segmentsRefused++
+    failFollowers(lane, segment)
+    yield* lane.logFailure(refusal, { segmentId, createdAtMs, batches: segment.waiting.length })
+  }
+  for (const [ticket, pending] of segment.waiting.entries()) {
     const slot = sealed.slotOf(ticket)
-    return trackDeferred(state, segment.waiting[ticket]!.batch, result.runs[slot.run]![slot.batch]!)
-  })
+    pending.resolveDecided(result.runs[slot.run]![slot.batch]!)
+  }
 })
 
-/**
- * Treats a batch that the sequencer refused for the moment like a lost batch, because its producer will retry it.
- * Batches that were already submitted behind it get a retriable error instead of "out of order".
- */
-export const trackDeferred = (
-  state: Pick<LaneServices, "lost" | "log" | "clock">,
-  batch: SegmentBatch,
-  decided: BatchCommitResult
-): BatchOutcome => {
-  const outcome = state.lost.impliedAcks.screen(batch, decided, state.log.state)
-  if (isDeferred(outcome.result)) state.lost.add(batch, monotonicMsOf(state.clock))
-  if (outcome.result !== "outOfOrderSequence" || batch.summary.transaction === undefined) return outcome
-  return state.lost.isBehindLost(batch, state.log.state, monotonicMsOf(state.clock)) ? behindLost() : outcome
-}
-
 const writeAndCommit = Effect.fnUntraced(function* (
-  state: LaneState,
-  sealed: SealedSegment,
-  {
-    unacked,
-    segment,
-    submitted,
-    previous
-  }: CommitOrder & { readonly unacked: UnackedCommit; readonly segment: OpenSegment }
+  lane: SegmentLane,
+  segment: OpenSegment,
+  previous: Turn,
+  address: SegmentAddress,
+  sealed: SealedSegment
 ) {
-  const { counters, record } = state.metrics
-  const path = pathOf(state)
+  const { segmentBytes, blockOffsets, runs } = sealed
   const startedMs = yield* monotonicMs
-  const isAsync = state.options.placement.kind === "async" && mayCommitAtRisk(state.log.state)
-  state.writing.set(segment, startedMs)
-  const write = yield* Effect.exit(path.write(unacked, sealed.chunks, { isAsync }))
-  yield* noteEndOfWrite(state, segment, write)
-  const { ackedBuckets, atRisk, pendingQuorum } = yield* write
-  const confirm = atRisk === undefined ? Effect.void : yield* state.confirmations.watch(unacked, atRisk)
-  state.written.keep({ ...unacked, ackedBuckets }, sealed)
-  releaseBuffers(segment)
+  lane.writing.set(segment, startedMs)
+  const write = yield* Effect.exit(lane.options.path(address, sealed.chunks))
+  yield* noteEndOfWrite(lane, segment, write)
+  const { copies, submit } = yield* write
+  const command: CommitSegment = { kind: "commit-segment", ...address, segmentBytes, blockOffsets, runs, ...copies }
+  lane.services.written.keep(command, sealed)
+  releaseBody(segment)
   const writtenMs = yield* monotonicMs
   yield* Deferred.await(previous)
   if (segment.failure !== undefined) return yield* segment.failure
-  // `submit` starts synchronously and the log preserves call order, so the next segment may be submitted without
-  // waiting for this segment's result.
-  const command: CommitSegment = { ...unacked, ackedBuckets, ...(atRisk && { atRiskIn: atRisk.region }) }
-  const commit = state.tracing.span({ name: "commit" }, path.submit(command, pendingQuorum))
-  const submit = yield* Effect.forkChild(commit, { startImmediately: true })
-  yield* Deferred.succeed(submitted, undefined)
-  const result = yield* Fiber.join(submit)
-  yield* confirm
-  const committedMs = yield* monotonicMs
-  counters.segmentsWritten++
-  const { kind } = state.options.placement
-  if (kind !== "quorum") {
-    counters[`${kind}Segments`]++
-    counters[`${kind}Bytes`] += sealed.segmentBytes
-  }
-  record.segmentBytes(sealed.segmentBytes)
-  if (atRisk === undefined) record.quorumWriteMs(writtenMs - startedMs)
-  record.commitMs(committedMs - writtenMs)
-  record.flushMs(committedMs - startedMs)
+  // `submit` starts synchronously and preserves call order, so the next segment need not wait for this one's result.
+  const commit = lane.services.tracing.span({ name: "commit" }, submit(command))
+  const committing = yield* Effect.forkChild(commit, { startImmediately: true })
+  yield* Deferred.succeed(segment.submitted, undefined)
+  const result = yield* Fiber.join(committing)
+  recordCommit(lane, command, { writeMs: writtenMs - startedMs, commitMs: (yield* monotonicMs) - writtenMs })
   return result
 })
 
-const pathOf = ({ options, quorumPath, store, log }: LaneState): CommitPath =>
-  options.placement.kind === "quorum" && quorumPath !== undefined
-    ? quorumPath
-    : { write: store.write, submit: (command) => log.submit(command) }
-
-/** A write that has returned without its quorum is still waiting for the buckets. */
-const noteEndOfWrite = (state: LaneState, segment: OpenSegment, write: Exit.Exit<ReadyToCommit, unknown>) => {
-  const note = (hasFailed: boolean): void => {
-    state.writing.delete(segment)
-    state.hasLastWriteFailed = hasFailed
+const recordCommit = (
+  { services, options }: SegmentLane,
+  { segmentBytes, atRiskIn }: CommitSegment,
+  { writeMs, commitMs }: { readonly writeMs: number; readonly commitMs: number }
+): void => {
+  const { counters, record } = services.metrics
+  const { kind } = options.placement
+  counters.segmentsWritten++
+  if (kind !== "quorum") {
+    counters[`${kind}Segments`]++
+    counters[`${kind}Bytes`] += segmentBytes
   }
-  const reached = write._tag === "Success" ? write.value.pendingQuorum?.reached : undefined
-  if (reached === undefined) return Effect.sync(() => note(write._tag === "Failure"))
-  const noted = Effect.map(reached, (ackedBuckets) => note(ackedBuckets === undefined))
-  return Effect.asVoid(Effect.forkIn(noted, state.scope))
+  record.segmentBytes(segmentBytes)
+  if (atRiskIn === undefined) record.quorumWriteMs(writeMs)
+  record.commitMs(commitMs)
+  record.flushMs(writeMs + commitMs)
 }
 
-const failed = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegment, error: BatchFailure) {
-  state.metrics.counters.segmentsFailed++
-  failFollowers(state, segment)
-  releaseBuffers(segment)
-  const others = state.failureLog.admit("", yield* monotonicMs)
-  if (others !== undefined) {
-    const batches = segment.waiting.length
-    yield* logEvent("produce.segment_not_committed", { error: error.message, batches, ...others })
+/** A segment waits for the buckets as long as its commit depends on a PUT. */
+const noteEndOfWrite = (lane: SegmentLane, segment: OpenSegment, write: Exit.Exit<ReadyToCommit, unknown>) => {
+  const note = (isWritten: boolean): void => {
+    lane.writing.delete(segment)
+    lane.hasLastWriteFailed = !isWritten
   }
-  resolve(segment, () => error)
+  const remainingPuts = write._tag === "Success" ? write.value.remainingPuts : undefined
+  if (remainingPuts === undefined) return Effect.sync(() => note(write._tag === "Success"))
+  return Effect.asVoid(Effect.forkIn(Effect.map(remainingPuts, note), lane.services.scope))
+}
+
+const failed = Effect.fnUntraced(function* (lane: SegmentLane, segment: OpenSegment, error: BatchFailure) {
+  lane.services.metrics.counters.segmentsFailed++
+  failFollowers(lane, segment)
+  releaseBody(segment)
+  yield* lane.logFailure("produce.segment_not_committed", { error: error.message, batches: segment.waiting.length })
+  for (const pending of segment.waiting) pending.resolve(error)
 })
 
 /**
@@ -455,65 +332,28 @@ const REFUSALS: Partial<Record<BatchResult, EventName>> = {
   tooLate: "produce.segment_too_old"
 }
 
-const logRefusal = Effect.fnUntraced(function* (
-  state: LaneState,
-  segment: OpenSegment,
-  what: { readonly result: BatchResult | undefined; readonly segmentId: string; readonly createdAtMs: number }
-) {
-  const refusal = what.result === undefined ? undefined : REFUSALS[what.result]
-  if (refusal === undefined) return
-  state.metrics.counters.segmentsRefused++
-  failFollowers(state, segment)
-  const others = state.failureLog.admit("", yield* monotonicMs)
-  if (others === undefined) return
-  const { segmentId, createdAtMs } = what
-  yield* logEvent(refusal, { segmentId, createdAtMs, batches: segment.waiting.length, ...others })
-})
-
-/**
- * Returns the definite, retriable error for a batch that follows a lost batch from the same producer. See
- * lost-batches.ts.
- */
-export const behindLost = (): CommitLogError => unavailable("an earlier batch of the same producer was not committed")
-
-const unavailable = (why: string): CommitLogError =>
-  new CommitLogError({ reason: "Unavailable", outcome: "definite", cause: new Error(why) })
-
 /**
  * Fails all later segments that contain batches from the producers of the `lost` segment. This is transitive: the
  * producers of those later segments are treated in the same way.
  *
  * All affected segments are marked as failed in this one call. When a marked segment completes later, it does not fail
  * any further segments. Its batches may have been retried by then, and the retries must not fail too. No affected
- * segment is missed, because a failed segment accepts no more batches, and `state.lost` refuses later batches from its
+ * segment is missed, because a failed segment accepts no more batches, and `append` refuses later batches from its
  * producers.
  */
-const failFollowers = (state: LaneState, lost: OpenSegment): void => {
+const failFollowers = (lane: SegmentLane, lost: OpenSegment): void => {
   if (lost.failure !== undefined) return
-  const nowMs = monotonicMsOf(state.clock)
   const producers = new Set<string>()
-  const lose = (segment: OpenSegment): void => {
-    for (const { batch } of segment.waiting) state.lost.add(batch, nowMs)
-    for (const producer of producersOf(segment)) producers.add(producer)
+  const lose = ({ waiting }: OpenSegment): void => {
+    for (const pending of waiting) pending.markLost()
+    for (const { batch } of waiting) if (batch.summary.producerId >= 0) producers.add(keyOf(batch))
   }
   lose(lost)
   if (producers.size === 0) return
-  let isBehind = false
-  for (const segment of segmentsOf(state)) {
-    const isConcerned = isBehind && segment.failure === undefined
-    if (isConcerned && [...producersOf(segment)].some((producer) => producers.has(producer))) {
-      segment.failure = behindLost()
-      lose(segment)
-    }
-    if (segment === lost) isBehind = true
+  const uncommitted = [...lane.unconfirmed, ...lane.closedEarly, lane.current]
+  for (const segment of uncommitted.slice(uncommitted.indexOf(lost) + 1)) {
+    if (segment.failure !== undefined || !segment.waiting.some(({ batch }) => producers.has(keyOf(batch)))) continue
+    segment.failure = behindLost()
+    lose(segment)
   }
 }
-
-const producersOf = ({ waiting }: OpenSegment): Set<string> => {
-  const producers = new Set<string>()
-  for (const { batch } of waiting) if (batch.summary.producerId >= 0) producers.add(keyOf(batch))
-  return producers
-}
-
-const resolve = ({ waiting }: OpenSegment, outcomeOf: (ticket: number) => BatchOutcome): void =>
-  waiting.forEach(({ pending, index }, ticket) => pending.resolve(index, outcomeOf(ticket)))

@@ -21,10 +21,11 @@
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
+import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type BucketMember } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
-import { isLocalCopy } from "../repair/repair-plan.ts"
+import { addressOf } from "../repair/repair-plan.ts"
 import { type IncarnationOf } from "./incarnation.ts"
 import { readProgress } from "#replication/copies/progress.ts"
 import { repairLimits } from "#replication/repair/limits.ts"
@@ -87,7 +88,7 @@ const countMissingCopies = Effect.fnUntraced(function* (store: MetadataStore["Se
   while (count < scrubLimits.evacuationRowsCounted) {
     const query = { ...(after === undefined ? {} : { after }), limit: repairLimits.repairRowsPerPage }
     const rows = yield* store.missingCopies(query)
-    count += rows.filter((row) => buckets.has(row.bucket) && !isLocalCopy(row)).length
+    count += rows.filter((row) => buckets.has(row.bucket) && !isLocalSet(addressOf(row)?.bucketSet ?? "")).length
     if (rows.length < repairLimits.repairRowsPerPage) break
     after = rows.at(-1)
   }

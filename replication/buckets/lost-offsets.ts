@@ -7,7 +7,7 @@
 import { Effect } from "effect"
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { MARKER_BYTES } from "#core/records/transaction-marker.ts"
 import { makeYielder } from "#core/runtime/yielder.ts"
@@ -123,7 +123,7 @@ const addRun = (search: Search, cursor: Cursor, run: RunRef): void => {
     cursor.isAfterLocal &&= isMarkerRun(run)
     return
   }
-  const isLocal = regionOfLocalSet(segment.bucketSet) !== undefined
+  const isLocal = isLocalSet(segment.bucketSet)
   if (isLocal) {
     search.newestLocalMs = Math.max(search.newestLocalMs, segment.createdAtMs)
     search.oldestLocalMs = Math.min(search.oldestLocalMs, segment.createdAtMs)

@@ -13,8 +13,8 @@ import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { movedOutIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"
 import { generationAt } from "#core/log/state/generations.ts"
-import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
-import { bucketSetOfTopic, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
+import { bucketSetOfTopic, isForeignTopic, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -85,16 +85,15 @@ export const restoreRuns = Effect.fnUntraced(function* (
     return yield* refuse(loss.region, `Change their ${PLACEMENT_CONFIG}${hint}, and run the command again`)
   }
   // Only the agents of a region handle the records that are pinned to it.
-  const isForeign = (region: string | undefined): boolean =>
-    region !== undefined && region !== parts.directory.self.region
+  const isForeign = (topic: TopicState): boolean => isForeignTopic(topic, parts.directory.self.region)
   const turns = yield* Semaphore.make(bucketLimits.restoredPartitionsAtOnce)
   const restored = yield* Effect.forEach(
-    [...restorable].filter(([{ topic }]) => !isForeign(pinnedRegionOf(topic.configs))),
+    [...restorable].filter(([{ topic }]) => !isForeign(topic)),
     ([partition, { gaps }]) =>
       restorePartition({ ...parts, loss, partition, turns, counts: new Map() }, [...gaps.keys()]),
     { concurrency: bucketLimits.restoredPartitionsAtOnce }
   )
-  const foreign = byRegion.keys().find(isForeign)
+  const foreign = [...byRegion].find(([, [topic]]) => isForeign(topic!))?.[0]
   return foreign === undefined ? restored : yield* refuse(foreign, `Send the command to an agent in ${foreign}`)
 })
 

@@ -16,7 +16,7 @@ import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type SegmentList } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -234,7 +234,7 @@ const deleterOf = (round: Round, set: TopologyBucketSet) => {
       if (round.held !== undefined || round.heldLocally.has(set.name)) return false
       const result = yield* Effect.result(deleteSegments(parts, set, segments))
       if (Result.isFailure(result)) {
-        if (regionOfLocalSet(set.name) === undefined) round.held = result.failure
+        if (!isLocalSet(set.name)) round.held = result.failure
         else round.heldLocally.set(set.name, result.failure)
         return false
       }

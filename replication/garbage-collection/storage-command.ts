@@ -21,7 +21,7 @@ import { type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
-import { regionOfLocalSet, localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { isLocalSet, localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
@@ -68,7 +68,7 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
       .filter(({ name }) => names.includes(name))
       .reduce((sum, { location }) => sum + LIST_PRICES[priceKindOf(location)].storage, 0)
     const priced = { ...report.sets[index]!, copies: names.length, dollarsPerGib }
-    if (regionOfLocalSet(set.name) === undefined) return priced
+    if (!isLocalSet(set.name)) return priced
     const topics = topicsStoredIn(log.state, set.name).map(({ name, topicId }) => ({
       name,
       isDeleted: log.state.keptTopics.has(topicId)

@@ -3,7 +3,7 @@ import { type PartitionOffset, type PartitionPlace } from "#core/client/admin/li
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { linkOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
-import { pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { firstItemsText } from "#core/model/text/formatting.ts"
@@ -29,9 +29,8 @@ export const offsetsByPlace = (offsets: ReadonlyArray<PartitionOffset>): Readonl
   new Map(offsets.map((each) => [placeText(each), each.offset]))
 
 /** Returns the agents that copy the topic's partitions. A pinned topic has none while its region is down. */
-export const copiersOf = ({ configs }: Topic, members: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> => {
-  const pinnedRegion = pinnedRegionOf(configs)
-  const candidates = members.filter(({ region }) => region === (pinnedRegion ?? region))
+export const copiersOf = (topic: Topic, members: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> => {
+  const candidates = members.filter(({ region }) => !isForeignTopic(topic, region))
   return agentsForRole("mirror", members, candidates)
 }
 

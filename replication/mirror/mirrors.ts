@@ -57,7 +57,7 @@ export class Mirrors extends Context.Service<
 export const layer = (settings: Settings, checkPlacement: PlacementCheck) =>
   Layer.effect(Mirrors, make(settings, checkPlacement)).pipe(
     Layer.provide(IndexPages.layer),
-    Layer.provide(SegmentBuffer.layer(settings))
+    Layer.provide(SegmentBuffer.layerForMirrors(settings))
   )
 
 interface Running {

@@ -2,8 +2,8 @@
 import { Effect } from "effect"
 import { type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { SegmentUnreadable } from "#core/ports/segment-store.ts"
-import { foreignReadProblem } from "./document/mirror-placement.ts"
 
 /** Returns the services with a reader that checks the topic's placement before each read. `region` is this agent's. */
 export const withPinCheck = <A extends SearchServices>(services: A, state: PartitionState, region: string): A => {

@@ -16,7 +16,7 @@ import { oldCopyPageKeysOf, type RewritePiece } from "#core/log/state/generation
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "#core/log/tail/bulk-pages.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { walkPages } from "../garbage-collection/page-walk.ts"
 import { decodeIfValid } from "../rewrite/stored-runs.ts"
@@ -31,7 +31,7 @@ export const recordOldCopies = Effect.fnUntraced(function* (
   state: LogState,
   { planId, plan }: OpenRewrite
 ): Effect.fn.Return<void, MetadataError> {
-  if (regionOfLocalSet(plan.bucketSet) === undefined) return
+  if (!isLocalSet(plan.bucketSet)) return
   const inputs = [...spansOf(plan).values()].flatMap((span) => {
     const partition = state.storedTopicById(span.topicId)?.partitions[span.partition]
     return partition === undefined ? [] : [{ ...span, partition, span, runs: [] as Array<RunRef> }]

@@ -61,10 +61,9 @@ export class QuorumStatus extends Context.Service<
     /** Live counters, which callers must not change. */
     readonly counters: QuorumCounters
     readonly buckets: () => ReadonlyArray<BucketStatus>
-    /**
-     * Returns whether the set has healthy buckets in enough distinct failure domains for a write. A stalled bucket
-     * does not count. Returns false for an unknown set.
-     */
+    /** Returns the set's buckets that a segment can be written to. It omits stalled buckets, but not suspended ones. */
+    readonly usableBucketsOf: (bucketSet: string) => ReadonlyArray<string>
+    /** Returns whether the usable buckets that are healthy span enough failure domains. It is false for an unknown set. */
     readonly isWritable: (bucketSet: string) => boolean
     /** Returns whether a background PUT may go to the bucket, because it is healthy or is due for another attempt. */
     readonly mayPut: (bucket: string) => boolean
@@ -119,18 +118,16 @@ export const make = Effect.fnUntraced(function* (
     hedgeDelayMs: readHedgeDelayMs,
     scope
   })
-  const isStalled = (state: BucketState): boolean =>
-    writer.isOverloaded(state) && monotonicMsOf(clock) - state.putStartedAtMs > limits.bucketSlowMs
+  const isStalled = (state: BucketState): boolean => writer.isStalled(state, monotonicMsOf(clock))
+  const usableMembersOf = (bucketSet: string) =>
+    sets.get(bucketSet)?.members.filter(({ state }) => !isStalled(state)) ?? []
   const status = QuorumStatus.of({
     counters,
     buckets: () => Array.from(states.values(), (state) => statusOf(state, isStalled(state))),
+    usableBucketsOf: (bucketSet) => usableMembersOf(bucketSet).map(({ state }) => state.bucket.name),
     isWritable: (bucketSet) => {
-      const set = sets.get(bucketSet)
-      if (set === undefined) return false
-      const healthyMembers = set.members.filter(
-        ({ state }) => state.putHealth.status === "healthy" && !isStalled(state)
-      )
-      return new Set(healthyMembers.map((member) => member.domain)).size >= set.declared.writes
+      const healthy = usableMembersOf(bucketSet).filter(({ state }) => state.putHealth.status === "healthy")
+      return new Set(healthy.map(({ domain }) => domain)).size >= (sets.get(bucketSet)?.declared.writes ?? Infinity)
     },
     mayPut: (bucket) => {
       const state = states.get(bucket)

@@ -21,27 +21,30 @@
  * write are interrupted at once. Otherwise their bytes would block writes for up to a minute after the bucket has
  * recovered.
  *
- * An async write is the same write, but may return early, once the writer's region has the segment. It then reports the
- * segment as at risk, and continues in the background. Until the quorum is reached, its PUTs are the segment's only
- * redundancy, so they are never evicted. If too many such writes are unfinished, the next one does not return early.
- * An async write that misses its quorum reports no missing copies, because its segment may never be committed. Repair
- * finds the committed ones in the log state (replication/repair/at-risk-repair.ts).
+ * The writer knows nothing of commits. It reports its progress to an observer, which may *detach* the write in order to
+ * commit the segment early. A detached write continues as before. Its PUTs are the segment's only redundancy, so they are
+ * not late copies, and are never evicted.
  *
  * If the caller is interrupted, its copies continue. The segment then becomes an orphan, like any uncommitted segment.
  */
-import { Cause, Clock, Effect, Exit, Fiber, Latch, Option, type Scope } from "effect"
+import { Cause, Clock, Effect, Exit, type Fiber, Latch, Option, type Scope } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type ObjectBody, type ObjectStoreError } from "#core/ports/object-store.ts"
 import {
+  ackedBucketsOf,
+  type CopyProgress,
+  type CopyStatus,
+  domainsOf,
   QuorumNotReached,
   type SegmentAddress,
   type SegmentStore,
   type SegmentWritten,
-  type WriteOptions
+  type WriteOptions,
+  type WriteProgress
 } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -66,30 +69,31 @@ interface WriterOptions {
 }
 
 interface SegmentWriter extends Pick<SegmentStore["Service"], "write"> {
-  /** Returns whether a full segment would skip the bucket, because of the number or the size of its unfinished PUTs. */
-  readonly isOverloaded: (state: BucketState) => boolean
+  /** Returns whether a full segment would skip the bucket because of its unfinished PUTs, and has done so for a while. */
+  readonly isStalled: (state: BucketState, nowMs: number) => boolean
 }
 
 export const makeWriter = (options: WriterOptions): SegmentWriter => {
-  const writer: Writer = { ...options, late: new Set(), early: new Set() }
+  const writer: Writer = { ...options, late: new Set(), detached: new Set() }
   return {
     write: (address, chunks, writeOptions = {}) => write(writer, address, chunks, writeOptions),
-    isOverloaded: (state) => overloadReason(writer, state, limits.segmentBytes) !== undefined
+    isStalled: (state, nowMs) =>
+      overloadReason(writer, state, limits.segmentBytes) !== undefined &&
+      nowMs - state.putStartedAtMs > limits.bucketSlowMs
   }
 }
 
 interface Writer extends WriterOptions {
   /** The copies that are still running after their write has returned, oldest first. */
   readonly late: Set<Copy>
-  /** The async writes that have returned, and that are still waiting for their quorum. */
-  readonly early: Set<Write>
+  /** The detached writes that are still waiting for their quorum. */
+  readonly detached: Set<Write>
 }
 
-interface Copy {
+interface Copy extends CopyProgress {
   readonly write: Write
   readonly state: BucketState
-  readonly domain: string
-  status: "waiting" | "running" | "acknowledged" | "failed" | "skipped"
+  status: CopyStatus
   /** The reason why the copy failed or was skipped. */
   failure: string
   /** True for a reserve copy, which is skipped for now but starts if the other buckets cannot form a quorum. */
@@ -104,18 +108,13 @@ interface Write {
   readonly chunks: ObjectBody
   readonly byteLength: number
   readonly needed: number
-  readonly relayed: WriteOptions["relayed"]
-  readonly mayExist: boolean
-  /** True once the relayed copy was the only one that a quorum lacked. The sequencer may know that it exists. */
-  mayBeCommitted: boolean
+  readonly options: WriteOptions
   copies: ReadonlyArray<Copy>
   phase: "open" | "acknowledged" | "failed"
   /** The result for the caller, once it is known. */
   result: Exit.Exit<SegmentWritten, QuorumNotReached> | undefined
   /** Opens when the result is known, or when there are more copies to start. */
   readonly changed: Latch.Latch
-  /** Present for an async write. It opens when the writer's region has the segment. */
-  readonly inRegion: Latch.Latch | undefined
   deadline: Fiber.Fiber<void> | undefined
   isOverdue: boolean
 }
@@ -140,24 +139,16 @@ const write = Effect.fnUntraced(function* (
     key: segmentKey(address),
     byteLength: bytesOf(chunks),
     needed: set.declared.writes,
-    relayed: options.relayed,
-    mayExist: options.mayExist === true,
-    mayBeCommitted: false,
+    options,
     copies: [],
     phase: "open",
     result: undefined,
     changed: Latch.makeUnsafe(false),
-    inRegion: options.isAsync === true ? Latch.makeUnsafe(false) : undefined,
     deadline: undefined,
     isOverdue: false
   }
   planCopies(writer, work, set, monotonicMsOf(clock))
   failIfUnreachable(writer, work)
-  const quorum = awaitQuorum(writer, work, clock)
-  return yield* work.inRegion === undefined ? quorum : returnEarly(writer, work, work.inRegion, quorum)
-})
-
-const awaitQuorum = Effect.fnUntraced(function* (writer: Writer, work: Write, clock: Clock.Clock) {
   while (true) {
     // Starting is uninterruptible: starting half of the copies without a deadline would be worse than starting all or
     // none.
@@ -168,45 +159,24 @@ const awaitQuorum = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
   }
 })
 
-/** Runs `quorum` in the background, and returns as soon as the writer's region has the segment, if there is room. */
-const returnEarly = Effect.fnUntraced(function* (
-  writer: Writer,
-  work: Write,
-  inRegion: Latch.Latch,
-  quorum: Effect.Effect<SegmentWritten, QuorumNotReached>
-): Effect.fn.Return<SegmentWritten, QuorumNotReached> {
-  const start = Effect.suspend(() => {
-    // A reserve copy may start after the caller has released its reference.
-    const release = bufferPool.hold(work.chunks)
-    const onEnd = (): void => {
-      release()
-      writer.early.delete(work)
-    }
-    const fork = Effect.forkIn(quorum, writer.scope, { startImmediately: true })
-    return Effect.tap(fork, (fiber) => Effect.sync(() => fiber.addObserver(onEnd)))
-  })
-  const background = yield* Effect.uninterruptible(start)
-  const ended = Fiber.await(background)
-  yield* Effect.raceFirst(inRegion.await, ended)
-  if (work.phase === "open" && hasRoomForEarly(writer, work)) writer.early.add(work)
-  else yield* ended
-  if (work.phase === "acknowledged" || !inRegion.isOpen()) return yield* Fiber.join(background)
-  const buckets = Effect.map(ended, (exit) => (Exit.isSuccess(exit) ? exit.value.ackedBuckets : undefined))
-  const atRisk = { region: writer.region, quorum: buckets }
-  return { ackedBuckets: namesOf(work, "acknowledged"), atRisk }
+const progressOf = (writer: Writer, work: Write): WriteProgress => ({
+  region: writer.region,
+  needed: work.needed,
+  copies: work.copies,
+  tryDetach: () => {
+    if (work.phase === "open" && hasRoomToDetach(writer, work)) writer.detached.add(work)
+    return writer.detached.has(work)
+  },
+  reportMissing: () => {
+    for (const copy of work.copies) if (copy.status !== "acknowledged") reportMissing(writer, copy)
+  }
 })
 
-/** Writes that have returned early have their own allowance of PUTs and bytes, so they never displace other writes. */
-const hasRoomForEarly = ({ early, putsPerBucket, lateCopyBytes }: Writer, work: Write): boolean =>
-  early.size === 0 ||
-  (early.size < putsPerBucket &&
-    early.values().reduce((bytes, other) => bytes + other.byteLength, work.byteLength) <= lateCopyBytes)
-
-/** Returns whether the copies with these statuses cover a majority of the set's failure domains in the writer's region. */
-const coversRegion = ({ region }: Writer, work: Write, ...statuses: ReadonlyArray<Copy["status"]>): boolean => {
-  const copies = work.copies.filter(({ state }) => state.bucket.region === region)
-  return 2 * domainsOf({ copies }, ...statuses).size > new Set(copies.map(({ domain }) => domain)).size
-}
+/** Detached writes have their own allowance of PUTs and bytes, so they never displace other writes. */
+const hasRoomToDetach = ({ detached, putsPerBucket, lateCopyBytes }: Writer, work: Write): boolean =>
+  detached.size === 0 ||
+  (detached.size < putsPerBucket &&
+    detached.values().reduce((bytes, other) => bytes + other.byteLength, work.byteLength) <= lateCopyBytes)
 
 /**
  * Plans one copy for each bucket. An overloaded bucket is always skipped. A suspended or slow bucket is skipped only
@@ -219,7 +189,8 @@ const planCopies = (writer: Writer, work: Write, set: BucketSet, nowMs: number):
     const failure = refusal ?? doubt ?? ""
     const status = failure === "" ? "waiting" : "skipped"
     const isReserve = refusal === undefined && doubt !== undefined
-    return { write: work, state, domain, status, failure, isReserve, startedAtMs: nowMs, fiber: undefined }
+    const { bucket } = state
+    return { write: work, state, bucket, domain, status, failure, isReserve, startedAtMs: nowMs, fiber: undefined }
   })
 }
 
@@ -227,7 +198,7 @@ const SUSPENDED = "skipped: the bucket is suspended after earlier failures"
 
 const overloadReason = (writer: Writer, state: BucketState, byteLength: number): string | undefined => {
   const { unfinishedPuts } = state
-  if (unfinishedPuts >= writer.putsPerBucket + writer.early.size)
+  if (unfinishedPuts >= writer.putsPerBucket + writer.detached.size)
     return `skipped: ${unfinishedPuts} PUTs are still unfinished`
   const late = lateReason(writer, state, byteLength)
   if (late === undefined) return undefined
@@ -274,6 +245,7 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
     copy.state.putStartedAtMs = copy.startedAtMs
     notePut(copy.state, { event: { kind: "started" } }, copy.startedAtMs)
   }
+  const { mayExist = false, relayed } = work.options
   for (const copy of starting) {
     const { bucket, counters } = copy.state
     // The copy may outlive the caller's reference, and retries read the chunks again.
@@ -284,8 +256,8 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
       chunks: work.chunks,
       byteLength: work.byteLength,
       counters,
-      mayExist: work.mayExist,
-      relayedPut: work.relayed?.bucket === bucket.name ? work.relayed.put : undefined
+      mayExist,
+      relayedPut: relayed?.bucket === bucket.name ? relayed.put : undefined
     })
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })
     copy.fiber = fiber
@@ -347,26 +319,18 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
     return
   }
   if (domainsOf(work, "acknowledged").size < work.needed) {
-    if (work.inRegion === undefined) return noteOnlyRelayedMissing(work)
-    if (coversRegion(writer, work, "acknowledged")) work.inRegion.openUnsafe()
+    if (work.options.observer === undefined) return
+    work.options.observer.onProgress(progressOf(writer, work))
+    // This may have been the last copy of a write that continues without a quorum.
     return failIfUnreachable(writer, work)
   }
-  work.phase = "acknowledged"
-  countWrite(writer, work.address, "writesAcknowledged")
-  countSkips(work)
+  endWrite(writer, work, "acknowledged")
   for (const other of work.copies) {
     if (other.status === "failed" || other.status === "skipped") reportMissing(writer, other)
     else if (other.status === "running") holdLate(writer, other)
   }
-  work.result = Exit.succeed({ ackedBuckets: namesOf(work, "acknowledged") })
+  work.result = Exit.succeed({ ackedBuckets: ackedBucketsOf(work) })
   work.changed.openUnsafe()
-}
-
-const noteOnlyRelayedMissing = (work: Write): void => {
-  const copy = work.copies.find(({ state }) => state.bucket.name === work.relayed?.bucket)
-  if (copy?.status !== "running" || domainsOf(work, "acknowledged").add(copy.domain).size < work.needed) return
-  work.mayBeCommitted = true
-  work.relayed?.onOnlyMissing(namesOf(work, "acknowledged"))
 }
 
 const failCopy = (writer: Writer, copy: Copy, failure: CopyFailure, clock: Clock.Clock): void => {
@@ -422,18 +386,13 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
     work.changed.openUnsafe()
     return
   }
-  // Even without a quorum, an async write can succeed in its own region, and each further copy makes it safer.
-  const mayReturnEarly = work.inRegion !== undefined && coversRegion(writer, work, "acknowledged", "running", "waiting")
-  if (mayReturnEarly && hasPendingCopies(work)) return
-  work.phase = "failed"
-  countWrite(writer, work.address, "writesFailed")
-  countSkips(work)
-  for (const copy of work.copies) if (work.mayBeCommitted && copy.status !== "acknowledged") reportMissing(writer, copy)
+  if (hasPendingCopies(work) && work.options.observer?.continuesWithoutQuorum?.(progressOf(writer, work))) return
+  endWrite(writer, work, "failed")
   const failures = work.copies.flatMap((copy) =>
-    copy.status === "failed" || copy.status === "skipped" ? [`${copy.state.bucket.name}: ${copy.failure}`] : []
+    copy.status === "failed" || copy.status === "skipped" ? [`${copy.bucket.name}: ${copy.failure}`] : []
   )
   const { segmentId } = work.address
-  const error = new QuorumNotReached({ segmentId, needed: work.needed, acked: namesOf(work, "acknowledged"), failures })
+  const error = new QuorumNotReached({ segmentId, needed: work.needed, acked: ackedBucketsOf(work), failures })
   work.result = Exit.fail(error)
   work.changed.openUnsafe()
   // The segment id is never used again, so finishing the other copies would only create garbage. After the deadline,
@@ -444,12 +403,12 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
   }
 }
 
-/**
- * Counts the skipped copies. The function must be called only after the write has succeeded or failed, because until
- * then a reserve copy may still be started.
- */
-const countSkips = ({ copies }: Write): void => {
-  for (const { status, state } of copies) if (status === "skipped") state.counters.putSkips++
+/** Skipped copies are counted only here, because a reserve copy may start as long as the write is open. */
+const endWrite = (writer: Writer, work: Write, phase: "acknowledged" | "failed"): void => {
+  work.phase = phase
+  writer.detached.delete(work)
+  countWrite(writer, work.address, phase === "failed" ? "writesFailed" : "writesAcknowledged")
+  for (const { status, state } of work.copies) if (status === "skipped") state.counters.putSkips++
 }
 
 /** Writes to a local set are not counted, because they do not show whether this agent reaches a quorum (write-check.ts). */
@@ -458,13 +417,10 @@ const countWrite = (
   { bucketSet }: SegmentAddress,
   counter: "writesStarted" | "writesAcknowledged" | "writesFailed"
 ): void => {
-  if (regionOfLocalSet(bucketSet) === undefined) counters[counter]++
+  if (!isLocalSet(bucketSet)) counters[counter]++
 }
 
 const hasWriteFailed = ({ write: work }: Copy): boolean => work.phase === "failed"
-
-/** Returns whether the copy was interrupted when its write failed, and no longer holds any bytes. */
-const isCopyReleased = (copy: Copy): boolean => hasWriteFailed(copy) && copy.state.bucket.store.interruptFrees === true
 
 /**
  * Accounts for a copy that holds the segment's bytes after the write has returned. If that exceeds the limit, the
@@ -488,7 +444,8 @@ const holdLate = (writer: Writer, copy: Copy): void => {
  * cause new copies to be skipped (`overloadReason`).
  */
 const countLate = (writer: Writer, copy: Copy): void => {
-  if (writer.late.has(copy) || isCopyReleased(copy)) return
+  // A copy that was interrupted when its write failed holds no bytes.
+  if (writer.late.has(copy) || (hasWriteFailed(copy) && copy.state.bucket.store.interruptFrees === true)) return
   writer.late.add(copy)
   copy.state.lateBytes += copy.write.byteLength
   writer.counters.lateBytes += copy.write.byteLength
@@ -503,7 +460,7 @@ const releaseLate = (writer: Writer, copy: Copy): void => {
 const reportMissing = (writer: Writer, copy: Copy): void => {
   const { address, key } = copy.write
   copy.state.copiesMissed++
-  writer.reportMissing({ segmentId: address.segmentId, objectKey: key, bucket: copy.state.bucket.name })
+  writer.reportMissing({ segmentId: address.segmentId, objectKey: key, bucket: copy.bucket.name })
 }
 
 const hasPendingCopies = (work: Write): boolean =>
@@ -512,12 +469,6 @@ const hasPendingCopies = (work: Write): boolean =>
 /** A copy that has passed its deadline is no longer pending, but its PUT may still be unfinished. */
 const hasUnfinishedPuts = (work: Write): boolean =>
   work.copies.some(({ fiber }) => fiber !== undefined && fiber.pollUnsafe() === undefined)
-
-const domainsOf = (work: Pick<Write, "copies">, ...statuses: ReadonlyArray<Copy["status"]>): Set<string> =>
-  new Set(work.copies.filter((copy) => statuses.includes(copy.status)).map((copy) => copy.domain))
-
-const namesOf = (work: Write, status: Copy["status"]): ReadonlyArray<string> =>
-  work.copies.filter((copy) => copy.status === status).map((copy) => copy.state.bucket.name)
 
 interface CopyFailure {
   readonly text: string

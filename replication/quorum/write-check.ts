@@ -165,10 +165,9 @@ const runTestWrite = (state: State): Effect.Effect<boolean> =>
 
 /** Writes the test object to the set's buckets. Completes as soon as the result is known, or at the deadline. */
 const putToEnough = (state: State): Effect.Effect<boolean> => {
-  const { buckets, failureDomain, writes } = state.bucketSet()
-  // A stalled bucket may accept the test object, but segments skip it.
-  const stalled = new Set(state.quorum.buckets().flatMap(({ name, isStalled }) => (isStalled ? [name] : [])))
-  const members = state.members.filter(({ bucket }) => buckets.includes(bucket.name) && !stalled.has(bucket.name))
+  const { name, failureDomain, writes } = state.bucketSet()
+  const usable = state.quorum.usableBucketsOf(name)
+  const members = state.members.filter(({ bucket }) => usable.includes(bucket.name))
   const acknowledged = new Set<string>()
   const decided = Deferred.makeUnsafe<boolean>()
   const nowMs = monotonicMsOf(state.clock)

@@ -24,6 +24,7 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
 import {
   INLINE_CONFIG,
+  isLocalSet,
   pinnedRegionOf,
   PLACEMENT_CONFIG,
   placementText,
@@ -138,9 +139,7 @@ export const restoreTopic = Effect.fnUntraced(function* (
  * set gets no such allowance, because a missed pin would expose records.
  */
 const lagFor = ({ bucketSet, segmentId }: SegmentAddress): number =>
-  regionOfLocalSet(bucketSet) !== undefined || isMovedOutId(segmentId)
-    ? 0
-    : logLimits.timeNotedMs + logLimits.clockWrongMs
+  isLocalSet(bucketSet) || isMovedOutId(segmentId) ? 0 : logLimits.timeNotedMs + logLimits.clockWrongMs
 
 /**
  * Returns whether the output of a rewrite shows the placement that the topic had in the lost log. A deleted topic

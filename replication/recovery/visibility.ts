@@ -1,7 +1,7 @@
 /** Applies the rules of witnesses.ts to a restored log: which of its segments can the available buckets show? [pure] */
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isLocalSet, localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { localNeedOf } from "../buckets/local-needs.ts"
@@ -104,7 +104,7 @@ export const visibilityOf = (
   }
 }
 
-const isLocal = ({ name }: TopologyBucketSet): boolean => regionOfLocalSet(name) !== undefined
+const isLocal = ({ name }: TopologyBucketSet): boolean => isLocalSet(name)
 
 /** Any other declared set only provides buckets for the local sets (regions/local-sets.ts). */
 const holdsSegments = (set: TopologyBucketSet): boolean => set.name === QUORUM_SET || isLocal(set)

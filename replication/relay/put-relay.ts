@@ -1,17 +1,20 @@
 /**
- * Saves an agent outside the sequencer's region one round trip between regions for each small segment
- * (docs/internals/decisions/0041).
+ * The commit path of the placement `quorum`. It saves an agent outside the sequencer's region one round trip between
+ * regions for each small segment (docs/internals/decisions/0041).
  *
  *     direct      author ── PUT ──▶ bucket ── ack ──▶ author ── command ──▶ sequencer
  *     relayed     author ── segment, then command ──▶ sequencer's agent ── PUT ──▶ bucket ── ack ──▶ sequencer
  *
- * The relayed PUT is the first attempt of an ordinary copy of an ordinary quorum write. That write continues after
- * the command has been sent early, so its other copies, its retries and its reports of missing copies work as usual.
+ * The relayed PUT is the first attempt of an ordinary copy of an ordinary quorum write, which continues after the
+ * command has been sent early. If the relayed PUT is refused, fails or times out:
+ * - The author writes that copy itself (replication/quorum/copy-put.ts), and avoids the agent for `relayAvoidMs`.
+ * - The sequencer holds the command until the author reports a quorum (core/log/sequencer/held-commands.ts).
+ * - If there is no quorum, the commit and all later outstanding ones fail. The sequencer may know of a copy whose
+ *   acknowledgement never reached the author, so the other copies are reported as missing.
  */
 import { Clock, Deferred, Effect, Fiber, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { SegmentCommits } from "#core/log/segment-commits.ts"
-import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -21,15 +24,22 @@ import { type PeerLink, PeerLinks } from "#core/peer/peer-links.ts"
 import { relayPut } from "#core/peer/peer-puts.ts"
 import { type ObjectBody } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
-import { type SegmentAddress, SegmentStore } from "#core/ports/segment-store.ts"
-import { type CommitPath, QuorumLanePath, type ReadyToCommit } from "#core/produce/commit-path.ts"
+import {
+  ackedBucketsOf,
+  domainsOf,
+  type SegmentAddress,
+  SegmentStore,
+  type SegmentWritten,
+  type WriteProgress
+} from "#core/ports/segment-store.ts"
+import { type CommitPath, forkWrite, QuorumLanePath, type ReadyToCommit } from "#core/produce/commit-path.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { bucketToRelay, type MeasuredBucket } from "./relay-choice.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type BucketStatus, QuorumStatus } from "#replication/quorum/quorum.ts"
 import { relayLimits } from "./limits.ts"
 import { type RelayOptions } from "./put-server.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
@@ -43,6 +53,7 @@ export const layer = (options: PutRelayOptions) => Layer.effect(QuorumLanePath, 
 
 interface PutRelay extends PutRelayOptions {
   readonly store: SegmentStore["Service"]
+  readonly commits: SegmentCommits["Service"]
   readonly status: QuorumStatus["Service"]
   readonly state: CommitLog["Service"]["state"]
   readonly directory: PeerDirectory["Service"]
@@ -54,6 +65,9 @@ interface PutRelay extends PutRelayOptions {
   avoided: { readonly session: string; readonly untilMs: number } | undefined
 }
 
+type KnownBucket = Pick<BucketStatus, "name" | "region" | "writes" | "putMs">
+type MeasuredBucket = KnownBucket & { readonly putMs: number }
+
 /** The link to the sequencer's agent, and the bucket that the agent is asked to write to. */
 interface Route {
   readonly link: PeerLink
@@ -64,6 +78,7 @@ export const make = Effect.fnUntraced(function* (options: PutRelayOptions) {
   const relay: PutRelay = {
     ...options,
     store: yield* SegmentStore,
+    commits: yield* SegmentCommits,
     status: yield* QuorumStatus,
     state: (yield* CommitLog).state,
     directory: yield* PeerDirectory,
@@ -73,14 +88,12 @@ export const make = Effect.fnUntraced(function* (options: PutRelayOptions) {
     outcomes: { stored: 0, refused: 0, failed: 0 },
     avoided: undefined
   }
-  yield* observe(relay)
+  yield* (yield* Metrics).observe("relayedPuts", () =>
+    Object.entries(relay.outcomes).map(([outcome, value]) => ({ value, attributes: { outcome } }))
+  )
   if (!options.isEnabled) return undefined
   yield* startBackgroundTask({ work: keepConnected(relay), pauseMs: relayLimits.relayPingMs, pausesFirst: true })
-  const path: CommitPath = {
-    submit: (yield* SegmentCommits).submit,
-    write: (address, chunks) => write(relay, address, chunks)
-  }
-  return path
+  return ((address, chunks) => write(relay, address, chunks)) satisfies CommitPath
 })
 
 const write = Effect.fnUntraced(function* (relay: PutRelay, address: SegmentAddress, chunks: ObjectBody) {
@@ -88,7 +101,13 @@ const write = Effect.fnUntraced(function* (relay: PutRelay, address: SegmentAddr
   if (route?.link.state === "connected") return yield* writeRelayed(relay, route, address, chunks)
   // Opening a connection takes more round trips than relaying saves, so only later segments use it.
   if (route?.link.state === "down") yield* Effect.forkIn(keepConnected(relay), relay.scope)
-  return yield* relay.store.write(address, chunks)
+  return withQuorum(relay, yield* relay.store.write(address, chunks))
+})
+
+/** All commands of the path share one stream, so that none overtakes an early command. */
+const withQuorum = ({ commits }: PutRelay, copies: SegmentWritten): ReadyToCommit => ({
+  copies,
+  submit: commits.submit
 })
 
 const routeOf = (relay: PutRelay): Route | undefined => {
@@ -99,6 +118,28 @@ const routeOf = (relay: PutRelay): Route | undefined => {
   const agent = relay.directory.members().find(({ session }) => session === holder.session)
   const bucket = bucketToRelay(relay.bucketSets.get(QUORUM_SET)!, relay.status.buckets(), holder.region)
   return agent === undefined || bucket === undefined ? undefined : { link: relay.links.link(agent, "puts"), bucket }
+}
+
+/**
+ * Returns the set's bucket in the sequencer's region, if the command could be sent before that bucket's acknowledgement
+ * arrives. That is the case if the rest of a quorum usually acknowledges earlier.
+ */
+export const bucketToRelay = (
+  set: Pick<TopologyBucketSet, "buckets" | "writes" | "failureDomain">,
+  buckets: ReadonlyArray<KnownBucket>,
+  sequencerRegion: string
+): MeasuredBucket | undefined => {
+  if (set.failureDomain !== "region" || set.writes < 2) return undefined
+  const usable = buckets.filter(
+    (bucket): bucket is MeasuredBucket =>
+      set.buckets.includes(bucket.name) && bucket.writes === "healthy" && bucket.putMs !== undefined
+  )
+  const target = usable.find(({ region }) => region === sequencerRegion)
+  if (target === undefined) return undefined
+  const faster = usable.filter(
+    ({ region, putMs }) => region !== sequencerRegion && putMs + relayLimits.relaySavingMinMs <= target.putMs
+  )
+  return new Set(faster.map(({ region }) => region)).size >= set.writes - 1 ? target : undefined
 }
 
 const keepConnected = (relay: PutRelay): Effect.Effect<void> =>
@@ -116,29 +157,34 @@ const writeRelayed = Effect.fnUntraced(function* (
   chunks: ObjectBody
 ) {
   const almostDurable = Deferred.makeUnsafe<ReadonlyArray<string>>()
-  const relayed = {
-    bucket: route.bucket.name,
-    put: sendCopy(relay, route, address, chunks),
-    onOnlyMissing: (ackedBuckets: ReadonlyArray<string>) =>
-      void Deferred.doneUnsafe(almostDurable, Effect.succeed(ackedBuckets))
+  let reportMissing: (() => void) | undefined
+  const onProgress = (progress: WriteProgress): void => {
+    if (!lacksOnly(progress, route.bucket.name)) return
+    reportMissing = progress.reportMissing
+    Deferred.doneUnsafe(almostDurable, Effect.succeed(ackedBucketsOf(progress)))
   }
-  // The write outlives this call, and may start further copies after the caller has released the chunks.
-  const release = bufferPool.hold(chunks)
-  const writing = yield* Effect.forkIn(relay.store.write(address, chunks, { relayed }), relay.scope, {
-    startImmediately: true
-  })
-  writing.addObserver(release)
+  const relayed = { bucket: route.bucket.name, put: sendCopy(relay, route, address, chunks) }
+  const written = relay.store.write(address, chunks, { relayed, observer: { onProgress } })
+  const reported = Effect.tapError(written, () => Effect.sync(() => reportMissing?.()))
+  const writing = yield* forkWrite(reported, chunks, relay.scope)
   const reached = Effect.match(Fiber.join(writing), {
     onSuccess: ({ ackedBuckets }) => ackedBuckets,
     onFailure: () => undefined
   })
-  const pendingQuorum = { writer: route.link.agent.session, reached }
   const early = Effect.map(Deferred.await(almostDurable), (ackedBuckets): ReadyToCommit => ({
-    ackedBuckets,
-    pendingQuorum
+    copies: { ackedBuckets },
+    submit: (command) => relay.commits.submit(command, { writer: route.link.agent.session, reached }),
+    remainingPuts: Effect.map(reached, (quorum) => quorum !== undefined)
   }))
-  return yield* Effect.raceFirst(Fiber.join(writing), early)
+  const complete = Effect.map(Fiber.join(writing), (copies) => withQuorum(relay, copies))
+  return yield* Effect.raceFirst(complete, early)
 })
+
+/** Returns whether the acknowledged copies and the running copy in this bucket together would be a quorum. */
+const lacksOnly = (progress: WriteProgress, name: string): boolean => {
+  const copy = progress.copies.find(({ bucket }) => bucket.name === name)
+  return copy?.status === "running" && domainsOf(progress, "acknowledged").add(copy.domain).size >= progress.needed
+}
 
 const sendCopy = Effect.fnUntraced(function* (
   relay: PutRelay,
@@ -163,9 +209,3 @@ const avoid = (relay: PutRelay, { name, session }: PeerLink["agent"], why: strin
   relay.avoided = { session, untilMs: nowMs + relayLimits.relayAvoidMs }
   return logEvent("segment.forwarding_paused", { other: name, forMs: relayLimits.relayAvoidMs, why })
 }
-
-const observe = Effect.fnUntraced(function* ({ outcomes }: PutRelay) {
-  yield* (yield* Metrics).observe("relayedPuts", () =>
-    Object.entries(outcomes).map(([outcome, value]) => ({ value, attributes: { outcome } }))
-  )
-})

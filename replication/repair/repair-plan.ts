@@ -10,7 +10,6 @@
  */
 import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentRecord, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -28,10 +27,6 @@ export const addressOf = ({ segmentId, objectKey }: MissingCopy): SegmentAddress
   const address = parseSegmentKey(objectKey)
   return address?.segmentId === segmentId ? address : undefined
 }
-
-/** Whether the row's segment belongs to a local set. */
-export const isLocalCopy = (row: MissingCopy): boolean =>
-  regionOfLocalSet(addressOf(row)?.bucketSet ?? "") !== undefined
 
 export type RowKey = Pick<MissingCopy, "segmentId" | "bucket">
 

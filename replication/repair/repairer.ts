@@ -10,6 +10,7 @@
  */
 import { Context, Effect, type Scope } from "effect"
 import { limits } from "#core/model/limits.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -39,7 +40,7 @@ import { Backlog } from "./backlog.ts"
 import { type CopyPlace } from "../copies/copy-sources.ts"
 import { repairLimits } from "./limits.ts"
 import { type Absence } from "./orphans.ts"
-import { addressOf, isLocalCopy, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
+import { addressOf, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
 
 export interface RepairOptions extends CopyPlace, CopyBudget {
   /** The timeout of small reads. */
@@ -174,7 +175,7 @@ const readRowsAfter = Effect.fnUntraced(function* (
   const share = shareOf(peers.self, repairersOf(target, repairer, members), members)
   if (share === undefined) return { mine, last: undefined }
   // The copies of a local set wait until an agent of its region can repair them.
-  const mayRepair = (row: MissingCopy): boolean => target.region === peers.self.region || !isLocalCopy(row)
+  const mayRepair = (row: MissingCopy): boolean => !isForeignSet(addressOf(row)?.bucketSet ?? "", peers.self.region)
   let after = begin ?? { segmentId: share.firstId, bucket: "" }
   while (mine.length < repairLimits.repairRowsKnown) {
     const rows = yield* engine.store.missingCopies({ after, limit: repairLimits.repairRowsPerPage })

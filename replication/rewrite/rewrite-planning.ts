@@ -16,7 +16,7 @@ import {
 } from "#core/log/features/rewrites/format.ts"
 import { rewriteCapsOf } from "#core/log/features/rewrites/rewrites.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
-import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, isLocalSet, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
@@ -158,7 +158,7 @@ const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: Rewri
 
 const outputsFor = ({ log, kind, entropy }: Planning, pieces: ReadonlyArray<RewritePiece>): RewritePlan["outputs"] => {
   const leavesRegion = ({ topicId }: RewritePiece): boolean =>
-    log.state.moves.get(topicId)?.sources.some((set) => regionOfLocalSet(set) !== undefined) === true
+    log.state.moves.get(topicId)?.sources.some((set) => isLocalSet(set)) === true
   const idOf = kind === "move" && pieces.some(leavesRegion) ? movedOutIdOf : outputIdOf
   return layOut(log.state, pieces).map((some) => ({ segmentId: idOf(entropy.uuid()), pieces: some }))
 }

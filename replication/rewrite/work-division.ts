@@ -8,7 +8,7 @@ import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.t
 import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isForeignSet, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
@@ -45,11 +45,8 @@ export const leadersOf = (context: Cluster & Pick<RewriteContext, "log">): Reado
  * Returns the agents that may write the outputs of a bucket set in this region. Records that are pinned to a region
  * must not leave it, so a local set has no workers while its region has no agents.
  */
-export const workersOf = (cluster: Cluster, bucketSet: string, region: string): ReadonlyArray<AgentRecord> => {
-  const pinned = regionOfLocalSet(bucketSet)
-  const rewriters = rewritersOf(cluster, region)
-  return pinned === undefined ? rewriters : rewriters.filter((agent) => agent.region === pinned)
-}
+export const workersOf = (cluster: Cluster, bucketSet: string, region: string): ReadonlyArray<AgentRecord> =>
+  rewritersOf(cluster, region).filter((agent) => !isForeignSet(bucketSet, agent.region))
 
 /**
  * Returns the agents that plan for the topics of a bucket set. A local set is planned in its own region, because the

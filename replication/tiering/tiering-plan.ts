@@ -11,7 +11,7 @@
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectHead } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -41,8 +41,7 @@ export const tieringAgentsOf = (
     return agents.filter(({ region }) => regions.has(region))
   }
   const nearest = [within(set.buckets), within(set.moves.to)].find(({ length }) => length > 0)
-  if (nearest === undefined && regionOfLocalSet(set.name) !== undefined) return []
-  return agentsForRole("background", agents, nearest)
+  return agentsForRole("background", agents, nearest ?? agents.filter(({ region }) => !isForeignSet(set.name, region)))
 }
 
 /**

@@ -7,10 +7,10 @@
  * bucket may be a volume that is not mounted. A dry run changes nothing.
  */
 import { Effect } from "effect"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { failureOf } from "#replication/scrub/verdict.ts"
+import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { openToRead } from "../metadata/metadata.ts"
@@ -23,7 +23,7 @@ import { scrubOpened } from "./scrub-opened.ts"
 export const run = Effect.fnUntraced(function* (flags: ScrubFlags) {
   const declared = yield* readTopology(flags.config)
   // Only the log knows which local sets are in use.
-  if (regionOfLocalSet(flags.set ?? "") === undefined) yield* setsOf(declared, flags.set)
+  if (!isLocalSet(flags.set ?? "")) yield* setsOf(declared, flags.set)
   const store = yield* openToRead(declared, flags.dryRun ? "report" : "action")
   const log = yield* openLog(store)
   const topology = withActiveBuckets(declared, log.tail.state)

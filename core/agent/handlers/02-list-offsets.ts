@@ -17,6 +17,7 @@
  */
 import { Effect } from "effect"
 import { LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
+import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { type Int64 } from "#core/model/int64.ts"
@@ -37,7 +38,6 @@ import {
 } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
-import { isPinnedElsewhere } from "../topics/replicas.ts"
 
 type PartitionRequest = RequestOf<typeof ListOffsets>["topics"][number]["partitions"][number]
 type PartitionResponse = ResponseInput<typeof ListOffsets>["topics"][number]["partitions"][number]
@@ -115,7 +115,8 @@ const buildPartitionResponse = (
   if (typeof state === "number") return refuse(state)
   if (!isOffered(timestamp, options.apiVersion)) return refuse(errorCodes.UNSUPPORTED_VERSION)
   const readsRecords = timestamp >= 0 || timestamp === MAX_TIMESTAMP
-  if (readsRecords && isPinnedElsewhere(services.cluster, state.topic)) return refuse(errorCodes.NOT_LEADER_OR_FOLLOWER)
+  if (readsRecords && isForeignTopic(state.topic, services.cluster.region))
+    return refuse(errorCodes.NOT_LEADER_OR_FOLLOWER)
   const epochError = checkLeaderEpoch(requested.currentLeaderEpoch)
   if (epochError !== errorCodes.NONE) return refuse(epochError)
   // While the database is unavailable, the log state may be stale, so only requests for the log start offset are

@@ -17,6 +17,7 @@ import { Effect } from "effect"
 import { type Outcome } from "#core/protocol/outcome.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
+import { TRANSACTIONS_NOT_ENABLED } from "#core/produce/admission/produce-admission.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import {
@@ -24,7 +25,6 @@ import {
   transactionBrokerOf,
   waitForTransactions
 } from "../transactions/transaction-handler.ts"
-import { TRANSACTIONS_NOT_ENABLED } from "#core/produce/admission/transactional-batches.ts"
 import { expectMissingOffsets } from "../transactions/stalled-offsets.ts"
 import { groupBrokerOf } from "../groups/group-handler.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"

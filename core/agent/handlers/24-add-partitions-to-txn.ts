@@ -14,6 +14,7 @@ import { currentProducer } from "#core/log/features/transactions/transaction-rul
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { writeRefusalOf } from "#core/produce/write-policy.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
@@ -23,7 +24,6 @@ import { type Certainty, confirmState, findPartition } from "#core/server/topic-
 import { confirmIfDenied, confirmIfMissingOrDenied } from "../security/access-checks.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { mirroredWriteRefusal } from "../topics/mirrored-topics.ts"
 import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 
@@ -133,7 +133,7 @@ const partitionProblem = (
   if (typeof found === "number") return found === ERROR_UNCONFIRMED ? errorCodes.COORDINATOR_NOT_AVAILABLE : found
   if (isInternalTopic(name)) return errorCodes.INVALID_TOPIC_EXCEPTION
   if (!isMirrored(found.topic)) return undefined
-  const [errorCode] = mirroredWriteRefusal(found.topic, { certainty, databaseMs: log.databaseMs() })
+  const [errorCode] = writeRefusalOf(found.topic, { certainty, databaseMs: log.databaseMs() })
   return errorCode === errorCodes.POLICY_VIOLATION ? errorCode : errorCodes.COORDINATOR_LOAD_IN_PROGRESS
 }
 

@@ -4,16 +4,12 @@
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
-import { pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { residencyOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type ClusterView, NO_REPLICAS, type Routes } from "#core/ports/cluster-view.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type AgentServices } from "../handler.ts"
-
-/** Whether the topic is pinned to another region, so that this agent must neither read nor write its records. */
-export const isPinnedElsewhere = (cluster: Pick<ClusterView["Service"], "region">, { configs }: TopicState): boolean =>
-  (pinnedRegionOf(configs) ?? cluster.region) !== cluster.region
 
 /** The topics that this agent serves to the clients of a listener. For other topics they get NOT_LEADER_OR_FOLLOWER. */
 export class ServedTopics {
@@ -34,9 +30,9 @@ export class ServedTopics {
     return !this.isAdvertised && !this.#hasPinned()
   }
 
-  has({ configs }: TopicState): boolean {
-    const region = pinnedRegionOf(configs)
-    return region === undefined ? this.isAdvertised : region === this.#cluster.region && this.#hasPinned()
+  has(topic: TopicState): boolean {
+    const residency = residencyOf(topic, this.#cluster.region)
+    return residency === "anywhere" ? this.isAdvertised : residency === "here" && this.#hasPinned()
   }
 
   #hasPinned(): boolean {
@@ -61,7 +57,7 @@ export const admitFollowingTopics = (
   if (history.hasUsedPinnedLeader) return true
   history.hasUsedPinnedLeader = true
   const topics = topicNames().flatMap((name) => log.state.topicByName(name) ?? [])
-  return topics.some(({ configs }) => pinnedRegionOf(configs) === cluster.region)
+  return topics.some((topic) => residencyOf(topic, cluster.region) === "here")
 }
 
 /** Describes a partition for Metadata and DescribeTopicPartitions responses. */

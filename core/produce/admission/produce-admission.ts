@@ -1,21 +1,24 @@
 /**
- * Decides which batches of a Produce request may join the open segment. The checks of a partition run in Kafka's order:
- * the permission, the topic and the partition, the batch itself, and then whether this agent may append it.
+ * Decides which batches of a Produce request may be appended. The checks of a partition run in Kafka's order: the
+ * permission, the topic and the partition, the batch itself, and then whether this agent may append it.
  */
 import type { Mutable } from "effect/Types"
 import { type Access } from "#core/authorization/access.ts"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { isMirrored, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
+import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type RequestValidator } from "./request-validator.ts"
 import { type UncheckedBatch } from "./validation-job.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
 import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
 import { type BatchAccepted, type BatchRules } from "#core/records/validate-batch.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
@@ -25,7 +28,6 @@ import { type Certainty, findPartition, findTopic, type TopicReference } from "#
 import { allowsTopic, authorizeTopic } from "#core/agent/security/access-checks.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { refuseIfLate } from "#core/agent/late-requests/transactions.ts"
-import { mirroredWriteRefusal } from "#core/agent/topics/mirrored-topics.ts"
 import {
   type Accepted,
   type PartitionResponse,
@@ -33,13 +35,15 @@ import {
   refusedAsInvalid,
   type TopicResponses
 } from "../produce-response.ts"
-import { admitFollowingTopics, isPinnedElsewhere, ServedTopics } from "#core/agent/topics/replicas.ts"
+import { clientWriterOf, type Refusal, writePolicyOf, writeRefusalOf } from "../write-policy.ts"
+import { admitFollowingTopics, ServedTopics } from "#core/agent/topics/replicas.ts"
 import { dynamicConfigsOf } from "#core/agent/topics/resource-configs.ts"
-import { isProducerOf, unknownProducerRefusal } from "./transactional-batches.ts"
+import { transactionalIdProblem } from "#core/agent/transactions/transaction-handler.ts"
 import { type BatchSummary, type TransactionRole } from "#core/log/format/run.ts"
 
 type TopicData = RequestOf<typeof Produce>["topicData"][number]
 
+export const TRANSACTIONS_NOT_ENABLED = missingFeatureText("transactions", "a transaction")
 const FENCED = "this agent is stopping or cannot write: produce to another agent of the region"
 const PINNED = "this topic is pinned to another region: produce to the partition's leader"
 const LATE = "the batch may be a delayed part of an aborted transaction: send it again"
@@ -55,8 +59,27 @@ const BY_ID_SINCE = 13
 /** The first version that selects transaction protocol 2. */
 const PROTOCOL_2_SINCE = 12
 
-export const referenceOf = ({ name, topicId }: TopicData, apiVersion: number): TopicReference =>
+const referenceOf = ({ name, topicId }: TopicData, apiVersion: number): TopicReference =>
   apiVersion >= BY_ID_SINCE ? { name: null, topicId } : { name, topicId: UUID_ZERO }
+
+export const referencesOf = ({ topicData }: RequestOf<typeof Produce>, apiVersion: number) =>
+  topicData.map((data) => ({
+    ...referenceOf(data, apiVersion),
+    partitions: data.partitionData.map(({ index }) => index)
+  }))
+
+/** Returns whether a refusal would be wrong if another agent has just promoted a topic or initialized a producer. */
+export const mayBeWronglyRefused = (
+  { log: { state }, buffer }: AgentServices,
+  references: ReadonlyArray<TopicReference>,
+  transactionalId: string | null,
+  producerIds: ReadonlyArray<number>
+): boolean =>
+  references.some((reference) => {
+    const topic = findTopic(state, reference)
+    const writer = producerIds.length > 0 ? "transaction" : "producer"
+    return isMirrored(topic) && writePolicyOf(topic, writer, buffer.isForwarded) === "refuse"
+  }) || producerIds.some((producerId) => !isProducerOf(state, transactionalId, producerId))
 
 /** A request whose batches have not been appended yet. */
 export interface PendingProduce {
@@ -115,7 +138,7 @@ export const admitBatches = (
     served: new ServedTopics(services.cluster, listener, followsPinned),
     owner: services.producerAdmission.ownerOf(principal),
     transaction: { kind: "records", seenSeq, addsPartition: apiVersion >= PROTOCOL_2_SINCE },
-    isLate: refuseIfLate(services, pending.context, request),
+    isLate: request.transactionalId !== null && refuseIfLate(services, pending.context, request),
     accepted: []
   }
   const responses = request.topicData.map((data) => ({
@@ -186,36 +209,63 @@ const summaryOf = (
   return summary
 }
 
-/** Returns the reason why a valid batch may not join the segment, or undefined if it may. */
+/**
+ * Returns the reason why a valid batch may not be appended, or undefined if it may. A batch that its producer may
+ * send again is marked as lost, so that the producer's later batches cannot overtake it.
+ */
 const admissionRefusal = (
   { pending: { services, request, certainty }, served, isLate }: Admission,
   batch: SegmentBatch,
   { topic }: PartitionState
-): readonly [errorCode: number, text: string] | undefined => {
+): Refusal | undefined => {
   const { log, buffer, cluster, producerAdmission } = services
   const { transactionalId } = request
   const { transaction, producerId } = batch.summary
   if (!served.has(topic)) {
-    buffer.refuse(batch)
-    return [errorCodes.NOT_LEADER_OR_FOLLOWER, isPinnedElsewhere(cluster, topic) ? PINNED : FENCED]
+    buffer.markLost(batch)
+    return [errorCodes.NOT_LEADER_OR_FOLLOWER, isForeignTopic(topic, cluster.region) ? PINNED : FENCED]
   }
-  const unconfirmed = unconfirmedProblem(topic)
-  if (unconfirmed !== undefined) {
-    buffer.refuse(batch)
-    return [errorCodes.NOT_ENOUGH_REPLICAS, unconfirmed]
-  }
-  const isForwarded = buffer.isForwarded(topic)
-  if (isMirrored(topic) && (!isForwarded || transaction !== undefined)) {
-    buffer.refuse(batch)
-    return mirroredWriteRefusal(topic, { certainty, databaseMs: log.databaseMs(), isForwarded })
+  if (writePolicyOf(topic, clientWriterOf(batch), buffer.isForwarded) === "refuse") {
+    buffer.markLost(batch)
+    return writeRefusalOf(topic, { certainty, databaseMs: log.databaseMs(), isForwarded: buffer.isForwarded(topic) })
   }
   if (transaction !== undefined && !isProducerOf(log.state, transactionalId, producerId)) {
-    if (certainty === "unconfirmed") buffer.refuse(batch)
+    if (certainty === "unconfirmed") buffer.markLost(batch)
     return unknownProducerRefusal(log.state, transactionalId ?? "", certainty)
   }
   if (transaction !== undefined && isLate) {
-    buffer.refuse(batch)
+    buffer.markLost(batch)
     return [errorCodes.NOT_ENOUGH_REPLICAS, LATE]
   }
   return producerAdmission.admits(batch) ? undefined : [errorCodes.THROTTLING_QUOTA_EXCEEDED, TOO_MANY]
+}
+
+/** Returns the producer ids of the request's transactional batches. The batches have not been validated yet. */
+export const transactionalProducerIdsOf = ({ topicData }: RequestOf<typeof Produce>): ReadonlyArray<number> => {
+  const producerIds: Array<number> = []
+  for (const { partitionData } of topicData) {
+    for (const { records } of partitionData) {
+      if (records === null || records.length < batchHeader.BATCH_HEADER_BYTES) continue
+      if (batchHeader.magic(records, 0) !== batchHeader.MAGIC_V2) continue
+      if (batchHeader.isTransactional(records, 0)) producerIds.push(batchHeader.producerId(records, 0))
+    }
+  }
+  return producerIds
+}
+
+/**
+ * The sequencer knows only a batch's producer id. The agent must therefore check that this producer id belongs to the
+ * request's transactional id, which is the resource that the client is authorized to write to.
+ */
+const isProducerOf = (state: LogState, transactionalId: string | null, producerId: number): boolean =>
+  state.transactions.ofProducer(producerId)?.transactionalId === transactionalId
+
+/** Returns the error for a batch for which `isProducerOf` is false. It is retriable if the log state may be behind. */
+const unknownProducerRefusal = (state: LogState, transactionalId: string, certainty: Certainty): Refusal => {
+  const problem = transactionalIdProblem(transactionalId)
+  if (problem !== undefined) return [errorCodes.INVALID_REQUEST, problem]
+  if (!hasFeature(state, "transactions")) return [errorCodes.NOT_ENOUGH_REPLICAS, TRANSACTIONS_NOT_ENABLED]
+  return certainty === "confirmed"
+    ? [errorCodes.INVALID_PRODUCER_ID_MAPPING, "the batch's producer id does not belong to the transactional id"]
+    : [errorCodes.NOT_ENOUGH_REPLICAS, "this agent cannot look up the transactional id at the moment"]
 }

@@ -1,20 +1,26 @@
 /**
- * Refuses new producers from a principal that has reached `max.producers.per.principal` [pure] (docs/internals/decisions/0029).
+ * Refuses new producers from a principal that has reached `max.producers.per.principal` (docs/internals/decisions/0029).
  *
  * The limit is checked at a producer's first batch for a partition, not at InitProducerId. There are two reasons: a
  * producer id uses no memory until that batch, and a client can invent an id without calling InitProducerId. The count
  * comes from the log, so it is the same on all agents and survives restarts. Batches that are still in flight are not
  * counted yet, so the limit can be exceeded by the number of in-flight batches.
  */
+import { Clock, Effect, type Scope } from "effect"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
+import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type Metrics } from "#core/telemetry/metrics.ts"
 import { produceLimits } from "../limits.ts"
 import { LostBatches } from "../retries/lost-batches.ts"
 import { type ProducedBatch } from "../produced-batch.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { logLimits } from "#core/log/limits.ts"
 
 export class ProducerAdmission {
   refusedCount = 0
@@ -22,7 +28,7 @@ export class ProducerAdmission {
   readonly #nowMs: () => number
   readonly #owners = new BoundedMap<string, ProducerOwner>(produceLimits.ownersCached)
   /**
-   * The batches that were refused here. They are tracked separately from the segment buffer's `LostBatches`, so that a
+   * The batches that were refused here. They are tracked separately from the lane router's `LostBatches`, so that a
    * flood of refusals cannot evict the lost batches of other principals.
    */
   readonly #refused = new LostBatches()
@@ -60,3 +66,26 @@ export class ProducerAdmission {
     )
   }
 }
+
+/** Also publishes the metrics, and keeps the log's time advancing while producers are being refused. */
+export const makeProducerAdmission = Effect.fnUntraced(function* (
+  log: Pick<CommitLog["Service"], "state" | "submit">,
+  metrics: Metrics["Service"]
+): Effect.fn.Return<ProducerAdmission, never, Scope.Scope> {
+  const clock = yield* Clock.Clock
+  const admission = new ProducerAdmission(log.state, () => monotonicMsOf(clock))
+  yield* metrics.observe("producers", () => [{ value: log.state.producersByOwner.total }])
+  yield* metrics.observe("principalProducersMax", () => [{ value: log.state.producersByOwner.largest }])
+  yield* metrics.observe("principalBatchesRefused", () => [{ value: admission.refusedCount }])
+  // Producers expire according to the timestamps of log entries. If all producers were being refused, no entries would
+  // be appended, so no producer would expire and the refusals would never end. Every entry has a timestamp, and
+  // allocating a block of producer ids is the least intrusive way to append one.
+  let before = { refusedCount: 0, seq: log.state.seq }
+  const passTime = Effect.suspend(() => {
+    const isStuck = admission.refusedCount > before.refusedCount && log.state.seq === before.seq
+    before = { refusedCount: admission.refusedCount, seq: log.state.seq }
+    return isStuck ? Effect.ignore(log.submit({ kind: "allocate-producer-ids" })) : Effect.void
+  })
+  yield* startBackgroundTask({ work: passTime, pauseMs: logLimits.producerSweepMs })
+  return admission
+})

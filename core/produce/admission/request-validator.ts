@@ -12,6 +12,8 @@ import { Effect } from "effect"
 import { type TopicSettings } from "#core/config/topic-config.ts"
 import { limits } from "#core/model/limits.ts"
 import { type WorkerLost, Workers } from "#core/ports/workers.ts"
+import { type Produce } from "#core/protocol/api/00-produce.ts"
+import { type RequestOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_BY_NAME, CODEC_NONE } from "#core/records/codec-id.ts"
 import { setTimestamps } from "#core/records/stamp-batch.ts"
@@ -115,6 +117,13 @@ export class RequestValidator {
     this.#budget.charge(prepared.verdict)
     return prepared.verdict
   }
+}
+
+/** Returns false if the request is too small for worker threads, whatever its topics and codecs are. */
+export const mayBeHeavy = ({ topicData }: RequestOf<typeof Produce>): boolean => {
+  let bytes = 0
+  for (const { partitionData } of topicData) for (const { records } of partitionData) bytes += records?.length ?? 0
+  return bytes * produceLimits.compressedWorkFactor >= produceLimits.offloadedRequestWorkMin
 }
 
 /** Estimates the cost of validating a batch, in bytes of uncompressed batches. The batch may be malformed. */

@@ -13,9 +13,10 @@ import { Effect } from "effect"
 import { compareWithStored } from "./original-records.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { originalOffsetsOf } from "#core/log/state/producer-states.ts"
+import { type TopicState } from "#core/log/state/topic-state.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import { type Client } from "#core/model/client-libraries.ts"
-import { type BatchOutcome } from "../lanes.ts"
 import { produceLimits } from "../limits.ts"
 import { isPassed, mayBePassed } from "../write-forwarding.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
@@ -41,9 +42,13 @@ export const prepareConfirmation = (
 ): Confirmation | undefined => {
   const { sharedIds } = services.buffer
   const reusesSequences = traits.has("reusesSequences")
-  const isInDoubt = ({ state, summary }: Accepted): boolean =>
-    summary.producerId >= 0 &&
-    (reusesSequences || sharedIds?.mayBeShared(summary) === true || mayBePassed(services.log.state, state.topic))
+  /** A topic's batches are adjacent in a request, so each topic is looked up once. */
+  let checked: TopicState | undefined
+  const isInDoubt = ({ state: { topic }, summary }: Accepted): boolean => {
+    if (summary.producerId < 0) return false
+    if (reusesSequences || sharedIds?.mayBeShared(summary) === true) return true
+    return topic !== checked && mayBePassed(services.log.state, (checked = topic))
+  }
   if (!accepted.some(isInDoubt)) return undefined
   const confirmBatch = (outcome: BatchOutcome, index: number): Checked<BatchOutcome> => {
     const { state, batch, summary } = accepted[index]!

@@ -15,24 +15,34 @@
  * librdkafka would take that response as proof that this one is stored.
  */
 import { Effect } from "effect"
-import { locateOriginal } from "./original-search.ts"
-import { visitRuns } from "#core/fetch/run-lookup.ts"
+import { loadRunAt, visitRuns } from "#core/fetch/run-lookup.ts"
 import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { sequenceExclusion } from "#core/log/features/segments/segment-rules.ts"
-import { type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
+import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
-import { originalOffsetsOf, type ProducerState } from "#core/log/state/producer-states.ts"
+import {
+  isSequenceAfter,
+  originalOffsetsOf,
+  type ProducerState,
+  sequenceAfter
+} from "#core/log/state/producer-states.ts"
 import { type Abandoned } from "#core/log/features/risks/segment-risks.ts"
 import { soleRegionOf, soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic, localSetOf, placementOf } from "#core/model/topic-placement.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import { impliedRangesOf, isWithheld, ORIGINAL_AT_RISK } from "./implied-acks.ts"
-import { type BatchOutcome } from "../lanes.ts"
 import { probeSoleCopies } from "./copy-probe.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
+import { type IndexPageUnreadable } from "#core/fetch/index-pages.ts"
+import { fetchLimits } from "#core/fetch/limits.ts"
+import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { type Accepted } from "../produce-response.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 const REFUSALS: ReadonlySet<BatchResult> = new Set(["outOfOrderSequence", "originalAtRisk", "snapshotPending"])
 
@@ -74,7 +84,7 @@ const reviewRefusal = Effect.fnUntraced(
       const found = yield* Effect.forEach(ranges, (range) => readDurability(services, partition, range))
       return found.every((durability) => durability === "durable") ? duplicate : refusal
     }
-    const original = yield* searchDurableRuns(services, retry, within)
+    const original = yield* locateOriginal(services, retry, within)
     if (original === undefined) return ORIGINAL_AT_RISK
     const durability = original.wasRead ? "durable" : yield* readDurability(services, partition, original)
     return { durable: duplicate, "at-risk": ORIGINAL_AT_RISK, abandoned: refusal }[durability]
@@ -94,7 +104,7 @@ const probeOriginal = Effect.fnUntraced(function* (
   if (!isApplied && placementOf(partition.topic.configs).kind !== "quorum") yield* services.log.lease.renew
   const within = inPartition(partition, enclosingRangeOf(retry, duplicate))
   if (soleRegionsOf(services.log.state, within).length === 0) return
-  const located = hasOffset ? undefined : yield* searchDurableRuns(services, retry, within)
+  const located = hasOffset ? undefined : yield* locateOriginal(services, retry, within)
   yield* probeSoleCopies(services, [inPartition(partition, located ?? within)])
 })
 
@@ -118,9 +128,6 @@ const inPartition = ({ topic, partition }: PartitionState, range: OffsetRange): 
   partition
 })
 
-const searchDurableRuns = (services: AgentServices, { state, summary }: Accepted, within: OffsetRange) =>
-  locateOriginal(services, state, summary, { within, mayRead: (segment) => isDurable(services, state, segment) })
-
 const readDurability = Effect.fnUntraced(function* (
   services: AgentServices,
   partition: PartitionState,
@@ -139,3 +146,72 @@ const readDurability = Effect.fnUntraced(function* (
 const isDurable = ({ log, cluster }: AgentServices, { topic }: PartitionState, segment: SegmentRef): boolean =>
   soleRegionOf(log.state, segment) === undefined ||
   (segment.bucketSet === localSetOf(cluster.region) && segment.bucketSet === bucketSetOfTopic(topic.configs))
+
+/** If `wasRead` is false, the range contains whatever the search has not seen of the original. */
+interface Location extends OffsetRange {
+  readonly wasRead: boolean
+}
+
+type StoredBatch = OffsetRange & Pick<BatchSummary, "baseSequence" | "offsetCount">
+
+/**
+ * Locates the original of a duplicate that is older than the batches which its partition remembers. Returns undefined
+ * if the search reaches its limits.
+ *
+ * The search reads the batch headers of the durable runs `within`, newest first. A producer's sequences ascend with their
+ * offsets, so its other batches enclose the original even if that is lost, or if compaction has removed it:
+ *
+ *     offset      10   11   12   13   14
+ *     sequence    6    ?    ?    8    9        sequence 7 is within [11, 13)
+ */
+const locateOriginal = Effect.fnUntraced(function* (
+  services: AgentServices,
+  { state: partition, summary: retry }: Accepted,
+  within: OffsetRange
+): Effect.fn.Return<Location | undefined, SegmentUnreadable | IndexPageUnreadable> {
+  const { log, pages, runs } = services
+  let { nextOffset } = within
+  let offset = nextOffset - 1
+  for (let runCount = 0, bytes = 0; offset >= Math.max(within.baseOffset, partition.logStartOffset); runCount++) {
+    if (runCount >= fetchLimits.searchRunsMax || bytes >= fetchLimits.searchBytesMax) return undefined
+    const run = yield* loadRunAt(pages, partition, offset)
+    offset = (log.state.abandoned.gapAt(partition, run.baseOffset) ?? run).baseOffset - 1
+    if (log.state.abandoned.has(run.segment) || !isDurable(services, partition, run.segment)) continue
+    bytes += run.byteLength
+    const read = runs.read(run, (stored) => batchesOfProducer(stored, run, retry))
+    for (const batch of (Array.isArray(read) ? read : yield* read).toReversed()) {
+      if (isSequenceAfter(batch.baseSequence, retry.baseSequence)) {
+        const followsOriginal = !isSequenceAfter(sequenceAfter(retry), batch.baseSequence)
+        if (followsOriginal) nextOffset = Math.min(nextOffset, batch.baseOffset)
+        continue
+      }
+      return isSequenceAfter(sequenceAfter(retry), sequenceAfter(batch))
+        ? { baseOffset: batch.nextOffset, nextOffset, wasRead: false }
+        : { baseOffset: batch.baseOffset, nextOffset: batch.nextOffset, wasRead: true }
+    }
+  }
+  return { baseOffset: within.baseOffset, nextOffset, wasRead: false }
+})
+
+const batchesOfProducer = (
+  bytes: Buffer,
+  run: RunRef,
+  { producerId, producerEpoch }: BatchSummary
+): Array<StoredBatch> => {
+  const batches: Array<StoredBatch> = []
+  const whole = { fromOffset: run.baseOffset, bytesMax: bytes.length, minOneBatch: true }
+  for (const chunk of sliceRun(bytes, run, whole).chunks) {
+    batchHeader.walkBatches(chunk, (at) => {
+      const isOwn =
+        batchHeader.producerId(chunk, at) === producerId && batchHeader.producerEpoch(chunk, at) === producerEpoch
+      if (!isOwn || batchHeader.isControl(chunk, at)) return
+      batches.push({
+        baseOffset: batchHeader.baseOffset(chunk, at),
+        nextOffset: batchHeader.nextOffset(chunk, at),
+        baseSequence: batchHeader.baseSequence(chunk, at),
+        offsetCount: batchHeader.offsetCount(chunk, at)
+      })
+    })
+  }
+  return batches
+}

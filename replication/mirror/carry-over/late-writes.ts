@@ -12,6 +12,7 @@ import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { uncarriedOf } from "#replication/mirror/reverse/stored-progress.ts"
 import { withProducers } from "../source/batch-sample.ts"
 import { type LateRange, offsetCountOf } from "./late-ranges.ts"
 import { mergeRanges, restoredRangesOf } from "./restored-ranges.ts"
@@ -24,7 +25,6 @@ import { promotedOf } from "../promotion/promoted-topics.ts"
 import { type SourceTopic } from "../source/source-cluster.ts"
 import { progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { lastPromotionsOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 
 /** A partition that has grown at the source since its promotion. */
 export interface WatchedPartition extends LateWrite {

@@ -18,14 +18,6 @@ export const documentPlacementProblem = (
   return problem === undefined ? undefined : `settings.${PLACEMENT_CONFIG}: ${problem}`
 }
 
-/** Returns an error message if an agent of this region must not read the topic's records. */
-export const foreignReadProblem = (topic: Pick<TopicState, "name" | "configs">, region: string): string | undefined => {
-  const pinnedRegion = pinnedRegionOf(topic.configs) ?? region
-  return pinnedRegion === region
-    ? undefined
-    : `${topic.name} is pinned to ${pinnedRegion}, so only an agent there can read it: send the command to one`
-}
-
 /** Returns an error message if a topic was pinned after its promotion, and the mirror would not pin its next copy. */
 export const lostPinProblem = (
   document: MirrorDocument,

@@ -4,23 +4,23 @@
  * The channel has no queue of batches. It takes them from their streams at the moment at which it writes a request, so
  * a batch that has waited for a slow broker is checked against the holds and the lease once more. It never resends.
  * Where the source supports it, requests identify topics by id, so that a recreated topic rejects the batches.
- * Otherwise the ids are checked after the response (topic-id-check.ts).
+ * The mirror would never copy them. Otherwise the ids are checked after the response (core/client/topic-ids.ts).
  */
 import { Cause, Effect, Exit } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
 import { type Cluster } from "#core/client/cluster.ts"
-import { ACKS_ALL } from "#core/client/producer.ts"
+import { buildProduceRequest, indexResults, type OutgoingBatch } from "#core/client/produce-request.ts"
+import { type ReadTopicIds } from "#core/client/topic-ids.ts"
 import { type Address } from "#core/client/address-book.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
-import { type ForwardError } from "#core/produce/forward-error.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type ForwardError } from "#core/produce/produced-batch.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { placeText } from "../mirrored-topic.ts"
 import { forwardLimits } from "./limits.ts"
 import { notSent, sourceErrorOf, unconfirmed } from "./source-errors.ts"
-import { type ReadTopicIds } from "./topic-id-check.ts"
 
 /** The source has the batch. `baseOffset` is the source's offset, or -1 for a duplicate whose offset it has forgotten. */
 export interface SourceAck {
@@ -59,7 +59,7 @@ export interface ChannelOptions {
 }
 
 /** The batches of one request, by `placeText`. */
-type Taken = Map<string, Outgoing & Pick<Sender, "topic" | "partition"> & { readonly topicId: Uuid }>
+type Taken = Map<string, Outgoing & Required<OutgoingBatch>>
 
 export class Channel {
   readonly #options: ChannelOptions
@@ -89,7 +89,7 @@ export class Channel {
       taken = this.#take()
       this.#isStarting = false
       this.#start()
-      return requestOf(taken)
+      return buildProduceRequest(taken.values(), forwardLimits.forwardReplicationMs)
     }
     const request = source.request(broker, { api: Produce, connection, body })
     // Batches that arrive in the same turn of the event loop share the request.
@@ -152,20 +152,18 @@ export class Channel {
   }
 
   /** Removes the batches that the response covers from `taken`. */
-  #deliver(taken: Taken, { responses }: ResponseOf<typeof Produce>): void {
+  #deliver(taken: Taken, response: ResponseOf<typeof Produce>): void {
     const { mirror, onStaleView } = this.#options
-    const namesById = new Map(taken.values().map(({ topicId, topic }) => [topicId, topic]))
-    for (const { name, topicId, partitionResponses } of responses) {
-      const topic = name === "" ? (namesById.get(topicId) ?? name) : name
-      for (const { index, errorCode, errorMessage, baseOffset, logAppendTimeMs } of partitionResponses) {
-        const key = placeText({ topic, partition: index })
-        const outgoing = taken.get(key)
-        taken.delete(key)
-        if (isRetriable(errorCode)) onStaleView()
-        if (errorCode === errorCodes.NONE) outgoing?.onResponse({ baseOffset, appendTimeMs: logAppendTimeMs })
-        else if (errorCode === errorCodes.DUPLICATE_SEQUENCE_NUMBER) outgoing?.onResponse(OLD_DUPLICATE)
-        else outgoing?.onResponse(sourceErrorOf({ mirror, sourceTopic: topic }, errorCode, errorMessage))
-      }
+    const resultOf = indexResults(response)
+    for (const [key, batch] of taken) {
+      const result = resultOf(batch)
+      if (result === undefined) continue
+      taken.delete(key)
+      const { errorCode, errorMessage, baseOffset, logAppendTimeMs } = result
+      if (isRetriable(errorCode)) onStaleView()
+      if (errorCode === errorCodes.NONE) batch.onResponse({ baseOffset, appendTimeMs: logAppendTimeMs })
+      else if (errorCode === errorCodes.DUPLICATE_SEQUENCE_NUMBER) batch.onResponse(OLD_DUPLICATE)
+      else batch.onResponse(sourceErrorOf({ mirror, sourceTopic: batch.topic }, errorCode, errorMessage))
     }
   }
 }
@@ -177,17 +175,3 @@ const isStored = ({ errorCode }: { readonly errorCode: number }): boolean =>
 
 const failureTextOf = (cause: Cause.Cause<ClientError>): string =>
   Cause.hasInterruptsOnly(cause) ? "the connection is being replaced" : causeText(Cause.squash(cause))
-
-const requestOf = (taken: Taken): RequestInput<typeof Produce> => ({
-  transactionalId: null,
-  acks: ACKS_ALL,
-  timeoutMs: forwardLimits.forwardReplicationMs,
-  topicData: Array.from(
-    Map.groupBy(taken.values(), ({ topic }) => topic),
-    ([name, batches]) => ({
-      name,
-      topicId: batches[0]!.topicId,
-      partitionData: batches.map(({ partition, records }) => ({ index: partition, records }))
-    })
-  )
-})

@@ -12,8 +12,6 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { mirrorNameOf, shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { type Connector } from "#core/ports/connector.ts"
-import { type BatchOutcome } from "#core/produce/lanes.ts"
-import { ForwardError } from "#core/produce/forward-error.ts"
 import { WriteForwarding } from "#core/produce/write-forwarding.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -21,6 +19,7 @@ import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { type BatchOutcome, ForwardError } from "#core/produce/produced-batch.ts"
 import { repeatOnChanges } from "../config-watch.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type ForwardReport } from "../status/mirror-report.ts"
@@ -36,7 +35,7 @@ import { makeSharedIds } from "./shared-ids.ts"
 import { notSent } from "./source-errors.ts"
 import { makeSourceRoutes, type Route, type SourceRoutes } from "./source-routes.ts"
 import { keepsId, switchedProducerOf } from "./switched-producers.ts"
-import { ForwardTally } from "./tally.ts"
+import { ForwardTally } from "./reports.ts"
 
 export class Forwarding extends Context.Service<
   Forwarding,
@@ -107,14 +106,13 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   const keepClients = yield* makeClientKeeper(settings, forwarders, lane.wake)
   fork(repeatOnChanges(log, Effect.map(keepClients, lane.wake)))
   fork(lease.run(log, lane.wake))
-  fork(lane.run)
   fork(claims.run(log))
   yield* (yield* Metrics).observe("mirrorWaitingBytes", () =>
     forwarders.size + lane.bytes === 0 ? [] : [{ value: lane.bytes }]
   )
   return Forwarding.of({
     isForwarded,
-    makeLane: (lost) => lane.entranceFor(lost),
+    lane,
     sharedIds: makeSharedIds(state, self.region, (mirror) => forwarders.get(mirror)?.client?.source),
     reports: () => {
       const running = [...forwarders].filter(([, { isPaused }]) => !isPaused)

@@ -5,19 +5,9 @@
 import { Effect, Latch } from "effect"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
-import {
-  type BatchOutcome,
-  DECLINED,
-  type Lane,
-  PendingAppend,
-  UNKNOWN_TOPIC,
-  type Waiting
-} from "#core/produce/lanes.ts"
-import { type LostBatches } from "#core/produce/retries/lost-batches.ts"
-import { keyOf } from "#core/produce/produced-batch.ts"
-import { ForwardError } from "#core/produce/forward-error.ts"
+import { type BatchOutcome, DECLINED, ForwardError, keyOf, UNKNOWN_TOPIC } from "#core/produce/produced-batch.ts"
+import { type Lane, type PendingBatch } from "#core/produce/lanes.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type Lease } from "./lease.ts"
@@ -31,19 +21,26 @@ export interface ForwardingLaneOptions extends Pick<StreamServices, "state" | "n
   readonly onOutcome: (partition: PartitionState, batch: SegmentBatch, outcome: BatchOutcome) => void
 }
 
-export class ForwardingLane {
+export class ForwardingLane implements Lane {
   /** The size of the unresolved batches. */
   bytes = 0
   readonly #options: ForwardingLaneOptions
   readonly #streams = new Map<string, Stream>()
-  readonly #acknowledgedAtMs = new BoundedMap<string, number>(forwardLimits.forwardProducersKnownMax)
-  /** For each unresolved `append` call, the function that releases its buffers. */
-  readonly #releases = new Set<() => void>()
+  readonly #services: StreamServices
   readonly #notEmpty = Latch.makeUnsafe()
   readonly #changed = Latch.makeUnsafe()
 
   constructor(options: ForwardingLaneOptions) {
     this.#options = options
+    this.#services = {
+      ...options,
+      acknowledgedAtMs: new BoundedMap(forwardLimits.forwardProducersKnownMax),
+      onResolved: (stream, pending, outcome) => {
+        if (stream.isEmpty) this.#streams.delete(stream.key)
+        this.bytes -= pending.batch.batch.length
+        this.#resolve(stream.state, pending, outcome)
+      }
+    }
   }
 
   /** Makes the waiting batches check again what they are waiting for. */
@@ -61,52 +58,27 @@ export class ForwardingLane {
       Effect.timeoutOption(this.#changed.await, forwardLimits.forwardCheckMs),
       Effect.yieldNow
     )
-    const dropAll = Effect.sync(() => {
-      for (const stream of this.#streams.values()) stream.drop()
-      for (const release of this.#releases) release()
-    })
+    const dropAll = Effect.sync(() => this.#streams.forEach((stream) => stream.drop()))
     return Effect.ensuring(Effect.forever(Effect.map(Effect.andThen(this.#notEmpty.await, changed), advance)), dropAll)
   }
 
-  entranceFor(lost: LostBatches): Lane {
-    const services: StreamServices = {
-      ...this.#options,
-      acknowledgedAtMs: this.#acknowledgedAtMs,
-      onResolved: (stream, write, outcome) => {
-        if (stream.isEmpty) this.#streams.delete(stream.key)
-        this.bytes -= write.batch.batch.length
-        this.#resolve(lost, stream.state, write, outcome)
-      }
-    }
-    return {
-      append: (batches, onResolved) => {
-        // The router may write a declined batch elsewhere, so the bytes are kept until it has all outcomes.
-        const release = bufferPool.hold(batches.map(({ batch }) => batch))
-        this.#releases.add(release)
-        const pending = new PendingAppend(batches.length, (outcomes) => {
-          onResolved(outcomes)
-          this.#releases.delete(release)
-          release()
-        })
-        this.#options.lease.need()
-        const streams = batches.map((batch, index) => this.#add(services, lost, { pending, index, batch }))
-        for (const stream of streams) stream?.advance()
-      }
-    }
+  readonly append: Lane["append"] = (batches) => {
+    this.#options.lease.need()
+    for (const stream of batches.map((pending) => this.#add(pending))) stream?.advance()
   }
 
   /** Returns the batch's stream, or undefined if the batch was resolved at once. */
-  #add(services: StreamServices, lost: LostBatches, write: Waiting): Stream | undefined {
+  #add(pending: PendingBatch): Stream | undefined {
     const { state, nowMs, bytesMax } = this.#options
-    const { batch } = write
+    const { batch } = pending
     const partition = state.topicById(batch.topicId)?.partitions[batch.partition]
     if (partition === undefined) {
-      write.pending.resolve(write.index, UNKNOWN_TOPIC)
+      pending.resolve(UNKNOWN_TOPIC)
       return undefined
     }
-    const isBehind = lost.isBehindLost(batch, state, nowMs())
+    const isBehind = pending.isBehindLost(nowMs())
     if (isBehind || this.bytes >= bytesMax) {
-      this.#resolve(lost, partition, write, isBehind ? behindFailure() : notSent(FULL))
+      this.#resolve(partition, pending, isBehind ? behindFailure() : notSent(FULL))
       return undefined
     }
     // Without a producer id, the order that must be kept is that of the client's connection.
@@ -116,22 +88,22 @@ export class ForwardingLane {
     if (stream === undefined) {
       const number = batch.summary.producerId < 0 ? seedOf(producer) >>> 0 : batch.summary.producerId
       const connection = number % forwardLimits.forwardConnectionsPerBroker
-      stream = new Stream(services, { key, state: partition, connection })
+      stream = new Stream(this.#services, { key, state: partition, connection })
       this.#streams.set(key, stream)
     }
     this.bytes += batch.batch.length
-    stream.add(write)
+    stream.add(pending)
     this.#notEmpty.openUnsafe()
     return stream
   }
 
-  #resolve(lost: LostBatches, partition: PartitionState, write: Waiting, outcome: BatchOutcome): void {
+  #resolve(partition: PartitionState, pending: PendingBatch, outcome: BatchOutcome): void {
     // After an error about its sequence, a producer starts a new epoch instead of retrying the batch.
     if (outcome instanceof ForwardError && outcome.errorCode !== errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER) {
-      lost.add(write.batch, this.#options.nowMs())
+      pending.markLost()
     }
-    if (outcome !== DECLINED) this.#options.onOutcome(partition, write.batch, outcome)
-    write.pending.resolve(write.index, outcome)
+    if (outcome !== DECLINED) this.#options.onOutcome(partition, pending.batch, outcome)
+    pending.resolve(outcome)
   }
 }
 

@@ -3,15 +3,23 @@
  *
  * Suppose that a barrier started at time T, and that the log state has no hold on a topic at some moment after that
  * barrier. Every hold that leads to a promotion is then committed after T. A promotion reads the source's final end
- * offsets at least `mirrorForwardLeaseMs` after its hold. It therefore copies every record that the source acknowledged
- * before T + `mirrorForwardLeaseMs`, which is the end of the lease.
+ * offsets at least `mirrorForwardLeaseMs` after its hold (../ownership/held-seal.ts). It therefore copies every record
+ * that the source acknowledged before T + `mirrorForwardLeaseMs`, which is the end of the lease.
  *
  * The lease depends on the rate of the clocks, and not on their offsets. It covers all topics.
  */
 import { type Clock, Effect, Latch } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import {
+  isHeldForPromotion,
+  isMirrored,
+  lastPromotionOf,
+  termOf
+} from "#core/log/features/ownership/topic-ownership.ts"
+import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { makeLeaseClock } from "#core/runtime/lease-clock.ts"
 import { mirrorLimits } from "../limits.ts"
+import { type SourceAck } from "./channel.ts"
 import { forwardLimits } from "./limits.ts"
 
 export class Lease {
@@ -50,4 +58,30 @@ export class Lease {
     })
     return Effect.forever(Effect.andThen(this.#isNeeded.await, renew))
   }
+}
+
+/** A batch that the source has acknowledged. */
+interface Acknowledged extends SourceAck {
+  readonly partition: PartitionState
+  /** The term in which the batch was sent. */
+  readonly term: number
+  /** The time at which the agent saw the response, on the lease's clock. */
+  readonly respondedAtMs: number
+}
+
+/**
+ * Returns whether the mirror copies an acknowledged batch. `late` means that the batch reached the source after the
+ * promotion. `pending` means that a later log state or lease will decide, and `unknown` that it cannot be determined.
+ */
+export const fateOf = (
+  state: Pick<LogState, "configsOf">,
+  { partition: { topic, partition }, term, baseOffset, respondedAtMs }: Acknowledged,
+  leaseEndMs: number
+): "copied" | "late" | "pending" | "unknown" => {
+  if (isMirrored(topic) && termOf(topic) === term) {
+    return !isHeldForPromotion(topic) && respondedAtMs < leaseEndMs ? "copied" : "pending"
+  }
+  const promotion = lastPromotionOf(state, topic.topicId)
+  if (promotion?.term !== term || baseOffset < 0) return "unknown"
+  return baseOffset < (promotion.sourceOffsets[partition] ?? 0) ? "copied" : "late"
 }

@@ -23,8 +23,6 @@ export const forwardLimits = {
   forwardReplicationMs: 4_000,
   /** The minimum time between two metadata requests, and between two probes of a broker that has failed. */
   forwardRetryMs: 50,
-  /** The minimum time between two checks of topic ids at one broker (topic-id-check.ts). */
-  forwardIdCheckMs: 10,
   /**
    * How long after an acknowledgement the source is assumed to remember a producer, and the number of (producer,
    * partition) pairs for which an agent tracks that.
@@ -39,7 +37,7 @@ export const forwardLimits = {
   forwardSwitchedReported: 4_000,
   /** The number of partitions of all those pairs together. */
   forwardSwitchedPartitionsReported: 20_000,
-  /** The number of producers whose sequences a scan for originals notes (original-scan.ts). */
+  /** The number of producers whose sequences a scan for originals notes (originals.ts). */
   forwardScanProducersMax: 10_000,
   /** How many runs and bytes such a scan reads at the same time. */
   forwardScanRunsAtOnce: 32,

@@ -1,5 +1,5 @@
 /** Turns the failures of a forwarded write into the errors that its producer gets [pure]. */
-import { ForwardError } from "#core/produce/forward-error.ts"
+import { ForwardError } from "#core/produce/produced-batch.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 
 /** The batch has not been sent, and the producer will retry it. */

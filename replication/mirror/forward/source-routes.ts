@@ -7,16 +7,16 @@
 import { Effect, FiberSet, type Scope } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { leaderIn } from "#core/client/leaders.ts"
+import { makeTopicIdReader, type ReadTopicIds } from "#core/client/topic-ids.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { type ForwardError } from "#core/produce/produced-batch.ts"
 import { type Address, addressText } from "#core/client/address-book.ts"
-import { type ForwardError } from "#core/produce/forward-error.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
 import { Channel } from "./channel.ts"
 import { forwardLimits } from "./limits.ts"
 import { missingPermissionOf, notSent, sourceErrorOf } from "./source-errors.ts"
-import { makeTopicIdReader, type ReadTopicIds } from "./topic-id-check.ts"
 
 /** `wait` means that the route is not known yet. The batch must be checked again when `onChange` is called. */
 export type Route = Channel | ForwardError | "wait"

@@ -11,30 +11,26 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId, mayBeUntracked } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
-import {
-  isHeldForPromotion,
-  isHeldForRollback,
-  mirrorNameOf,
-  shiftOf,
-  termOf
-} from "#core/log/features/ownership/topic-ownership.ts"
+import { mirrorNameOf, shiftOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
-import { type BatchOutcome, DECLINED, type Waiting } from "#core/produce/lanes.ts"
-import { ForwardError } from "#core/produce/forward-error.ts"
+import { type PendingBatch } from "#core/produce/lanes.ts"
+import { type BatchOutcome, DECLINED, ForwardError } from "#core/produce/produced-batch.ts"
 import { type PassedResult, type WriteForwarding } from "#core/produce/write-forwarding.ts"
+import { type WritePolicy, writePolicyOf } from "#core/produce/write-policy.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { setProducer } from "#core/records/stamp-batch.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { sourceNameOf } from "../mirrored-topic.ts"
 import { forwardedFieldsOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
 import { Channel, type Outgoing, type Sender, type SourceResponse } from "./channel.ts"
-import { type Lease } from "./lease.ts"
+import { fateOf, type Lease } from "./lease.ts"
 import { forwardLimits } from "./limits.ts"
 import { type UnprovenResult, UNVERIFIABLE } from "./shared-ids.ts"
 import { behindFailure, notSent, unconfirmed } from "./source-errors.ts"
 import { type Route } from "./source-routes.ts"
 import { keepsId } from "./switched-producers.ts"
-import { fateOf, mayOvertakeFirstBatch, resultInLog, sourceOffsetMinOf } from "./write-rules.ts"
+import { mayOvertakeFirstBatch, resultInLog, sourceOffsetMinOf } from "./write-rules.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
 
@@ -46,10 +42,12 @@ export interface StreamServices extends Pick<WriteForwarding, "isForwarded"> {
   /** The lease's time at the source's last acknowledgement, for each producer epoch in each partition and term. */
   readonly acknowledgedAtMs: Map<string, number>
   readonly routeOf: (partition: PartitionState, connection: number) => Route
-  readonly onResolved: (stream: Stream, write: Waiting, outcome: BatchOutcome) => void
+  readonly onResolved: (stream: Stream, pending: PendingBatch, outcome: BatchOutcome) => void
 }
 
-interface Write extends Waiting {
+interface Write {
+  readonly pending: PendingBatch
+  readonly batch: SegmentBatch
   readonly deadlineMs: number
   attempt: Attempt | undefined
   /** Set if an earlier batch of the same producer epoch has failed. */
@@ -107,9 +105,9 @@ export class Stream implements Sender {
   }
 
   /** The caller must call `advance` afterwards. */
-  add(waiting: Waiting): void {
+  add(pending: PendingBatch): void {
     const deadlineMs = this.#services.nowMs() + forwardLimits.forwardWaitMs
-    this.#writes.push({ ...waiting, deadlineMs, attempt: undefined, isBehindFailure: false })
+    this.#writes.push({ pending, batch: pending.batch, deadlineMs, attempt: undefined, isBehindFailure: false })
   }
 
   /** Resolves the batches whose outcome is known, and offers the next batch to its channel. */
@@ -120,7 +118,7 @@ export class Stream implements Sender {
       this.#writes.shift()
       if (head.attempt !== undefined) this.#sentCount -= 1
       if (outcome instanceof ForwardError) this.#markFollowers(head.batch.summary)
-      this.#services.onResolved(this, head, outcome)
+      this.#services.onResolved(this, head.pending, outcome)
     }
     this.#nextChannel()?.offer(this)
   }
@@ -181,8 +179,8 @@ export class Stream implements Sender {
   #stepOf({ batch: { summary }, isBehindFailure }: Write): Route | BatchOutcome {
     const { state, lease, routeOf } = this.#services
     if (isBehindFailure) return behindFailure()
-    const owner = this.#owner()
-    if (owner !== "source") return owner === "here" ? DECLINED : "wait"
+    const policy = this.#policy()
+    if (policy !== "forward") return policy === "hold" ? "wait" : DECLINED
     if (summary.producerId >= IDS_PER_TERM) return foreignProducer(summary)
     const known = resultInLog(this.state, summary)
     if (known !== undefined) return known
@@ -194,14 +192,10 @@ export class Stream implements Sender {
     return route instanceof Channel && !lease.isValid ? "wait" : route
   }
 
-  /** `here` also covers a deleted topic and a mirror topic without forwarding, whose batches the sequencer refuses. */
-  #owner(): "source" | "here" | "changing" {
+  /** With any policy but `forward` and `hold`, the batch is declined, and the router chooses another lane. */
+  #policy(): WritePolicy {
     const { state, isForwarded } = this.#services
-    const { topic } = this.state
-    if (state.topicById(topic.topicId) === undefined) return "here"
-    if (isHeldForRollback(topic)) return "changing"
-    if (!isForwarded(topic)) return "here"
-    return isHeldForPromotion(topic) ? "changing" : "source"
+    return writePolicyOf(state.topicById(this.#first.topic.topicId), "producer", isForwarded)
   }
 
   /** Returns the outcome of the oldest batch, or undefined if that batch has to wait. */
@@ -225,9 +219,9 @@ export class Stream implements Sender {
     if (response instanceof ForwardError) {
       const isGap = response.errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER
       if (write.isBehindFailure && isGap) return behindFailure()
-      const owner = this.#owner()
-      if (!isIdempotent || owner === "source" || !(isGap || isRetriable(response.errorCode))) return response
-      return owner === "here" ? DECLINED : undefined
+      const policy = this.#policy()
+      if (!isIdempotent || policy === "forward" || !(isGap || isRetriable(response.errorCode))) return response
+      return policy === "hold" ? undefined : DECLINED
     }
     if (response.baseOffset >= 0 && response.baseOffset < attempt.offsetMin && !attempt.isIdKept)
       return unconfirmed(`the source has truncated or recreated ${this.topic}`)
@@ -264,7 +258,7 @@ export class Stream implements Sender {
   #overdueText(): string {
     const { lease } = this.#services
     const { name } = this.state.topic
-    if (this.#owner() === "changing") return `writes to ${name} are held for a promotion or a rollback`
+    if (this.#policy() === "hold") return `writes to ${name} are held for a promotion or a rollback`
     return lease.isValid
       ? `the source of ${name} is too slow`
       : `this agent cannot confirm with the database that the source still owns ${name}`

@@ -1,5 +1,4 @@
-/** Decides from the log state what happens to a forwarded batch, before it is sent and after the source's response [pure]. */
-import { type LogState } from "#core/log/state/log-state.ts"
+/** Decides from the log's producer states and offsets whether a batch may be forwarded, or is already stored [pure]. */
 import {
   duplicateIndexOf,
   isAhead,
@@ -8,19 +7,10 @@ import {
   type ProducerState,
   sequenceResult
 } from "#core/log/state/producer-states.ts"
-import {
-  isHeldForPromotion,
-  isMirrored,
-  lastPromotionOf,
-  linkOf,
-  shiftOf,
-  termOf,
-  termStartOf
-} from "#core/log/features/ownership/topic-ownership.ts"
+import { linkOf, shiftOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { type SourceAck } from "./channel.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
 
@@ -77,29 +67,3 @@ export const hasAccepted = (producer: ProducerState | undefined, batches: Buffer
  */
 export const sourceOffsetMinOf = (partition: PartitionState): number =>
   linkOf(partition.topic)?.sourceTopicId !== undefined ? 0 : partition.highWatermark - shiftOf(partition)
-
-/** A batch that the source has acknowledged. */
-export interface Acknowledged extends SourceAck {
-  readonly partition: PartitionState
-  /** The term in which the batch was sent. */
-  readonly term: number
-  /** The time at which the agent saw the response, on the lease's clock. */
-  readonly respondedAtMs: number
-}
-
-/**
- * Returns whether the mirror copies an acknowledged batch. `late` means that the batch reached the source after the
- * promotion. `pending` means that a later log state or lease will decide, and `unknown` that it cannot be determined.
- */
-export const fateOf = (
-  state: Pick<LogState, "configsOf">,
-  { partition: { topic, partition }, term, baseOffset, respondedAtMs }: Acknowledged,
-  leaseEndMs: number
-): "copied" | "late" | "pending" | "unknown" => {
-  if (isMirrored(topic) && termOf(topic) === term) {
-    return !isHeldForPromotion(topic) && respondedAtMs < leaseEndMs ? "copied" : "pending"
-  }
-  const promotion = lastPromotionOf(state, topic.topicId)
-  if (promotion?.term !== term || baseOffset < 0) return "unknown"
-  return baseOffset < (promotion.sourceOffsets[partition] ?? 0) ? "copied" : "late"
-}

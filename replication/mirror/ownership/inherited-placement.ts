@@ -6,8 +6,8 @@
  */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { inheritedPlacementOf, vacancyOf } from "#core/log/features/ownership/reserved-names.ts"
-import { pinIn, type Vacancy } from "#core/model/ownership.ts"
-import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type Vacancy } from "#core/model/ownership.ts"
+import { pinIn, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 
 /** The lookup returns no placement if the default applies, and several if deleted mirrors have left conflicting pins. */

@@ -1,8 +1,8 @@
 /** Provides the plans and the blocked topics of all mirrors for the cluster status. */
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type BlockedForwarding } from "#regions/status/placement-facts.ts"
+import { findBlockedTopics } from "../forward/reports.ts"
 import { type NamedReport, reportsByMirror } from "../status/collected-reports.ts"
-import { findBlockedTopics } from "../forward/blocked-topics.ts"
 import { mirrorLimits } from "../limits.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
 import { buildPlan, type PlanOptions } from "./mirror-plan.ts"

@@ -6,14 +6,20 @@
  */
 import { Effect, FiberSet, Latch, type Scope } from "effect"
 import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
-import { type PartitionState } from "#core/log/state/log-state.ts"
-import { fedBackTopicsOf, isHeldForRollback, lastPromotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import {
+  fedBackTopicsOf,
+  isHeldForRollback,
+  lastPromotionOf,
+  type PromotionRecord
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { Budget } from "#core/model/budget.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { feedIdOf, IDS_PER_TERM } from "#replication/mirror/source/source-producer-ids.ts"
 import { type ByteLimit, makeByteLimit } from "../copy/byte-limit.ts"
 import { repeatOnChanges } from "../config-watch.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -23,7 +29,6 @@ import { copiersOf } from "../mirrored-topic.ts"
 import { loadRunAt } from "../verify/verify.ts"
 import { type CommittedRead, readCommitted } from "./committed-reads.ts"
 import { FedPartition } from "./fed-partition.ts"
-import { feedProducerIdOf } from "./feed-producer.ts"
 import { type Feeding, notify } from "./feeding.ts"
 import { feedLimits } from "./limits.ts"
 import { buildOutgoing } from "./outgoing-batches.ts"
@@ -227,3 +232,14 @@ const store = Effect.fnUntraced(function* (feeding: Feeding) {
       : logEvent("mirror.feed_stopped", { ...facts, why })
   }
 })
+
+/**
+ * Returns the producer id under which a partition is fed back. It is stored at the source, so it must never change.
+ * The id depends on the source's offset at the promotion. A topic that is mirrored again after a rehearsal starts in
+ * term 0 again, and the source would still expect the next sequence number of the earlier feed.
+ */
+const feedProducerIdOf = (
+  { clusterId = "" }: Pick<LogState, "clusterId">,
+  { term, sourceOffsets }: PromotionRecord,
+  partition: number
+): number => feedIdOf({ clusterId, term }, (sourceOffsets[partition] ?? 0) % IDS_PER_TERM)

@@ -1,14 +1,18 @@
 /** Sends the queued batches to the source's leaders, with several Produce requests in flight to each broker. */
 import { Effect, FiberSet, type Scope } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
+import {
+  buildProduceRequest,
+  indexResults,
+  type OutgoingBatch,
+  type PartitionResult
+} from "#core/client/produce-request.ts"
+import { makeTopicIdReader, type ReadTopicIds } from "#core/client/topic-ids.ts"
 import { type Address, addressText } from "#core/client/address-book.ts"
-import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
-import { ACKS_ALL } from "#core/client/producer.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
-import { type ResponseOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { makeTopicIdReader, type ReadTopicIds } from "../forward/topic-id-check.ts"
 import { failureText } from "../mirror-error.ts"
 import { type FedPartition } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
@@ -23,14 +27,10 @@ interface Broker {
   requestBytes: number
 }
 
-interface Sent {
-  readonly partition: FedPartition
-  readonly topicId: Uuid
-  readonly batch: Buffer
+interface Sent extends Required<OutgoingBatch> {
+  readonly fed: FedPartition
   readonly atMs: number
 }
-
-type PartitionResponse = ResponseOf<typeof Produce>["responses"][number]["partitionResponses"][number]
 
 export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effect.fn.Return<never, never, Scope.Scope> {
   const fork = yield* FiberSet.makeRuntime()
@@ -69,7 +69,7 @@ const takeRequests = ({ ready, nowMs }: Feeding, brokerAt: (address: Address) =>
     const taken = bytes.get(broker) ?? 0
     if (broker.requestsInFlight >= feedLimits.batchesInFlight || taken >= broker.requestBytes) continue
     if (taken === 0) requests.set(broker, [])
-    requests.get(broker)!.push({ partition, topicId, batch, atMs })
+    requests.get(broker)!.push({ ...partition.place, topicId, records: batch, fed: partition, atMs })
     bytes.set(broker, taken + batch.length)
     partition.sent += 1
     ready.delete(partition)
@@ -80,21 +80,12 @@ const takeRequests = ({ ready, nowMs }: Feeding, brokerAt: (address: Address) =>
 
 const send = (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>): Effect.Effect<void> => {
   const { source } = feeding
-  // From version 13 on, a request identifies its topics by id, so it cannot reach a topic that has been recreated.
-  const topicData = Array.from(
-    Map.groupBy(all, ({ partition }) => partition.place.topic),
-    ([name, some]) => ({
-      name,
-      topicId: some[0]!.topicId,
-      partitionData: some.map(({ partition, batch }) => ({ index: partition.place.partition, records: batch }))
-    })
-  )
-  const body = { transactionalId: null, acks: ACKS_ALL, timeoutMs: source.requestTimeoutMs, topicData }
+  const body = buildProduceRequest(all, source.requestTimeoutMs)
   const settle = (handle: (sent: Sent) => void): void => {
     broker.requestsInFlight -= 1
     for (const sent of all) {
-      if (sent.partition.awaits(sent.batch)) handle(sent)
-      notify(feeding, sent.partition)
+      if (sent.fed.awaits(sent.records)) handle(sent)
+      notify(feeding, sent.fed)
     }
     feeding.wake.send.openUnsafe()
   }
@@ -103,25 +94,14 @@ const send = (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>): Effec
     onFailure: (error: ClientError) => {
       if (error.reason === "TimedOut")
         broker.requestBytes = Math.max(broker.requestBytes / 2, feedLimits.requestBytesMin)
-      settle(({ partition }) => partition.fail(failureText(error), feeding.nowMs()))
+      settle(({ fed }) => fed.fail(failureText(error), feeding.nowMs()))
       return Effect.void
     },
-    onSuccess: ({ responses }) => {
+    onSuccess: (response) => {
       broker.requestBytes = Math.min(broker.requestBytes + feedLimits.requestBytesMin, feedLimits.requestBytesMax)
-      const byPlace = new Map(
-        responses.flatMap(({ name, topicId, partitionResponses }) =>
-          partitionResponses.map((each) => [`${name === "" ? topicId : name}/${each.index}`, each])
-        )
-      )
-      settle((sent) => {
-        const { topic, partition } = sent.partition.place
-        handleResponse(
-          feeding,
-          sent,
-          byPlace.get(`${topic}/${partition}`) ?? byPlace.get(`${sent.topicId}/${partition}`)
-        )
-      })
-      return responses.some(({ name }) => name !== "") ? failRecreated(feeding, broker, all) : Effect.void
+      const resultOf = indexResults(response)
+      settle((sent) => handleResponse(feeding, sent, resultOf(sent)))
+      return response.responses.some(({ name }) => name !== "") ? failRecreated(feeding, broker, all) : Effect.void
     }
   })
 }
@@ -133,12 +113,11 @@ const send = (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>): Effec
 const failRecreated = Effect.fnUntraced(function* (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>) {
   const unchecked = all.filter(({ topicId }) => topicId !== UUID_ZERO)
   if (unchecked.length === 0) return
-  const ids = yield* Effect.result(broker.readTopicIds(unchecked.map(({ partition }) => partition.place.topic)))
-  for (const { partition, topicId } of unchecked) {
-    const { route, place } = partition
-    if (route === undefined || (ids._tag === "Success" && ids.success.get(place.topic) === topicId)) continue
-    partition.fail(`the source does not confirm the id of ${place.topic}`, feeding.nowMs())
-    notify(feeding, partition)
+  const ids = yield* Effect.result(broker.readTopicIds(unchecked.map(({ topic }) => topic)))
+  for (const { fed, topic, topicId } of unchecked) {
+    if (fed.route === undefined || (ids._tag === "Success" && ids.success.get(topic) === topicId)) continue
+    fed.fail(`the source does not confirm the id of ${topic}`, feeding.nowMs())
+    notify(feeding, fed)
   }
 })
 
@@ -148,8 +127,8 @@ const TOO_LARGE = new Set<number>([errorCodes.MESSAGE_TOO_LARGE, errorCodes.RECO
 
 const handleResponse = (
   feeding: Feeding,
-  { partition, batch, atMs }: Sent,
-  response: PartitionResponse | undefined
+  { fed: partition, records: batch, atMs }: Sent,
+  response: PartitionResult | undefined
 ): void => {
   const nowMs = feeding.nowMs()
   if (response === undefined) return partition.fail("the source's response lacks the partition", nowMs)

@@ -10,7 +10,7 @@ import { chunksOf } from "effect/Array"
 import { type ClusterError } from "#core/client/cluster-error.ts"
 import { type Cluster } from "#core/client/cluster.ts"
 import { retrying } from "#core/client/leaders.ts"
-import { ACKS_ALL, PRODUCE_BY_NAME } from "#core/client/producer.ts"
+import { buildProduceRequest, PRODUCE_BY_NAME } from "#core/client/produce-request.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -77,8 +77,8 @@ const denialText = (errorCode: number, topics: ReadonlyArray<string>): string =>
 const probe = (source: Cluster, topics: ReadonlyArray<string>) => {
   const producer = { producerId: 0, producerEpoch: 0, baseSequence: 0 }
   const records = buildBatch({ ...producer, timestampMs: 0, records: [{ key: null, value: null }] })
-  const topicData = topics.map((name) => ({ name, partitionData: [{ index: NO_PARTITION, records }] }))
-  const body = { transactionalId: null, acks: ACKS_ALL, timeoutMs: source.requestTimeoutMs, topicData }
+  const batches = topics.map((topic) => ({ topic, partition: NO_PARTITION, records }))
+  const body = buildProduceRequest(batches, source.requestTimeoutMs)
   const request = { api: Produce, versionMax: PRODUCE_BY_NAME, items: topics.length, body }
   return retrying(
     source,

@@ -48,7 +48,7 @@ export const AGENTS_LAG = amplifier({
 /** Three segments in sixteen fail after their PUTs, before their commands are sent. */
 export const SEGMENTS_FAIL = amplifier({
   file: "core/produce/segment-lane.ts",
-  find: "pendingQuorum } = yield* write\n",
+  find: "submit } = yield* write\n",
   replace:
-    'pendingQuorum } = yield* (/[0-2]$/.test(unacked.segmentId) ? Effect.fail(unavailable("an injected fault")) : write)\n'
+    'submit } = yield* (/[0-2]$/.test(address.segmentId) ? Effect.fail(notCommitted("an injected fault")) : write)\n'
 })

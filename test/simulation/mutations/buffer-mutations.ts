@@ -8,8 +8,8 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/produce/segment-lane.ts",
-        find: "    bufferPool.retain(batch.batch)\n    state.current.retained.push(batch.batch)\n",
-        replace: ""
+        find: "    lane.current.waiting.push(pending)\n",
+        replace: "    lane.current.waiting.push(pending)\n    pending.noteCopied()\n"
       }
     ],
     scenario: "buckets",
@@ -18,13 +18,7 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "appended-in-validation-order",
     doc: "a request's batches join the segment as soon as they are validated, ahead of earlier requests",
-    edits: [
-      {
-        file: "core/agent/handlers/00-produce.ts",
-        find: "      Effect.flatMap(() => untilFirst(context)),\n",
-        replace: ""
-      }
-    ],
+    edits: [{ file: "core/agent/handlers/00-produce.ts", find: "if (!order.isFirst)", replace: "if (false)" }],
     scenario: "calm",
     firstSeed: 23,
     caughtBy: ["order", "fenced"]

@@ -26,8 +26,8 @@ export const LANE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: SEGMENT_LANE,
-        find: "  state.metrics.counters.segmentsFailed++\n  failFollowers(state, segment)\n",
-        replace: "  state.metrics.counters.segmentsFailed++\n"
+        find: "  lane.services.metrics.counters.segmentsFailed++\n  failFollowers(lane, segment)\n",
+        replace: "  lane.services.metrics.counters.segmentsFailed++\n"
       },
       ...failFirstBatches(30)
     ],

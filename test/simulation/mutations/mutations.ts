@@ -388,7 +388,13 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "budget-not-released",
     doc: "the memory of a produce request stays reserved",
-    edits: [{ file: "core/agent/handlers/00-produce.ts", find: "=> {\n      releaseBudget()\n", replace: "=> {\n" }],
+    edits: [
+      {
+        file: "core/agent/handlers/00-produce.ts",
+        find: "(outcomes) => {\n    releaseBudget()\n",
+        replace: "(outcomes) => {\n"
+      }
+    ],
     scenario: "calm",
     caughtBy: ["bounded"]
   },

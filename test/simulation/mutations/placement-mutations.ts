@@ -3,6 +3,7 @@ import { type Edit, type Mutation } from "./mutation.ts"
 
 const LANES = "core/produce/lanes.ts"
 const SEGMENT_LANE = "core/produce/segment-lane.ts"
+const WRITE_POLICY = "core/produce/write-policy.ts"
 const INLINE_RULES = "core/log/features/inline/inline-commit-rules.ts"
 const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
 const TOPIC_MOVES = "core/log/features/placement/topic-moves.ts"
@@ -26,10 +27,9 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     doc: "an agent keeps using the placement that a topic had at its first batch",
     edits: [
       {
-        file: "core/produce/segment-buffer.ts",
-        find: "segmentLaneOf(placementOf(configs))",
-        replace:
-          "(lanes.get(batch.topicId) ?? lanes.set(batch.topicId, segmentLaneOf(placementOf(configs))).get(batch.topicId)!)"
+        file: WRITE_POLICY,
+        find: "lanes.segmentsOf(placementOf(topic.configs))",
+        replace: "(lanes[topicId] ??= lanes.segmentsOf(placementOf(topic.configs)))"
       }
     ],
     scenario: "placements",
@@ -39,11 +39,7 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     name: "quorum-written-async",
     doc: "the segments of quorum topics are committed as soon as the writer's region has them",
     edits: [
-      {
-        file: "core/produce/segment-buffer.ts",
-        find: "segmentLaneOf(placementOf(configs))",
-        replace: 'segmentLaneOf(placementOf(configs).kind === "local" ? placementOf(configs) : { kind: "async" })'
-      }
+      { file: "core/produce/segment-buffer.ts", find: "(yield* QuorumLanePath) ?? direct", replace: "asyncPath.write" }
     ],
     scenario: "placements",
     caughtBy: ["durable-before-log"]
@@ -54,9 +50,9 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: SEGMENT_LANE,
-        find: "  const isRefusing = isStalled(state, nowMs) &&",
+        find: "  if (isStalled(lane, nowMs) &&",
         replace:
-          "  if (isStalled(state, nowMs)) state.lost.stalledMs = nowMs\n  const isRefusing = nowMs - state.lost.stalledMs < 20_000 &&"
+          "  if (isStalled(lane, nowMs)) lane.services.stalledMs = nowMs\n  if (nowMs - lane.services.stalledMs < 20_000 &&"
       }
     ],
     scenario: "placements-outage",
@@ -116,7 +112,7 @@ const ASYNC: ReadonlyArray<Mutation> = [
   {
     name: "risk-not-recorded",
     doc: "a segment without a quorum is committed like any other",
-    edits: [removal(SEGMENT_LANE, ", ...(atRisk && { atRiskIn: atRisk.region })")],
+    edits: [{ file: SEGMENT_LANE, find: "runs, ...copies }", replace: "runs, ackedBuckets: copies.ackedBuckets }" }],
     scenario: "placements-outage",
     firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
@@ -124,7 +120,7 @@ const ASYNC: ReadonlyArray<Mutation> = [
   {
     name: "failed-copies-confirmed",
     doc: "an agent confirms the quorum of a segment whose other copies have failed",
-    edits: [removal("core/produce/copy-confirmations.ts", "      if (!hasQuorum) return\n")],
+    edits: [removal("core/produce/async-path.ts", "    if (!hasQuorum) return\n")],
     scenario: "placements-outage",
     firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
@@ -156,7 +152,7 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/agent/topics/replicas.ts",
-        find: "region === this.#cluster.region && this.#hasPinned()",
+        find: 'residency === "here" && this.#hasPinned()',
         replace: "true"
       }
     ],

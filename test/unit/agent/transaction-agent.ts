@@ -52,7 +52,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     submit: (command) => Effect.suspend(() => (submitted.push(command.kind), inner.submit(command)))
   }
   const buffer: SegmentBuffer["Service"] = {
-    refuse: () => {},
+    markLost: () => {},
     isForwarded: () => false,
     append: (batches, resolved) => {
       const runs = batches.map(({ summary, partition }) => runOf([summary], { partition }))

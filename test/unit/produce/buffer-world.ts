@@ -1,10 +1,9 @@
 // A segment buffer on the test clock. The test completes its writes to the store and its commits to the log.
-import { Deferred, Effect, Layer } from "effect"
+import { Context, Deferred, Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
 import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { produceLimits } from "#core/produce/limits.ts"
-import { type BatchOutcome } from "#core/produce/lanes.ts"
-import { type InlineOptions } from "#core/produce/inline-route.ts"
+import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
@@ -45,17 +44,23 @@ export interface Commit {
   readonly done: Deferred.Deferred<void, CommitLogError>
 }
 
-export interface SetUp extends Partial<InlineOptions> {
-  readonly segmentBytes?: number
-  readonly flushIntervalMs?: number
-  readonly putBudgetPerSecond?: number
-  readonly segmentsInFlight?: number
+export interface SetUp extends Partial<typeof DEFAULTS> {
   readonly result?: BatchResult
   /** The results of the first commits, which override `result`. */
   readonly results?: ReadonlyArray<BatchResult>
   readonly lease?: CommitLog["Service"]["lease"]
   /** The state of the topic `TOPIC`. */
   readonly topic?: object
+}
+
+const DEFAULTS = {
+  segmentBytes: 1_000_000,
+  flushIntervalMs: 250,
+  putBudgetPerSecond: 0,
+  segmentsInFlight: 4,
+  inlineBytesPerSecond: 1_000_000,
+  inlineBatchesPerSecond: 1_000,
+  checkInline: () => undefined
 }
 
 export const setUp = (options: SetUp) =>
@@ -67,7 +72,11 @@ export const setUp = (options: SetUp) =>
     const configs = new Map<string, ReadonlyMap<string, string>>()
     const storedTopicById = (topicId: string) =>
       topicId === PURGED ? undefined : { configs: configs.get(topicId) ?? new Map() }
-    const topicById = (topicId: string) => (topicId === TOPIC ? options.topic : undefined)
+    const partitions = [{ highWatermark: 1, expectedSequence: () => undefined }]
+    const topicById = (topicId: string) => {
+      const stored = storedTopicById(topicId)
+      return stored && Object.assign((topicId === TOPIC && options.topic) || { partitions }, stored)
+    }
     const place = (topicId: string, placement: string) =>
       configs.set(topicId, new Map([["meridian.placement", placement]]))
     const makeInline = (topicId: string) => configs.set(topicId, new Map([["meridian.inline", "true"]]))
@@ -110,19 +119,9 @@ export const setUp = (options: SetUp) =>
       segmentIdOf: (random) => random,
       keep: ({ segmentId }) => void kept.push(segmentId)
     })
-    const layer = SegmentBuffer.layer(
-      {
-        segmentBytes: options.segmentBytes ?? 1_000_000,
-        flushIntervalMs: options.flushIntervalMs ?? 250,
-        putBudgetPerSecond: options.putBudgetPerSecond ?? 0,
-        segmentsInFlight: options.segmentsInFlight ?? 4
-      },
-      { inlineBytesPerSecond: 1_000_000, inlineBatchesPerSecond: 1_000, checkInline: () => undefined, ...options }
-    ).pipe(Layer.provide([store, log, entropy, cache, unpublishedMetrics]))
-    const buffer = yield* Effect.map(
-      Layer.build(layer),
-      (context) => context.mapUnsafe.get(SegmentBuffer.key) as SegmentBuffer["Service"]
-    )
+    const layer = SegmentBuffer.layerForClients({ ...DEFAULTS, ...options })
+    const built = yield* Layer.build(Layer.provide(layer, [store, log, entropy, cache, unpublishedMetrics]))
+    const buffer = Context.get(built, SegmentBuffer)
     const append = (...batches: ReadonlyArray<SegmentBatch>) => {
       const outcome: { value?: ReadonlyArray<BatchOutcome> } = {}
       buffer.append(batches, (outcomes) => (outcome.value = outcomes))
@@ -134,8 +133,21 @@ export const setUp = (options: SetUp) =>
     const groupMs = options.flushIntervalMs === 0 ? produceLimits.groupFlushMs : 0
     const settle = Effect.all([settleNow, TestClock.adjust(groupMs), settleNow])
     const written = (index: number) => Deferred.succeed(writes[index]!.done, { ackedBuckets: ["a", "b"] })
-    return { append, place, makeInline, refuse: buffer.refuse, writes, kept, commits, settle, settleNow, written }
+    /** Each of these steps settles afterwards. */
+    const step = (complete: (index: number) => Effect.Effect<unknown>) => (index: number) =>
+      Effect.suspend(() => Effect.andThen(complete(index), settle))
+    const steps = {
+      send: (...batches: ReadonlyArray<SegmentBatch>) => Effect.suspend(() => Effect.as(settle, append(...batches))),
+      write: step(written),
+      fail: step((index) => Deferred.fail(writes[index]!.done, quorumNotReached(writes[index]!))),
+      commit: step((index) => Deferred.succeed(commits[index]!.done, undefined))
+    }
+    const committedIds = () => commits.map(({ command }) => command.segmentId)
+    const seen = { writes, kept, commits, committedIds }
+    return { ...seen, ...steps, append, place, makeInline, markLost: buffer.markLost, settle, settleNow, written }
   })
 
 export const quorumNotReached = ({ segmentId }: Write): QuorumNotReached =>
   new QuorumNotReached({ segmentId, needed: 2, acked: [], failures: [] })
+
+export const offsetsOf = ({ value }) => value?.map(({ baseOffset }) => baseOffset)

@@ -8,7 +8,7 @@ import { Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { unavailable } from "#core/log/commit-log.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { InlineBudget } from "#core/produce/inline-budget.ts"
+import { InlineBudget } from "#core/produce/inline-lane.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { withLimits } from "../../support/limits.ts"
 import { BATCH, pending, type SetUp, setUp, TOPIC } from "./buffer-world.ts"
@@ -17,12 +17,9 @@ const started = Effect.fnUntraced(function* (options: SetUp = {}) {
   const world = yield* setUp(options)
   world.makeInline(TOPIC)
   /** Appends each batch in its own turn, so that each gets its own command. */
-  const send = (...batches) =>
-    Effect.forEach(batches, (batch) => Effect.suspend(() => Effect.as(world.settleNow, world.append(batch))))
-  const confirm = (index: number) =>
-    Effect.andThen(Deferred.succeed(world.commits[index].done, undefined), world.settleNow)
+  const send = (...batches) => Effect.forEach(batches, (batch) => world.send(batch))
   const kinds = () => world.commits.map(({ command }) => command.kind)
-  return { ...world, send, confirm, kinds }
+  return { ...world, send, kinds }
 })
 
 const sequenced = (sequence: number) => pending(0, "create", 7, sequence)
@@ -31,13 +28,13 @@ const resultOf = ({ value }) => value?.[0].result ?? value?.[0].outcome
 describe("the inline lane", () => {
   it.effect("commits at once while a segment of another topic waits for its PUT, and chains its commands", () =>
     Effect.gen(function* () {
-      const { send, confirm, commits, writes, kinds } = yield* started()
+      const { send, commit, commits, writes, kinds } = yield* started()
       const [bulk, first, second] = yield* send({ ...pending(0), topicId: "b".repeat(32) }, pending(0), pending(0))
       assert.deepEqual([kinds(), writes.length], [["commit-inline", "commit-inline"], 1])
       const [one, two] = commits.map(({ command }) => command)
       assert.deepEqual([one.previousId, two.previousId], [undefined, one.segmentId])
       assert.isAbove(two.createdAtMs, one.createdAtMs)
-      yield* Effect.all([confirm(0), confirm(1)])
+      yield* Effect.all([commit(0), commit(1)])
       assert.deepEqual([bulk, first, second].map(resultOf), [undefined, "accepted", "accepted"])
     })
   )
@@ -47,16 +44,16 @@ describe("the inline lane", () => {
     () =>
       Effect.gen(function* () {
         yield* withLimits({ inlineCommitsInFlight: 2 })
-        const { send, confirm, commits, written, settleNow, kinds } = yield* started({
+        const { send, commit, commits, write, kinds } = yield* started({
           results: ["declined", "declined"]
         })
         const allocatedBytes = bufferPool.counters.allocatedBytes
         const pooled = { ...sequenced(0), batch: bufferPool.allocate(32_768).fill(1) }
         const outcomes = yield* send(pooled, sequenced(1), sequenced(2))
         bufferPool.release(pooled.batch)
-        yield* confirm(1)
-        yield* confirm(0)
-        yield* Effect.andThen(written(0), settleNow)
+        yield* commit(1)
+        yield* commit(0)
+        yield* write(0)
         assert.deepEqual(kinds(), ["commit-inline", "commit-inline", "commit-segment"])
         const [run] = commits[2].command.runs
         assert.deepEqual(
@@ -64,7 +61,7 @@ describe("the inline lane", () => {
           [0, 1, 2]
         )
         assert.equal(run.crc, crc32c(Buffer.concat([Buffer.alloc(32_768, 1), BATCH, BATCH])))
-        yield* confirm(2)
+        yield* commit(2)
         assert.deepEqual(outcomes.map(resultOf), ["accepted", "accepted", "accepted"])
         assert.equal(bufferPool.counters.allocatedBytes, allocatedBytes)
       })
@@ -72,26 +69,26 @@ describe("the inline lane", () => {
 
   it.effect("holds a batch above the budget until the inline batches before it are resolved, and returns later", () =>
     Effect.gen(function* () {
-      const { send, confirm, writes, written, settleNow, kinds } = yield* started({ inlineBatchesPerSecond: 1 })
+      const { send, commit, writes, write, kinds } = yield* started({ inlineBatchesPerSecond: 1 })
       yield* send(pending(0), pending(0))
       assert.isEmpty(writes)
-      yield* confirm(0)
+      yield* commit(0)
       yield* TestClock.adjust(5_000)
       yield* send(pending(0))
       assert.deepEqual(kinds(), ["commit-inline"])
-      yield* Effect.andThen(written(0), settleNow)
-      yield* confirm(1)
+      yield* write(0)
+      yield* commit(1)
       assert.deepEqual(kinds(), ["commit-inline", "commit-segment", "commit-inline"])
     })
   )
 
   it.effect("refuses the batches that follow a lost batch until its producer retries it", () =>
     Effect.gen(function* () {
-      const { send, confirm, commits, settleNow } = yield* started()
+      const { send, commit, commits, settleNow } = yield* started()
       const [lost] = yield* send(sequenced(0))
       yield* Effect.andThen(Deferred.fail(commits[0].done, unavailable("indefinite", "no response")), settleNow)
       const [follower, retry] = yield* send(sequenced(1), sequenced(0))
-      yield* confirm(1)
+      yield* commit(1)
       assert.deepEqual([lost, follower, retry].map(resultOf), ["indefinite", "definite", "accepted"])
     })
   )

@@ -2,30 +2,22 @@
 // wait for each other, and that a partition's batches stay in order when its placement changes.
 import assert from "node:assert/strict"
 import { it } from "@effect/vitest"
-import { Deferred, Effect } from "effect"
+import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type CommitPath, QuorumLanePath } from "#core/produce/commit-path.ts"
-import { DECLINED, DEFERRED, LaneRouter } from "#core/produce/lanes.ts"
+import { LaneRouter } from "#core/produce/lanes.ts"
 import { produceLimits } from "#core/produce/limits.ts"
-import { BATCH, pending, quorumNotReached, setUp, TOPIC } from "./buffer-world.ts"
+import { DECLINED } from "#core/produce/produced-batch.ts"
+import { BATCH, offsetsOf, pending, setUp, TOPIC } from "./buffer-world.ts"
 
 const LOGS = "b".repeat(32)
 const ofLogs = (...args) => ({ ...pending(...args), topicId: LOGS })
-const offsetsOf = (outcome) => outcome.value?.map(({ baseOffset }) => baseOffset)
 
 const twoPlacements = Effect.gen(function* () {
   const world = yield* setUp({ flushIntervalMs: 0 })
   world.place(LOGS, "local:eu")
-  const step = (complete) => (index) =>
-    Effect.andThen(
-      Effect.suspend(() => complete(index)),
-      world.settle
-    )
-  const commit = step((index) => Deferred.succeed(world.commits[index].done, undefined))
-  const write = step(world.written)
-  const fail = step((index) => Deferred.fail(world.writes[index].done, quorumNotReached(world.writes[index])))
-  return { ...world, commit, write, fail, sets: () => world.writes.map(({ bucketSet }) => bucketSet) }
+  return { ...world, sets: () => world.writes.map(({ bucketSet }) => bucketSet) }
 })
 
 it.effect("a request for two placements is split into two segments, and gets its outcomes in its own order", () =>
@@ -118,22 +110,16 @@ it.effect("a held batch keeps its pooled bytes, and releases them when it is wri
   })
 )
 
-it.effect("only the quorum lane takes its faster path, and counts as hanging while a quorum is pending", () =>
+it.effect("only the quorum lane takes the relay's path, and counts as hanging while its commit depends on a PUT", () =>
   Effect.gen(function* () {
-    const pendingQuorum = { writer: "b".repeat(32), reached: Effect.never }
     const submitted: Array<unknown> = []
-    const path: CommitPath = {
-      write: () => Effect.succeed({ ackedBuckets: ["a"], pendingQuorum }),
-      submit: (_command, quorum) =>
-        Effect.andThen(
-          Effect.sync(() => submitted.push(quorum)),
-          Effect.never
-        )
-    }
+    const submit = ({ ackedBuckets }) => Effect.suspend(() => (submitted.push(ackedBuckets), Effect.never))
+    const path: CommitPath = () =>
+      Effect.succeed({ copies: { ackedBuckets: ["a"] }, submit, remainingPuts: Effect.never })
     const { append, settle, sets } = yield* Effect.provideService(twoPlacements, QuorumLanePath, path)
     append(pending(0), ofLogs(0))
     yield* Effect.all([settle, TestClock.adjust(produceLimits.laneStalledMs)])
-    assert.deepEqual([sets(), submitted], [["local=eu"], [pendingQuorum]])
+    assert.deepEqual([sets(), submitted], [["local=eu"], [["a"]]])
     assert.match(append(pending(1)).value[0].message, /the buckets of placement quorum are failing/)
   })
 )
@@ -165,38 +151,45 @@ it.effect("an agent with one placement lets batches wait for slow buckets", () =
   })
 )
 
-it("declined batches keep their order if the lane reports a later append first", () => {
-  const recordingLane = () => {
-    const appends = []
-    return { appends, append: (batches, onResolved) => void appends.push({ batches, onResolved }) }
-  }
+const recordingLane = (defersHeld = false) => {
+  const appends = []
+  return { appends, defersHeld, append: (batches) => void appends.push(batches) }
+}
+const routerOf = (laneOf) => new LaneRouter({ nowMs: () => 0, gate: (batches, route) => route(batches), laneOf })
+
+it("declined batches keep their order if the lane resolves a later append first", () => {
   const [forwarding, local] = [recordingLane(), recordingLane()]
   let lane = forwarding
-  const router = new LaneRouter(() => lane)
+  const router = routerOf(() => lane)
   const [first, otherPartition, second, third] = [pending(0), pending(1), pending(0), pending(0)]
   router.append([first, otherPartition], () => undefined)
   router.append([second], () => undefined)
   lane = local
   router.append([third], () => undefined)
-  for (const { batches, onResolved } of forwarding.appends.toReversed()) onResolved(batches.map(() => DECLINED))
-  const entered = local.appends.flatMap(({ batches }) => batches)
-  assert.deepEqual(
-    [first, second, third].map((batch) => entered.indexOf(batch)),
-    [0, 1, 2]
-  )
+  for (const each of forwarding.appends.toReversed().flat()) each.resolve(DECLINED)
+  const entered = local.appends.flat().map(({ batch }) => [first, second, third].indexOf(batch))
+  assert.deepEqual(entered, [0, 1, 2, -1])
 })
 
 it.each([
   { producerId: 7, second: "outOfOrderSequence", routedAgain: [0, 1], results: [] },
   { producerId: -1, second: "accepted", routedAgain: [], results: ["held", "accepted"] }
 ])("a hold that ends between two batches of producer $producerId does not silently reorder them", (expected) => {
-  const [appends, results] = [[], []]
-  const lane = { append: (batches, resolve) => appends.push({ batches, resolve }) }
-  const router = new LaneRouter(() => lane)
+  const [lane, results] = [recordingLane(true), []]
+  const router = routerOf(() => lane)
   const batches = [0, 1].map((sequence) => pending(0, "create", expected.producerId, sequence))
   for (const batch of batches) router.append([batch], ([{ result }]) => results.push(result))
-  appends[0].resolve([DEFERRED])
-  appends[1].resolve([{ ...DECLINED, result: expected.second }])
-  const routedAgain = appends.slice(2).flatMap((append) => append.batches.map((batch) => batches.indexOf(batch)))
+  for (const [at, result] of ["held", expected.second].entries()) lane.appends[at][0].resolve({ ...DECLINED, result })
+  const routedAgain = lane.appends.slice(2).flatMap((append) => append.map(({ batch }) => batches.indexOf(batch)))
   assert.deepEqual([routedAgain, results], [expected.routedAgain, expected.results])
+})
+
+it("the bytes of a batch that may be deferred stay valid after its lane has copied them", () => {
+  const [lane, batch] = [recordingLane(true), bufferPool.allocate(100_000)]
+  routerOf(() => lane).append([{ ...pending(0), batch }], () => undefined)
+  bufferPool.release(batch)
+  lane.appends[0][0].noteCopied()
+  bufferPool.checkNotReleased(batch)
+  lane.appends[0][0].resolve({ ...DECLINED, result: "accepted" })
+  assert.throws(() => bufferPool.retain(batch), /after its last release/)
 })

@@ -1,8 +1,10 @@
-// Goal: behind a lost batch nothing of its producer is taken until it comes again, and no longer.
-import { assert, describe, it } from "vitest"
+// Goal: a producer's batches are refused behind its lost batch, but only until that batch is retried.
+import { assert, beforeEach, describe, it } from "vitest"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { LostBatches } from "#core/produce/retries/lost-batches.ts"
+import { producerOf } from "../log/features/transactions/transaction-driver.ts"
 import { produceLimits } from "#core/produce/limits.ts"
-import { commitOf, stateWithTopic, idempotent, runOf, settle, TOPIC } from "../log/log-builders.ts"
+import { batchOf, commitOf, idempotent, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
 
 const batch = (
   producerId: number,
@@ -16,30 +18,28 @@ const batch = (
 })
 
 describe("lost batches", () => {
-  it("hold back what comes behind them, until they come again", () => {
-    const state = stateWithTopic()
-    const lost = new LostBatches()
+  let state: LogState
+  let lost: LostBatches
+  beforeEach(() => void ([state, lost] = [stateWithTopic(), new LostBatches()]))
+
+  it("block their producer's later batches until they are retried", () => {
     lost.add(batch(7, 4), 0)
     lost.add(batch(7, 0), 0)
     lost.add(batch(7, 2), 0)
     for (const sequence of [1, 2, 4, 9]) assert.isTrue(lost.isBehindLost(batch(7, sequence), state, 0), `${sequence}`)
     assert.isFalse(lost.isBehindLost(batch(8, 3), state, 0), "another producer")
     assert.isFalse(lost.isBehindLost(batch(7, 3, 1), state, 0), "another partition")
-    assert.isFalse(lost.isBehindLost(batch(7, 0), state, 0), "the lost one again")
-    assert.isFalse(lost.isBehindLost(batch(7, 1), state, 0), "and then those behind it")
+    assert.isFalse(lost.isBehindLost(batch(7, 0), state, 0), "the retry of the lost batch")
+    assert.isFalse(lost.isBehindLost(batch(7, 1), state, 0), "a later batch after the retry")
   })
 
-  it("are not forgotten for an older batch that comes again", () => {
-    const state = stateWithTopic()
-    const lost = new LostBatches()
+  it("are not forgotten when an earlier batch is retried", () => {
     lost.add(batch(7, 4), 0)
     assert.isFalse(lost.isBehindLost(batch(7, 1), state, 0))
     assert.isTrue(lost.isBehindLost(batch(7, 5), state, 0))
   })
 
-  it("are forgotten when the log has them after all, or the producer begins a new epoch", () => {
-    const state = stateWithTopic()
-    const lost = new LostBatches()
+  it("are forgotten when they appear in the log, or their producer starts a new epoch", () => {
     lost.add(batch(7, 0), 0)
     settle(state, [commitOf(1, [runOf([idempotent(7, 0, 0)])])])
     assert.isFalse(lost.isBehindLost(batch(7, 1), state, 0), "it was accepted elsewhere")
@@ -47,41 +47,47 @@ describe("lost batches", () => {
     assert.isFalse(lost.isBehindLost(batch(9, 8, 0, 1), state, 0))
   })
 
-  it("hold back what comes behind them also where the partition knows the producer: out of order may be fatal to it", () => {
-    const state = stateWithTopic()
+  it("block later batches even if the partition knows the producer, because a sequence error may be fatal", () => {
     settle(state, [commitOf(1, [runOf([idempotent(7, 0, 0)])])])
-    const lost = new LostBatches()
     lost.add(batch(7, 1), 0)
     lost.add(batch(7, 2), 0)
     assert.isTrue(lost.isBehindLost(batch(7, 3), state, 0))
     settle(state, [commitOf(2, [runOf([idempotent(7, 0, 1)])])])
-    assert.isTrue(lost.isBehindLost(batch(7, 3), state, 0), "the second lost one is not there yet")
+    assert.isTrue(lost.isBehindLost(batch(7, 3), state, 0), "the log lacks the second lost batch")
     assert.isFalse(lost.isBehindLost(batch(7, 2), state, 0))
-    assert.isFalse(lost.isBehindLost(batch(7, 3), state, 0), "behind it, in order")
+    assert.isFalse(lost.isBehindLost(batch(7, 3), state, 0), "the next batch after the retry")
   })
 
-  it("are given up when they have not come again for long", () => {
-    const state = stateWithTopic()
-    const lost = new LostBatches()
+  it("expire if they are not retried in time", () => {
     lost.add(batch(7, 1), 1_000)
     assert.isTrue(lost.isBehindLost(batch(7, 3), state, 1_000 + produceLimits.lostBatchHeldMs - 1))
     assert.isFalse(lost.isBehindLost(batch(7, 3), state, 1_000 + produceLimits.lostBatchHeldMs))
   })
 
-  it("go by sequences that wrap", () => {
-    const state = stateWithTopic()
-    const lost = new LostBatches()
+  it("are ordered correctly when sequences wrap around", () => {
     lost.add(batch(7, 0x7fffffff), 0)
     assert.isTrue(lost.isBehindLost(batch(7, 0), state, 0))
     assert.isFalse(lost.isBehindLost(batch(7, 0x7fffff00), state, 0), "an earlier one")
   })
 
-  it("are remembered up to a bound, the first go first", () => {
-    const state = stateWithTopic()
-    const lost = new LostBatches()
+  it("are remembered up to a limit, and the oldest is evicted first", () => {
     for (let producer = 0; producer <= produceLimits.lostBatchesRemembered; producer += 1)
       lost.add(batch(producer, 0), 0)
     assert.isFalse(lost.isBehindLost(batch(0, 1), state, 0))
     assert.isTrue(lost.isBehindLost(batch(1, 1), state, 0))
   })
+})
+
+it("stops holding back the batches behind a lost one when their producer is fenced", () => {
+  const producer = producerOf(1)
+  const { identity, state } = producer
+  const transaction = { kind: "records", addsPartition: false, seenSeq: state.seq } as const
+  const batchAt = (baseSequence: number) => {
+    return { topicId: TOPIC, partition: 0, summary: batchOf({ ...identity, baseSequence, transaction }) }
+  }
+  const lost = new LostBatches()
+  lost.add(batchAt(0), 0)
+  assert.isTrue(lost.isBehindLost(batchAt(1), state, 1))
+  producer.init()
+  assert.isFalse(lost.isBehindLost(batchAt(1), state, 1))
 })

@@ -58,12 +58,12 @@ it.effect("a failed barrier refuses the batch, and its producer's next batch", (
 
 it.effect("once the topic has a record, a batch needs no barrier, but stays behind the delayed ones", () =>
   Effect.gen(function* () {
-    const { append, end, partition, barriers, written, settle, commits } = yield* start
+    const { append, end, partition, barriers, write, commits } = yield* start
     append(pending(0, "create", 7, 0))
     partition.highWatermark = 1
     append(pending(0, "create", 7, 1))
     yield* end(0)
-    yield* Effect.andThen(written(0), settle)
+    yield* write(0)
     const sequences = commits[0]!.command.runs[0]!.batches.map(({ baseSequence }) => baseSequence)
     assert.deepEqual(sequences, [0, 1])
     assert.lengthOf(barriers, 1)
@@ -72,11 +72,11 @@ it.effect("once the topic has a record, a batch needs no barrier, but stays behi
 
 it.effect("another topic of the same request does not wait", () =>
   Effect.gen(function* () {
-    const { append, settle, written, commits } = yield* start
+    const { append, settle, write, commits } = yield* start
     const other = "b".repeat(32)
     append(pending(0), { ...pending(0), topicId: other })
     yield* settle
-    yield* Effect.andThen(written(0), settle)
+    yield* write(0)
     const topicIds = commits[0]!.command.runs.map(({ topicId }) => topicId)
     assert.deepEqual(topicIds, [other])
   })
@@ -120,13 +120,13 @@ it.effect("a batch of a purged topic reaches no bucket", () =>
 
 it.effect("a renewed lease also releases the batches that arrived during its barrier", () =>
   Effect.gen(function* () {
-    const { append, end, lease, partition, barriers, written, settle, commits } = yield* start
+    const { append, end, lease, partition, barriers, write, commits } = yield* start
     partition.highWatermark = 1
     lease.isValid = () => false
     for (const sequence of [0, 1]) append(pending(0, "create", 7, sequence))
     lease.isValid = () => true
     yield* end(0)
-    yield* Effect.andThen(written(0), settle)
+    yield* write(0)
     assert.lengthOf(commits[0]!.command.runs[0]!.batches, 2)
     assert.lengthOf(barriers, 1)
   })

@@ -1,6 +1,6 @@
 /**
- * Goal: a principal with very many producers harms only itself, and for a time only.
- * Method: admission, sequencer and log state together, with ids that nobody has asked for.
+ * Goal: a principal with too many producers harms only itself, and only temporarily.
+ * Method: the admission, the sequencer and the log state run together. The producers invent their ids.
  */
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
@@ -10,7 +10,7 @@ import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoi
 import { decide } from "#core/log/sequencer/decide.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { makeProducerAdmission } from "#core/produce/admission/producer-limit.ts"
+import { makeProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { ownerOf } from "#core/security/producer-owner.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
@@ -39,7 +39,7 @@ it("refuses only new producers, and only those of the principal at its limit", (
   assert.include(world.send(STEADY, [{ id: 2 }]), { appended: 1 })
 })
 
-it("makes room by forgetting that principal's silent producers, not before their retries are over", () => {
+it("makes room by expiring that principal's idle producers, but only once they can no longer retry", () => {
   const world = filled()
   world.pass(producerEarlyExpirationMs)
   assert.strictEqual(world.countOf(LEAKY), 10)
@@ -59,7 +59,7 @@ it("lets no batch overtake a refused one when there is room again", () => {
   assert.include(world.send(LEAKY, [{ id: 200 }, { id: 200, sequence: 1 }]), { appended: 2 })
 })
 
-it("evicts from a full partition the producers of who filled it", () => {
+it("evicts from a full partition the producers of the principal that filled it", () => {
   const world = new ProducerWorld()
   world.send(STEADY, [{ id: 1 }])
   world.send(ANONYMOUS, [{ id: 2 }])
@@ -80,7 +80,7 @@ it("limits anonymous clients by an override only", () => {
   assert.deepStrictEqual(refused, [1, 1, 0])
 })
 
-it("counts the same after a checkpoint, and nothing of a deleted topic", () => {
+it("keeps its counts across a checkpoint, and drops a deleted topic's producers", () => {
   const { state } = filled()
   const restored = createLogState(0)
   restoreLogState(restored, encodeCheckpoint(state))
@@ -100,18 +100,18 @@ it("writes no owner while older agents may read the log", () => {
   assert.throws(() => checkLevel(2, decide(world.state, [owned], { nowMs: NOW_MS }).effects), /needs format level 3/)
 })
 
-it("knows a principal by the same number in every version", () => {
+it("identifies a principal by the same number in every version", () => {
   assert.strictEqual(ownerOf(LEAKY), 0x41482d2fbfe1)
 })
 
-it("says what is wrong with overrides", () => {
+it("explains why an override is invalid", () => {
   for (const value of ["leaky:5", "User:leaky", "User:a:-1", "User:a:5,User:b:6"]) {
     const problem = brokerConfigsProblem(new Map([[OVERRIDES, value]]), { scope: "cluster", formatLevel: 3 })
     assert.include(problem, "is not User:NAME:COUNT")
   }
 })
 
-it.effect("asks for an entry where all writers are refused, so that the log's time goes on", () =>
+it.effect("appends an entry while all producers are refused, so that the log's time advances", () =>
   Effect.gen(function* () {
     const { state } = filled()
     let submitted = 0

@@ -1,16 +1,16 @@
 /**
- * Goal: a PUT budget lets through what it promises and no more, at any pace. Method: a clock of the test's own; paces by
- * hand, then random ones against the bound that the header promises; then the buffer that has one.
+ * Goal: a PUT budget allows the rate that it promises, and no more. Method: the tests pass in the time. They try fixed
+ * and random loads on the budget alone, and then a segment buffer that has a budget.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { PutBudget } from "#core/produce/put-budget.ts"
+import { PutBudget } from "#core/produce/flush-policy.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { BATCH, pending, setUp } from "./buffer-world.ts"
 
 describe("a PUT budget", () => {
-  it("of nothing bounds nothing", () => {
+  it("of 0 sets no limit", () => {
     const budget = new PutBudget(0)
     for (let index = 0; index < 1_000; index++) {
       assert.strictEqual(budget.waitMs(0), 0)
@@ -18,7 +18,7 @@ describe("a PUT budget", () => {
     }
   })
 
-  it("has a second's worth saved up at first, and never more", () => {
+  it("starts with the tokens of one second, and never saves more", () => {
     for (const idleMs of [0, 3_600_000]) {
       const budget = new PutBudget(4)
       for (let index = 0; index < 4; index++) {
@@ -31,7 +31,7 @@ describe("a PUT budget", () => {
     }
   })
 
-  it("says when the next token is there in whole milliseconds, and keeps its word", () => {
+  it("returns a wait in whole milliseconds, after which a token is available", () => {
     for (const perSecond of [1, 3, 7, 40, 9_999]) {
       const budget = new PutBudget(perSecond)
       let nowMs = 0
@@ -51,14 +51,14 @@ describe("a PUT budget", () => {
     assert.strictEqual(budget.waitMs(0), 500)
   })
 
-  it("does not mind a clock that stands still or goes back", () => {
+  it("tolerates a clock that stands still or goes back", () => {
     const budget = new PutBudget(1)
     budget.take(1_000)
     assert.strictEqual(budget.waitMs(500), 1_000)
     assert.strictEqual(budget.waitMs(1_500), 0)
   })
 
-  it("lets through at most its rate and what was saved, at any pace", () => {
+  it("allows at most its rate plus the saved tokens, under any load", () => {
     const random = pseudoRandom(7)
     for (let run = 0; run < 200; run++) {
       const perSecond = 1 + Math.floor(random() * 50)
@@ -103,7 +103,7 @@ describe("a segment buffer with a PUT budget", () => {
         }
       })
       yield* writeAll
-      assert.isAtLeast(writes.length, 7, "four that were saved up, and what became free meanwhile")
+      assert.isAtLeast(writes.length, 7, "four tokens were saved, and more have accrued since")
       assert.isAtMost(writes.length, 8)
       const before = writes.length
       yield* writeAll
@@ -116,7 +116,7 @@ describe("a segment buffer with a PUT budget", () => {
     })
   )
 
-  it.effect("does not keep full segments to the PUT budget", () =>
+  it.effect("does not delay full segments", () =>
     Effect.gen(function* () {
       const { append, writes, settle } = yield* setUp({
         segmentBytes: 2 * BATCH.length,
@@ -131,9 +131,9 @@ describe("a segment buffer with a PUT budget", () => {
       assert.strictEqual(writes.length, 5)
       append(pending(0))
       yield* TestClock.adjust(999)
-      assert.strictEqual(writes.length, 5, "they took the tokens all the same")
+      assert.strictEqual(writes.length, 5, "the full segments have used the tokens")
       yield* TestClock.adjust(1)
-      assert.strictEqual(writes.length, 6, "and left no debt")
+      assert.strictEqual(writes.length, 6, "they have left no debt")
     })
   )
 })

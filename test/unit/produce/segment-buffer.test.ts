@@ -1,165 +1,154 @@
-// Goal: when segments close, in which order they are committed, and which answer each batch gets.
-// Method: a store and a log whose answers the test gives, on the test clock.
+// Goal: segments close at the right time and are committed in order, and each batch gets its own outcome.
+// Method: a segment buffer runs on the test clock, with a store and a log whose responses the test provides.
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Logger } from "effect"
 import { TestClock } from "effect/testing"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { CommitLogError } from "#core/log/commit-log.ts"
+import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { limits } from "#core/model/limits.ts"
-import { QuorumNotReached } from "#core/ports/segment-store.ts"
-import { BATCH, pending, quorumNotReached, setUp } from "./buffer-world.ts"
+import { BATCH, offsetsOf, pending, quorumNotReached, setUp } from "./buffer-world.ts"
 import { collectGarbage } from "../../support/collect-garbage.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { idempotent } from "../log/log-builders.ts"
 import { watchBuffers } from "../../support/watch-buffers.ts"
 
-describe("SegmentBuffer", () => {
-  it.effect("writes at once when idle, and gathers for the flush interval when busy", () =>
+const ofProducer = (producerId: number, baseSequence?: number) => pending(0, "create", producerId, baseSequence)
+const resultsOf = ({ value }) => value?.map((outcome) => outcome.result ?? outcome.outcome ?? outcome._tag)
+
+describe("a segment", () => {
+  it.effect("is written at once by an idle agent, and after the flush interval by a busy one", () =>
     Effect.gen(function* () {
-      const { append, writes, settle } = yield* setUp({ flushIntervalMs: 250 })
+      const { send, append, writes } = yield* setUp({ flushIntervalMs: 250 })
       yield* TestClock.adjust(10_000)
-      append(pending(0))
-      yield* settle
-      assert.strictEqual(writes.length, 1)
+      yield* send(pending(0))
+      assert.lengthOf(writes, 1)
       append(pending(0))
       append(pending(1))
       yield* TestClock.adjust(249)
-      assert.strictEqual(writes.length, 1)
+      assert.lengthOf(writes, 1)
       yield* TestClock.adjust(1)
-      assert.strictEqual(writes.length, 2)
+      assert.lengthOf(writes, 2)
       assert.isAbove(writes[1]!.bytes, 2 * BATCH.length)
     })
   )
 
   it.effect("waits no longer than the interval when the clock is set back", () =>
     Effect.gen(function* () {
-      const { append, writes, settle } = yield* setUp({ flushIntervalMs: 250 })
+      const { send, writes, settle } = yield* setUp({ flushIntervalMs: 250 })
       yield* TestClock.setTime(10_000_000)
-      append(pending(0))
-      yield* settle
-      assert.strictEqual(writes.length, 1)
+      yield* send(pending(0))
+      assert.lengthOf(writes, 1)
       yield* TestClock.setTime(1_000_000)
-      append(pending(0))
-      yield* settle
-      yield* TestClock.adjust(250)
-      yield* settle
-      assert.strictEqual(writes.length, 2)
+      yield* Effect.all([send(pending(0)), TestClock.adjust(250), settle])
+      assert.lengthOf(writes, 2)
     })
   )
 
-  it.effect("does not wait for the interval when the segment is full", () =>
+  it.effect("does not wait for the interval when it is full", () =>
     Effect.gen(function* () {
-      const { append, writes, settle } = yield* setUp({ segmentBytes: 3 * BATCH.length, flushIntervalMs: 250 })
-      yield* TestClock.adjust(10_000)
-      append(pending(0))
-      yield* settle
-      append(pending(0), pending(1))
-      yield* settle
-      assert.strictEqual(writes.length, 1)
-      append(pending(2))
-      yield* settle
-      assert.strictEqual(writes.length, 2)
+      const { send, writes } = yield* setUp({ segmentBytes: 3 * BATCH.length, flushIntervalMs: 250 })
+      yield* Effect.all([TestClock.adjust(10_000), send(pending(0)), send(pending(0), pending(1))])
+      assert.lengthOf(writes, 1)
+      yield* send(pending(2))
+      assert.lengthOf(writes, 2)
     })
   )
 
-  it.effect("gives the batches behind a stale transactional batch a retriable error, until that batch is retried", () =>
+  it.effect("waits while the maximum number of segments is in flight", () =>
     Effect.gen(function* () {
-      const results = ["staleTransaction", "outOfOrderSequence"] as const
-      const { append, commits, settle, written } = yield* setUp({ flushIntervalMs: 0, results })
-      const transaction = { kind: "records", seenSeq: 1, addsPartition: false } as const
-      const batchAt = (sequence: number) => ({ ...pending(0), summary: { ...idempotent(7, 0, sequence), transaction } })
-      const inFlight = []
-      for (const sequence of [0, 1]) {
-        inFlight.push(append(batchAt(sequence)))
-        yield* settle
-        yield* written(sequence)
-        yield* settle
-      }
-      for (const { done } of commits) yield* Deferred.succeed(done, undefined)
-      yield* settle
-      assert.include(inFlight[0]!.value![0], { result: "staleTransaction" })
-      for (const { value } of [inFlight[1]!, append(batchAt(2))]) assert.instanceOf(value![0], CommitLogError)
-      assert.isUndefined(append(batchAt(0), batchAt(1)).value, "the retries join a segment")
+      const { send, writes, write, commit } = yield* setUp({ flushIntervalMs: 0, segmentsInFlight: 2 })
+      for (let index = 0; index < 5; index++) yield* send(pending(index))
+      assert.lengthOf(writes, 2)
+      yield* write(0)
+      assert.lengthOf(writes, 2, "a segment is in flight until its commit has a result")
+      yield* commit(0)
+      assert.lengthOf(writes, 3)
+      assert.isAbove(writes[2]!.bytes, 3 * BATCH.length, "the waiting batches share the next segment")
     })
   )
 
-  it.effect("keeps at most so many segments in flight", () =>
+  it.effect("closes at its size limit, even while no segment can be written", () =>
     Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0, segmentsInFlight: 2 })
-      for (let index = 0; index < 5; index++) {
-        append(pending(index))
-        yield* settle
-      }
-      assert.strictEqual(writes.length, 2)
-      yield* written(0)
-      yield* settle
-      assert.strictEqual(writes.length, 2, "it is in flight until its commit is settled")
-      yield* Deferred.succeed(commits[0]!.done, undefined)
-      yield* settle
-      assert.strictEqual(writes.length, 3)
-      assert.isAbove(writes[2]!.bytes, 3 * BATCH.length, "what came meanwhile shares the next segment")
+      const options = { segmentBytes: 2 * BATCH.length, flushIntervalMs: 0, segmentsInFlight: 1 }
+      const { send, append, writes, commits, write, commit } = yield* setUp(options)
+      yield* send(pending(0))
+      for (let index = 0; index < 7; index++) append(pending(0))
+      for (let index = 0; index < 4; index++) yield* Effect.all([write(index), commit(index)])
+      const batchCounts = commits.map(({ command }) => command.runs[0]!.batches.length)
+      assert.deepStrictEqual([batchCounts, writes.length], [[1, 2, 2, 2], 5])
     })
   )
 
-  it.effect("commits in the order of sealing, whichever is written first", () =>
+  it.effect("closes when a topic changes its timestamp type, and the batches keep their order", () =>
     Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      append(pending(0))
-      yield* settle
-      append(pending(0))
-      yield* settle
-      yield* written(1)
-      yield* settle
-      assert.strictEqual(commits.length, 0)
-      yield* written(0)
-      yield* settle
-      assert.deepStrictEqual(
-        commits.map(({ command }) => command.segmentId),
-        writes.map(({ segmentId }) => segmentId)
-      )
+      const { send, writes, commits, write, commit } = yield* setUp({ flushIntervalMs: 0 })
+      const outcome = yield* send(pending(0, "create"), pending(0, "append"), pending(1))
+      assert.lengthOf(writes, 2)
+      yield* Effect.all([write(0), write(1), commit(0), commit(1)])
+      const types = commits.map(({ command }) => command.runs.map((run) => run.timestampType))
+      assert.deepStrictEqual(types, [["create"], ["append", "create"]])
+      assert.lengthOf(outcome.value!, 3)
     })
   )
 
-  it.effect("gives each append the answers of its own batches, in its own order", () =>
+  it.effect("is committed in the order of sealing, even if a later one is written first", () =>
     Effect.gen(function* () {
-      const { append, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const first = append(pending(7), pending(3))
-      const second = append(pending(3))
-      yield* settle
-      yield* written(0)
-      yield* settle
+      const { send, writes, committedIds, write } = yield* setUp({ flushIntervalMs: 0 })
+      yield* Effect.all([send(pending(0)), send(pending(0)), write(1)])
+      assert.isEmpty(committedIds())
+      yield* write(0)
+      assert.deepStrictEqual(committedIds(), [writes[0]!.segmentId, writes[1]!.segmentId])
+    })
+  )
+
+  it.effect("gives each append the results of its own batches, in the append's order", () =>
+    Effect.gen(function* () {
+      const { append, settle, write, commit } = yield* setUp({ flushIntervalMs: 0 })
+      const [first, second] = [append(pending(7), pending(3)), append(pending(3))]
+      yield* Effect.all([settle, write(0)])
       assert.isUndefined(first.value)
-      yield* Deferred.succeed(commits[0]!.done, undefined)
-      yield* settle
-      // Sorted by partition: 3 (first), 3 (second), 7 (first).
-      const offsets = (outcome: typeof first) =>
-        outcome.value!.map((each) => ("baseOffset" in each ? each.baseOffset : each))
-      assert.deepStrictEqual(offsets(first), [2, 0])
-      assert.deepStrictEqual(offsets(second), [1])
+      yield* commit(0)
+      // The segment is sorted by partition: 3 (first), 3 (second), 7 (first).
+      assert.deepStrictEqual([first, second].map(offsetsOf), [[2, 0], [1]])
     })
   )
+})
 
-  it.effect("never commits a segment without quorum, fails its batches, and goes on with the next", () =>
+describe("a segment that fails", () => {
+  it.effect("is never committed, and does not affect the next segment", () =>
     Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const lost = append(pending(0))
-      yield* settle
-      const kept = append(pending(0))
-      yield* settle
-      yield* written(1)
-      const error = new QuorumNotReached({ segmentId: writes[0]!.segmentId, needed: 2, acked: [], failures: [] })
-      yield* Deferred.fail(writes[0]!.done, error)
-      yield* settle
-      assert.deepStrictEqual(lost.value, [error])
-      assert.strictEqual(commits.length, 1)
-      assert.strictEqual(commits[0]!.command.segmentId, writes[1]!.segmentId)
-      yield* Deferred.succeed(commits[0]!.done, undefined)
-      yield* settle
-      assert.strictEqual(kept.value!.length, 1)
+      const { send, writes, committedIds, write, fail, commit } = yield* setUp({ flushIntervalMs: 0 })
+      const [lost, kept] = [yield* send(pending(0)), yield* send(pending(0))]
+      yield* Effect.all([write(1), fail(0)])
+      assert.deepStrictEqual([resultsOf(lost), committedIds()], [["QuorumNotReached"], [writes[1]!.segmentId]])
+      yield* commit(0)
+      assert.deepStrictEqual(resultsOf(kept), ["accepted"])
     })
   )
 
-  it.effect("does not remember segments that failed, however long an outage lasts", () =>
+  it.effect("gives its batches the error of a commit whose outcome is unknown", () =>
+    Effect.gen(function* () {
+      const { send, commits, settle, write } = yield* setUp({ flushIntervalMs: 0 })
+      const [outcome] = yield* Effect.all([send(pending(0)), write(0)])
+      const error = unavailable("indefinite", "test")
+      yield* Effect.all([Deferred.fail(commits[0]!.done, error), settle])
+      assert.deepStrictEqual(outcome.value, [error])
+    })
+  )
+
+  it.effect("returns its error at once, but counts as in flight while an earlier segment hangs", () =>
+    Effect.gen(function* () {
+      const { send, writes, write, fail } = yield* setUp({ flushIntervalMs: 0, segmentsInFlight: 2 })
+      const [, failed] = yield* Effect.all([send(pending(0)), send(pending(0)), fail(1)])
+      assert.isDefined(failed.value)
+      yield* send(pending(0))
+      assert.lengthOf(writes, 2)
+      yield* write(0)
+      assert.lengthOf(writes, 3)
+    })
+  )
+
+  it.effect("leaves no memory behind, however long an outage lasts", () =>
     Effect.gen(function* () {
       const { append, writes, settle } = yield* setUp({ flushIntervalMs: 0 })
       const fail = Effect.fnUntraced(function* (count: number) {
@@ -179,266 +168,118 @@ describe("SegmentBuffer", () => {
     }).pipe(Effect.provide(Logger.layer([])))
   )
 
-  it.effect("logs failed segments once a while, and how many it skipped", () => {
+  it.effect("is logged at a limited rate, with the number of suppressed events", () => {
     const logs = new LogCollector()
     return Effect.gen(function* () {
-      const { append, writes, settle } = yield* setUp({ flushIntervalMs: 0 })
-      const lose = Effect.fnUntraced(function* () {
-        append(pending(0))
-        yield* settle
-        const { segmentId, done } = writes.at(-1)!
-        yield* Deferred.fail(done, new QuorumNotReached({ segmentId, needed: 2, acked: [], failures: [] }))
-        yield* settle
-      })
-      for (let index = 0; index < 4; index++) yield* lose()
-      assert.strictEqual(logs.entries.length, 1)
-      yield* TestClock.adjust(limits.segmentFailureLogMs)
-      yield* lose()
-      assert.strictEqual(logs.entries.length, 2)
+      const { send, fail } = yield* setUp({ flushIntervalMs: 0 })
+      for (let index = 0; index < 4; index++) yield* Effect.all([send(pending(0)), fail(index)])
+      assert.lengthOf(logs.entries, 1)
+      yield* Effect.all([TestClock.adjust(limits.segmentFailureLogMs), send(pending(0)), fail(4)])
+      assert.lengthOf(logs.entries, 2)
       assert.deepInclude(logs.entries[1]!.fields, { othersSinceLast: 3 })
     }).pipe(Effect.provide(logs.layer))
   })
 
-  for (const [result, message] of [
-    ["tooLate", "produce.segment_too_old"],
-    ["clockAhead", "produce.segment_from_future"]
-  ] as const) {
-    it.effect(`logs what may be wrong when a segment is refused: ${result}`, () => {
-      const logs = new LogCollector()
-      return Effect.gen(function* () {
-        const { append, commits, settle, written } = yield* setUp({ flushIntervalMs: 0, result })
-        const refused = append(pending(0))
-        yield* settle
-        yield* written(0)
-        yield* settle
-        yield* Deferred.succeed(commits[0]!.done, undefined)
-        yield* settle
-        assert.deepInclude(refused.value![0], { result })
-        assert.strictEqual(logs.entries.length, 1)
-        assert.strictEqual(logs.entries[0]!.event, message)
-      }).pipe(Effect.provide(logs.layer))
-    })
-  }
+  it.effect.each([
+    { result: "tooLate", event: "produce.segment_too_old" },
+    { result: "clockAhead", event: "produce.segment_from_future" }
+  ] as const)("is logged as $event if the sequencer refuses it as $result", ({ result, event }) => {
+    const logs = new LogCollector()
+    return Effect.gen(function* () {
+      const { send, write, commit } = yield* setUp({ flushIntervalMs: 0, result })
+      const [refused] = yield* Effect.all([send(pending(0)), write(0), commit(0)])
+      assert.deepStrictEqual([resultsOf(refused), logs.entries.map((entry) => entry.event)], [[result], [event]])
+    }).pipe(Effect.provide(logs.layer))
+  })
+})
 
-  it.effect("loses what a producer handed in behind a refused segment as well, where it is not committed yet", () =>
+describe("a producer's batch gets a retriable error", () => {
+  it.effect("behind a stale transactional batch, until that batch is retried", () =>
     Effect.gen(function* () {
-      const { append, commits, settle, written } = yield* setUp({ flushIntervalMs: 0, result: "tooLate" })
-      append(pending(0, "create", 7))
-      yield* settle
-      const behind = append(pending(0, "create", 7))
-      yield* settle
-      yield* written(0)
-      yield* settle
-      yield* Deferred.succeed(commits[0]!.done, undefined)
-      yield* settle
-      yield* written(1)
-      yield* settle
-      assert.strictEqual(commits.length, 1)
-      assert.instanceOf(behind.value![0], CommitLogError)
-    })
-  )
-
-  it.effect("takes nothing behind a batch that was refused for now, until that one is sent again", () =>
-    Effect.gen(function* () {
-      const { append, refuse } = yield* setUp({})
-      refuse({ ...pending(0, "create", 7), summary: idempotent(7, 0, 0) })
-      const behind = { ...pending(0, "create", 7), summary: idempotent(7, 0, 1) }
-      assert.instanceOf(append(behind).value![0], CommitLogError)
-      assert.isUndefined(append({ ...pending(0, "create", 7), summary: idempotent(7, 0, 0) }).value)
-      assert.isUndefined(append(behind).value, "it is taken now")
-    })
-  )
-
-  it.effect("loses what a producer handed in behind a lost batch as well, and nobody else's", () =>
-    Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0, segmentsInFlight: 3 })
-      const lost = append(pending(0, "create", 7))
-      yield* settle
-      const sameProducer = append(pending(0, "create", 7))
-      yield* settle
-      const otherProducer = append(pending(0, "create", 8))
-      yield* settle
-      const stillOpen = append(pending(0, "create", 7))
-      yield* written(1)
-      yield* written(2)
-      yield* Deferred.fail(
-        writes[0]!.done,
-        new QuorumNotReached({ segmentId: writes[0]!.segmentId, needed: 2, acked: [], failures: [] })
-      )
-      yield* settle
-      assert.strictEqual(lost.value!.length, 1)
-      for (const outcome of [sameProducer, stillOpen]) {
-        const error = outcome.value![0]!
-        assert.instanceOf(error, CommitLogError)
-        assert.strictEqual(error.outcome, "definite")
-      }
-      assert.deepStrictEqual(
-        commits.map(({ command }) => command.segmentId),
-        [writes[2]!.segmentId]
-      )
-      yield* Deferred.succeed(commits[0]!.done, undefined)
-      const again = append(pending(0, "create", 7))
-      yield* settle
-      assert.isDefined(otherProducer.value)
-      yield* written(3)
-      yield* settle
-      yield* Deferred.succeed(commits[1]!.done, undefined)
-      yield* settle
-      assert.notInstanceOf(again.value![0], CommitLogError, "what comes again is committed")
-    })
-  )
-
-  it.effect("loses what a producer sent before it could hear that an earlier batch was lost", () =>
-    Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      append(pending(0, "create", 7, 0))
-      yield* settle
-      yield* Deferred.fail(
-        writes[0]!.done,
-        new QuorumNotReached({ segmentId: writes[0]!.segmentId, needed: 2, acked: [], failures: [] })
-      )
-      yield* settle
-      const mixed = append(pending(0, "create", 7, 1), pending(0, "create", 8, 0))
-      const late = append(pending(0, "create", 7, 2))
-      assert.instanceOf(late.value![0], CommitLogError)
-      yield* settle
-      yield* written(1)
-      yield* settle
-      yield* Deferred.succeed(commits[0]!.done, undefined)
-      yield* settle
-      assert.instanceOf(mixed.value![0], CommitLogError)
-      assert.notInstanceOf(mixed.value![1], CommitLogError)
-      const again = append(pending(0, "create", 7, 0), pending(0, "create", 7, 1))
-      yield* settle
-      yield* written(2)
-      yield* settle
-      yield* Deferred.succeed(commits[1]!.done, undefined)
-      yield* settle
-      for (const outcome of again.value!) assert.notInstanceOf(outcome, CommitLogError)
-    })
-  )
-
-  it.effect(
-    "loses what is behind once for all: what comes again is not lost with a doomed segment that ends late",
-    () =>
-      Effect.gen(function* () {
-        const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-        append(pending(0, "create", 7, 0))
-        yield* settle
-        const isFailed = append(pending(0, "create", 7, 1))
-        yield* settle
-        yield* Deferred.fail(writes[0]!.done, quorumNotReached(writes[0]!))
-        yield* settle
-        assert.isUndefined(isFailed.value, "its write goes on")
-        const again = append(pending(0, "create", 7, 0), pending(0, "create", 7, 1))
-        yield* settle
-        yield* written(1)
-        yield* settle
-        assert.instanceOf(isFailed.value![0], CommitLogError)
-        yield* written(2)
-        yield* settle
-        assert.strictEqual(commits.length, 1)
-        yield* Deferred.succeed(commits[0]!.done, undefined)
-        yield* settle
-        for (const outcome of again.value!) assert.notInstanceOf(outcome, CommitLogError)
-      })
-  )
-
-  it.effect("loses what is behind a doomed segment at once, though that has not ended", () =>
-    Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      append(pending(0, "create", 7, 0))
-      yield* settle
-      const isFailed = append(pending(0, "create", 7, 1), pending(0, "create", 8, 0))
-      yield* settle
-      const behindFailed = append(pending(0, "create", 8, 1))
-      yield* settle
-      yield* Deferred.fail(writes[0]!.done, quorumNotReached(writes[0]!))
-      yield* settle
-      assert.isUndefined(isFailed.value, "its write goes on")
-      const late = append(pending(0, "create", 8, 2))
-      assert.instanceOf(late.value![0], CommitLogError, "an earlier one of its producer will be lost")
-      yield* written(2)
-      yield* written(1)
-      yield* settle
-      for (const outcome of [...isFailed.value!, ...behindFailed.value!]) assert.instanceOf(outcome, CommitLogError)
-      assert.strictEqual(commits.length, 0)
-    })
-  )
-
-  it.effect("keeps a bounded number of segments behind one that hangs, also where they have failed", () =>
-    Effect.gen(function* () {
-      const { append, writes, settle, written } = yield* setUp({ flushIntervalMs: 0, segmentsInFlight: 2 })
-      append(pending(0))
-      yield* settle
-      const failed = append(pending(0))
-      yield* settle
-      yield* Deferred.fail(writes[1]!.done, quorumNotReached(writes[1]!))
-      yield* settle
-      assert.isDefined(failed.value, "it is answered at once")
-      append(pending(0))
-      yield* settle
-      assert.strictEqual(writes.length, 2)
-      yield* written(0)
-      yield* settle
-      assert.strictEqual(writes.length, 3, "the one in front had its turn")
-    })
-  )
-
-  it.effect("closes a segment at its size, also while none can be written", () =>
-    Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({
-        segmentBytes: 2 * BATCH.length,
-        flushIntervalMs: 0,
-        segmentsInFlight: 1
-      })
-      append(pending(0))
-      yield* settle
-      for (let index = 0; index < 7; index++) append(pending(0))
-      for (let index = 0; index < 4; index++) {
-        yield* written(index)
-        yield* settle
-        yield* Deferred.succeed(commits[index]!.done, undefined)
-        yield* settle
-      }
-      assert.deepStrictEqual(
-        commits.map(({ command }) => command.runs[0]!.batches.length),
-        [1, 2, 2, 2]
-      )
-      assert.strictEqual(writes.length, 5)
-    })
-  )
-
-  it.effect("hands on the error of a commit that was not settled", () =>
-    Effect.gen(function* () {
-      const { append, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const outcome = append(pending(0))
-      yield* settle
-      yield* written(0)
-      yield* settle
-      const error = new CommitLogError({ reason: "Unavailable", outcome: "indefinite", cause: "test" })
-      yield* Deferred.fail(commits[0]!.done, error)
-      yield* settle
-      assert.deepStrictEqual(outcome.value, [error])
-    })
-  )
-
-  it.effect("splits an append whose topic changed its timestamp type, and keeps the order", () =>
-    Effect.gen(function* () {
-      const { append, writes, commits, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const outcome = append(pending(0, "create"), pending(0, "append"), pending(1))
-      yield* settle
-      assert.strictEqual(writes.length, 2)
-      yield* written(0)
-      yield* written(1)
-      yield* settle
+      const results = ["staleTransaction", "outOfOrderSequence"] as const
+      const { send, append, commits, settle, write } = yield* setUp({ flushIntervalMs: 0, results })
+      const transaction = { kind: "records", seenSeq: 1, addsPartition: false } as const
+      const batchAt = (sequence: number) => ({ ...pending(0), summary: { ...idempotent(7, 0, sequence), transaction } })
+      const [stale, , behind] = yield* Effect.all([send(batchAt(0)), write(0), send(batchAt(1)), write(1)])
       for (const { done } of commits) yield* Deferred.succeed(done, undefined)
       yield* settle
-      assert.deepStrictEqual(
-        commits.map(({ command }) => command.runs.map((run) => run.timestampType)),
-        [["create"], ["append", "create"]]
-      )
-      assert.strictEqual(outcome.value!.length, 3)
+      assert.deepEqual([stale, behind, append(batchAt(2))].flatMap(resultsOf), [
+        "staleTransaction",
+        "definite",
+        "definite"
+      ])
+      assert.isUndefined(append(batchAt(0), batchAt(1)).value, "the retries join a segment")
+    })
+  )
+
+  it.effect("behind a segment that the sequencer has refused, if its own segment is not submitted yet", () =>
+    Effect.gen(function* () {
+      const { send, commits, write, commit } = yield* setUp({ flushIntervalMs: 0, result: "tooLate" })
+      const [, behind] = yield* Effect.all([send(ofProducer(7)), send(ofProducer(7)), write(0), commit(0), write(1)])
+      assert.deepStrictEqual([resultsOf(behind), commits.length], [["definite"], 1])
+    })
+  )
+
+  it.effect("behind a batch that the admission has refused, until that batch is retried", () =>
+    Effect.gen(function* () {
+      const { append, markLost } = yield* setUp({})
+      markLost(ofProducer(7, 0))
+      assert.instanceOf(append(ofProducer(7, 1)).value![0], CommitLogError)
+      assert.isUndefined(append(ofProducer(7, 0)).value)
+      assert.isUndefined(append(ofProducer(7, 1)).value, "it joins a segment after the retry")
+    })
+  )
+
+  it.effect("behind a failed segment, while other producers' segments are committed", () =>
+    Effect.gen(function* () {
+      const world = yield* setUp({ flushIntervalMs: 0, segmentsInFlight: 3 })
+      const { send, append, writes, committedIds, write, fail, commit } = world
+      const [lost, sameProducer, otherProducer] = yield* Effect.forEach([7, 7, 8], (id) => send(ofProducer(id)))
+      const stillOpen = append(ofProducer(7))
+      yield* Effect.all([write(1), write(2), fail(0)])
+      assert.deepEqual([lost, sameProducer, stillOpen].flatMap(resultsOf), ["QuorumNotReached", "definite", "definite"])
+      assert.deepStrictEqual(committedIds(), [writes[2]!.segmentId])
+      const [, retry] = yield* Effect.all([commit(0), send(ofProducer(7)), write(3), commit(1)])
+      assert.deepStrictEqual([otherProducer, retry].flatMap(resultsOf), ["accepted", "accepted"])
+    })
+  )
+
+  it.effect("if it arrives after an earlier batch has failed, and before that batch's retry", () =>
+    Effect.gen(function* () {
+      const { send, append, settle, write, fail, commit } = yield* setUp({ flushIntervalMs: 0 })
+      yield* Effect.all([send(ofProducer(7, 0)), fail(0)])
+      const mixed = append(ofProducer(7, 1), ofProducer(8, 0))
+      assert.deepStrictEqual(resultsOf(append(ofProducer(7, 2))), ["definite"])
+      yield* Effect.all([settle, write(1), commit(0)])
+      assert.deepStrictEqual(resultsOf(mixed), ["definite", "accepted"])
+      const [retries] = yield* Effect.all([send(ofProducer(7, 0), ofProducer(7, 1)), write(2), commit(1)])
+      assert.deepStrictEqual(resultsOf(retries), ["accepted", "accepted"])
+    })
+  )
+
+  it.effect("only once, even if the write of its failed segment ends after the retries have arrived", () =>
+    Effect.gen(function* () {
+      const { send, commits, write, fail, commit } = yield* setUp({ flushIntervalMs: 0 })
+      const [, follower] = yield* Effect.all([send(ofProducer(7, 0)), send(ofProducer(7, 1)), fail(0)])
+      assert.isUndefined(follower.value, "its write is still running")
+      const [retries] = yield* Effect.all([send(ofProducer(7, 0), ofProducer(7, 1)), write(1)])
+      assert.deepStrictEqual(resultsOf(follower), ["definite"])
+      yield* Effect.all([write(2), commit(0)])
+      assert.deepStrictEqual([resultsOf(retries), commits.length], [["accepted", "accepted"], 1])
+    })
+  )
+
+  it.effect("at once, if an earlier batch shares a segment with the follower of another producer's lost batch", () =>
+    Effect.gen(function* () {
+      const { send, append, commits, write, fail } = yield* setUp({ flushIntervalMs: 0 })
+      yield* send(ofProducer(7, 0))
+      const shared = yield* send(ofProducer(7, 1), ofProducer(8, 0))
+      const [behindShared] = yield* Effect.all([send(ofProducer(8, 1)), fail(0)])
+      assert.isUndefined(shared.value, "its write is still running")
+      assert.deepStrictEqual(resultsOf(append(ofProducer(8, 2))), ["definite"])
+      yield* Effect.all([write(2), write(1)])
+      assert.deepStrictEqual([shared, behindShared].flatMap(resultsOf), ["definite", "definite", "definite"])
+      assert.isEmpty(commits)
     })
   )
 })
@@ -453,19 +294,20 @@ describe("pooled batches", () => {
     return { frame, batch, allocatedPages: () => allocatedBytes() / PAGE_BYTES }
   }
 
-  it.effect.each(["written", "failed"])("are released by sealing, and their segment when it is %s", (outcome) =>
-    Effect.gen(function* () {
-      const { append, writes, kept, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const { frame, batch, allocatedPages } = allocateBatch()
-      append(batch)
-      bufferPool.release(frame)
-      assert.strictEqual(allocatedPages(), 3)
-      yield* settle
-      assert.strictEqual(allocatedPages(), 1)
-      yield* outcome === "written" ? written(0) : Deferred.fail(writes[0]!.done, quorumNotReached(writes[0]!))
-      yield* settle
-      assert.deepStrictEqual([allocatedPages(), kept.length], [0, outcome === "written" ? 1 : 0])
-    })
+  it.effect.each(["written", "failed"])(
+    "are released when their segment is sealed, whose own buffer is released when it is %s",
+    (outcome) =>
+      Effect.gen(function* () {
+        const { append, kept, settle, write, fail } = yield* setUp({ flushIntervalMs: 0 })
+        const { frame, batch, allocatedPages } = allocateBatch()
+        append(batch)
+        bufferPool.release(frame)
+        assert.strictEqual(allocatedPages(), 3)
+        yield* settle
+        assert.strictEqual(allocatedPages(), 1)
+        yield* outcome === "written" ? write(0) : fail(0)
+        assert.deepStrictEqual([allocatedPages(), kept.length], [0, outcome === "written" ? 1 : 0])
+      })
   )
 
   it.effect("are released when the agent stops, whether their segment is open or being written", () =>

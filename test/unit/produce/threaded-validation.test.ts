@@ -1,30 +1,16 @@
-/**
- * Validating on worker threads changes neither the order of batches nor their verdicts. The tests run the Produce
- * handler with a `Workers` port whose jobs complete or fail when the test says so.
- */
+/** Goal: validating on worker threads changes neither the order of batches nor their verdicts. */
 import { assert, describe, it } from "@effect/vitest"
-import { Clock, Deferred, Effect, Fiber } from "effect"
+import { Effect } from "effect"
 import { onTestFinished } from "vitest"
-import { type AgentServices } from "#core/agent/handler.ts"
-import { produce } from "#core/agent/handlers/00-produce.ts"
-import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
-import { TopicTraffic } from "#core/agent/topic-traffic.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
-import { inlineWorkers, WorkerLost, Workers } from "#core/ports/workers.ts"
 import { produceLimits } from "#core/produce/limits.ts"
-import { ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
-import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type ResponseInput } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_GZIP, CODEC_NONE, CODEC_ZSTD } from "#core/records/codec-id.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { ProduceOrder } from "#core/server/produce-order.ts"
-import { type RequestContext } from "#core/server/reply.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { createTopicOf, NOW_MS, settle, stateWithTopic } from "../log/log-builders.ts"
+import { createTopicOf, NOW_MS, settle } from "../log/log-builders.ts"
+import { setUp } from "./handler-world.ts"
 
 const { NONE, MESSAGE_TOO_LARGE } = errorCodes
 
@@ -37,74 +23,6 @@ const changeLimits = (change: Partial<Record<keyof typeof produceLimits, number>
   Object.assign(produceLimits, { offloadedBatchWorkMin: 1, offloadedRequestWorkMin: 1, validationJobWork: 1 }, change)
   onTestFinished(() => void Object.assign(produceLimits, before))
 }
-
-const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = []) {
-  const state = stateWithTopic()
-  settle(state, [{ ...createTopicOf("events", 2, 8), configs }])
-  const agent = { isAdvertised: true, threadMs: 0 }
-  const appended: Array<SegmentBatch> = []
-  const services = {
-    log: { state, databaseMs: () => NOW_MS },
-    clock: yield* Clock.Clock,
-    cluster: { selfNodeId: 1, isAdvertised: () => agent.isAdvertised, servesPinned: () => false },
-    metrics: { counters: {} },
-    producerAdmission: new ProducerAdmission(state, () => 0),
-    traffic: new TopicTraffic(1, () => true),
-    buffer: {
-      isForwarded: () => false,
-      append: (batches: ReadonlyArray<SegmentBatch>, onResolved: (outcomes: unknown) => void) => {
-        appended.push(...batches)
-        onResolved(batches.map(() => ({ result: "accepted", baseOffset: 0, appendTimeMs: -1 })))
-      },
-      refuse: () => {}
-    }
-  } as unknown as AgentServices
-  const jobs: Array<Deferred.Deferred<void, WorkerLost>> = []
-  const workers: Workers = {
-    start: inlineWorkers.start,
-    run: Effect.fnUntraced(function* (job, input, onBusy) {
-      const output = job.run(input)
-      jobs.push(yield* Deferred.make<void, WorkerLost>())
-      yield* Deferred.await(jobs.at(-1)!)
-      onBusy?.(1)
-      return output
-    })
-  }
-  let order: ProduceOrder | undefined
-  /** Starts a request with one batch for each partition, and returns its error codes or its reason to hang up. */
-  const send = (batches: ReadonlyArray<Buffer>, acks = -1) => {
-    order = new ProduceOrder(order)
-    const countWork = (ms: number) => (agent.threadMs += ms)
-    const context = {
-      apiVersion: 9,
-      order,
-      countWork,
-      park: () => {},
-      client: UNKNOWN_CLIENT,
-      takeBudget: () => () => {}
-    }
-    const partitionData = batches.map((records, index) => ({ index, records }))
-    const request = { acks, transactionalId: null, topicData: [{ name: "events", topicId: UUID_ZERO, partitionData }] }
-    return produce
-      .make(services)(request, context as unknown as RequestContext)
-      .pipe(
-        Effect.map(
-          (reply) =>
-            (reply as ResponseInput<typeof Produce>).responses?.[0]!.partitionResponses.map(
-              ({ errorCode }) => errorCode
-            ) ?? reply
-        ),
-        Effect.provideService(Workers, workers),
-        Effect.forkChild({ startImmediately: true })
-      )
-  }
-  const complete = (index: number) => Effect.andThen(Deferred.succeed(jobs[index]!, undefined), Effect.yieldNow)
-  const lose = (index: number) =>
-    Effect.andThen(Deferred.fail(jobs[index]!, new WorkerLost({ message: "it crashed" })), Effect.yieldNow)
-  const finish = <A>(fiber: Fiber.Fiber<A>) =>
-    Effect.andThen(Effect.forEach([...jobs.keys()], complete), Fiber.join(fiber))
-  return { state, agent, appended, jobs, send, complete, lose, finish }
-})
 
 describe("a produce request", () => {
   it.effect("uses no thread if it is light or has acks=0, and several threads if it is large", () =>

@@ -1,6 +1,6 @@
 /** The request handlers of the simulated source's brokers, one for each API. */
 import { Effect } from "effect"
-import { PRODUCE_BY_NAME } from "#core/client/producer.ts"
+import { PRODUCE_BY_NAME } from "#core/client/produce-request.ts"
 import { FETCH_BY_NAME } from "#core/client/reading/reader-loops.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"

@@ -3,7 +3,7 @@ import { assert, it } from "vitest"
 import { buildBatch, buildEmptyBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { findSwitched } from "#replication/mirror/forward/switched-producers.ts"
-import { ForwardTally } from "#replication/mirror/forward/tally.ts"
+import { ForwardTally } from "#replication/mirror/forward/reports.ts"
 import { DirectProducers, withoutSwitched } from "#replication/mirror/plan/direct-producers.ts"
 import { forwardedFieldsOf } from "#replication/mirror/source/source-producer-ids.ts"
 

@@ -1,6 +1,7 @@
 /** Goal: only the agents of its region copy and read a pinned mirror topic, and a document's placement is checked. */
 import { assert, it } from "vitest"
-import { documentPlacementProblem, foreignReadProblem } from "#replication/mirror/document/mirror-placement.ts"
+import { foreignReadProblem } from "#core/model/topic-placement.ts"
+import { documentPlacementProblem } from "#replication/mirror/document/mirror-placement.ts"
 import { copiersOf } from "#replication/mirror/mirrored-topic.ts"
 import { agentIn } from "../quorum/quorum-world.ts"
 

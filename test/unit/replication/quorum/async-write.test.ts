@@ -4,12 +4,13 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { writeToRegion } from "#core/produce/async-path.ts"
 import { limits } from "#core/model/limits.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { holds, makeAddress, makeWorld, missingBuckets, timed, type World } from "./quorum-world.ts"
 
 const BYTES = Buffer.alloc(1_000, 7)
-const ASYNC = { isAsync: true }
 
 const delay = ({ buckets }: World, ...delaysMs: ReadonlyArray<number>): void =>
   delaysMs.forEach((ms, index) => buckets[index].plan.add({ operation: "put", fault: { kind: "delay", ms } }))
@@ -17,9 +18,12 @@ const delay = ({ buckets }: World, ...delaysMs: ReadonlyArray<number>): void =>
 const fill = ({ buckets }: World, ...indexes: ReadonlyArray<number>) =>
   indexes.map((index) => buckets[index].plan.add({ operation: "put", fault: { kind: "storage-full" } }))
 
-const start = Effect.fnUntraced(function* (world: World, options = ASYNC, bytes: Buffer = BYTES) {
+const write = ({ store }: World, address: SegmentAddress, bytes: Buffer = BYTES) =>
+  Effect.flatMap(Effect.scope, (scope) => writeToRegion({ store, scope }, address, [bytes]))
+
+const start = Effect.fnUntraced(function* (world: World, bytes?: Buffer) {
   const address = yield* makeAddress
-  const fiber = yield* Effect.forkChild(world.store.write(address, [bytes], options), { startImmediately: true })
+  const fiber = yield* Effect.forkChild(write(world, address, bytes), { startImmediately: true })
   return { address, fiber, result: () => fiber.pollUnsafe()?.value }
 })
 
@@ -30,8 +34,8 @@ describe("an async write", () => {
       delay(world, 10, 65, 80)
       const { result, address } = yield* start(world)
       yield* TestClock.adjust(10)
-      assert.deepEqual([result().ackedBuckets, result().atRisk.region], [["b1"], "r1"])
-      assert.deepEqual(yield* timed(result().atRisk.quorum), { exit: Exit.succeed(["b1", "b2"]), tookMs: 55 })
+      assert.deepEqual([result().ackedBuckets, result().atRiskIn], [["b1"], "r1"])
+      assert.deepEqual(yield* timed(result().quorum), { exit: Exit.succeed(["b1", "b2"]), tookMs: 55 })
       assert.isTrue(yield* holds(world.buckets[2], segmentKey(address), BYTES))
     })
   )
@@ -42,7 +46,7 @@ describe("an async write", () => {
         const world = yield* makeWorld(own === "absent" ? { region: "r4", zone: "r4" } : {})
         delay(world, own === "full" ? 1 : 500, 65, 80)
         if (own === "full") fill(world, 0)
-        const { exit, tookMs } = yield* timed(world.store.write(yield* makeAddress, [BYTES], ASYNC))
+        const { exit, tookMs } = yield* timed(write(world, yield* makeAddress))
         assert.deepEqual([exit, tookMs], [Exit.succeed({ ackedBuckets: ["b2", "b3"] }), 80], own)
       }
     })
@@ -52,7 +56,7 @@ describe("an async write", () => {
     Effect.gen(function* () {
       const world = yield* makeWorld()
       fill(world, 0, 2)
-      const { exit } = yield* timed(world.store.write(yield* makeAddress, [BYTES], ASYNC))
+      const { exit } = yield* timed(write(world, yield* makeAddress))
       assert.isTrue(Exit.isFailure(exit))
     })
   )
@@ -63,9 +67,9 @@ describe("an async write", () => {
       delay(world, 100)
       fill(world, 1, 2)
       const address = yield* makeAddress
-      const { exit, tookMs } = yield* timed(world.store.write(address, [BYTES], ASYNC))
+      const { exit, tookMs } = yield* timed(write(world, address))
       assert.deepEqual([exit.value.ackedBuckets, tookMs], [["b1"], 100])
-      assert.isUndefined(yield* exit.value.atRisk.quorum)
+      assert.isUndefined(yield* exit.value.quorum)
       assert.deepEqual(yield* missingBuckets(world, address.segmentId), [])
     })
   )
@@ -75,7 +79,7 @@ describe("an async write", () => {
       const places = ["r1a", "r1b", "r1c", "r2a", "r2b"].map((zone) => ({ region: zone.slice(0, 2), zone }))
       const world = yield* makeWorld({ places, set: { writes: 3, failureDomain: "zone" } })
       delay(world, 5, 10, 200, 65, 65)
-      const { exit, tookMs } = yield* timed(world.store.write(yield* makeAddress, [BYTES], ASYNC))
+      const { exit, tookMs } = yield* timed(write(world, yield* makeAddress))
       assert.deepEqual([exit.value.ackedBuckets, tookMs], [["b1", "b2"], 10])
     })
   )
@@ -92,10 +96,10 @@ describe("an async write", () => {
       fill(world, 1)
       const { allocatedBytes } = bufferPool.counters
       const pooled = bufferPool.allocate(100_000).fill(7)
-      const { result, address } = yield* start(world, ASYNC, pooled)
+      const { result, address } = yield* start(world, pooled)
       yield* TestClock.adjust(10)
       bufferPool.release(pooled)
-      assert.lengthOf((yield* timed(result().atRisk.quorum)).exit.value, 2)
+      assert.lengthOf((yield* timed(result().quorum)).exit.value, 2)
       assert.isTrue(yield* holds(world.buckets[2], segmentKey(address), Buffer.alloc(100_000, 7)))
       assert.strictEqual(bufferPool.counters.allocatedBytes, allocatedBytes)
     })
@@ -115,11 +119,11 @@ describe("async writes whose copies are slow", () => {
       )
       assert.strictEqual(world.status.counters.lateCopiesAbandoned, 0)
       yield* TestClock.adjust(1)
-      assert.notProperty(yield* Fiber.join(writes[2].fiber), "atRisk")
-      assert.lengthOf(yield* writes[0].result().atRisk.quorum, 2)
+      assert.notProperty(yield* Fiber.join(writes[2].fiber), "atRiskIn")
+      assert.lengthOf(yield* writes[0].result().quorum, 2)
       const next = yield* start(world)
       yield* TestClock.adjust(10)
-      assert.property(next.result(), "atRisk")
+      assert.property(next.result(), "atRiskIn")
     })
   )
 

@@ -1,6 +1,6 @@
 /**
- * Goal: copies that go on after their segment was acknowledged hold a bounded number of bytes, and cost nobody a quorum.
- * Method: memory buckets that are late, on the test clock.
+ * Goal: PUTs that continue after their segment's quorum hold a limited number of bytes, and never prevent another quorum.
+ * Method: slow in-memory buckets run on the test clock.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
@@ -23,7 +23,7 @@ describe("late copies", () => {
     })
   )
 
-  it.effect("hold a bounded number of bytes, and what is abandoned for that is recorded", () =>
+  it.effect("hold a bounded number of bytes, and an evicted copy is recorded as missing", () =>
     Effect.gen(function* () {
       const megabytes = Buffer.alloc(8 * 1024 * 1024)
       const stored: ObjectStore["put"] = () => Effect.void
@@ -56,7 +56,7 @@ describe("late copies", () => {
     })
   )
 
-  it.effect("cost no quorum: older copies of acknowledged segments give way", () =>
+  it.effect("are evicted, oldest first, so that a new write reaches its quorum", () =>
     Effect.gen(function* () {
       const megabytes = Buffer.alloc(8 * 1024 * 1024)
       const world = yield* makeWorld()
@@ -80,7 +80,7 @@ describe("late copies", () => {
     })
   )
 
-  it.effect("cost no quorum where one segment alone is larger than they may be together", () =>
+  it.effect("do not prevent a quorum if one segment exceeds their whole limit", () =>
     Effect.gen(function* () {
       const large = Buffer.alloc(limits.lateCopyBytes + 1)
       const world = yield* makeWorld()

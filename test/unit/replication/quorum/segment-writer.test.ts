@@ -1,7 +1,7 @@
 /**
- * Goal: a segment is acknowledged if, and only if, two distinct regions really hold all of it; as fast as the second
- * fastest allows; and what goes on afterwards is bounded and accounted for.
- * Method: memory buckets behind fault plans on a clock that the test moves; the stores behind the faults are inspected.
+ * Goal: a segment is acknowledged as soon as two distinct regions have all of it, and never otherwise. The PUTs that
+ * continue afterwards are limited and counted.
+ * Method: in-memory buckets with fault plans run on the test clock, and the tests inspect their contents.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Clock, Effect, Exit, Fiber, Option, Result } from "effect"
@@ -80,7 +80,7 @@ const second = (values: ReadonlyArray<number>): number => values.toSorted((left,
 
 describe("a write to three regions", () => {
   for (const first of MODES) {
-    it.effect(`with the first bucket ${first} and the others in every state is decided rightly`, () =>
+    it.effect(`has the correct result if the first bucket is ${first}, for every state of the others`, () =>
       Effect.gen(function* () {
         for (const mode2 of MODES) {
           for (const mode3 of MODES) {
@@ -134,7 +134,7 @@ describe("a write to three regions", () => {
     })
   )
 
-  it.effect("says of each bucket why it did not acknowledge", () =>
+  it.effect("lists each bucket's failure in its error", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       world.buckets.forEach((each, index) => setMode(each, (["ok", "full", "hang"] as const)[index]!, index))
@@ -166,7 +166,7 @@ describe("a write to three regions", () => {
     })
   )
 
-  it.effect("of an unknown bucket set fails at once", () =>
+  it.effect("fails at once if its bucket set is unknown", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       const address = { ...(yield* makeAddress), bucketSet: "local" }
@@ -176,8 +176,8 @@ describe("a write to three regions", () => {
   )
 })
 
-describe("an object that is there already", () => {
-  it.effect("is no acknowledgement where this write did not put it", () =>
+describe("an object that already exists", () => {
+  it.effect("is no acknowledgement if this write has not created it", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       const address = yield* makeAddress
@@ -199,7 +199,7 @@ describe("an object that is there already", () => {
     })
   )
 
-  it.effect("is no acknowledgement where its size differs, even after a lost reply", () =>
+  it.effect("is no acknowledgement if its size differs, even after a lost response", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       const address = yield* makeAddress
@@ -214,7 +214,7 @@ describe("an object that is there already", () => {
     })
   )
 
-  it.effect("is an acknowledgement where a reply was lost, the next put finds it there, and its size is right", () =>
+  it.effect("is an acknowledgement if a response was lost, and the retry finds it with the right size", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       const address = yield* makeAddress
@@ -241,7 +241,7 @@ describe("an object that is there already", () => {
       })
   )
 
-  it.effect("is no acknowledgement while its size cannot be asked for", () =>
+  it.effect("is no acknowledgement while its size cannot be read", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       const address = yield* makeAddress
@@ -270,7 +270,7 @@ describe("a bucket that hangs", () => {
     })
   )
 
-  it.effect("costs no latency, fills its slots once, and comes back by itself", () =>
+  it.effect("adds no latency, reaches its limit on PUTs once, and is used again after it recovers", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       const hanging = world.buckets[2]!
@@ -360,7 +360,7 @@ describe("a bucket that hangs", () => {
       })
   )
 
-  it.effect("takes copies as soon as it is back, where interrupted puts hold nothing", () =>
+  it.effect("gets copies as soon as it recovers, if its store releases interrupted PUTs", () =>
     Effect.gen(function* () {
       const megabytes = Buffer.alloc(8 * 1024 * 1024)
       const storeOf = (bucket: string): ObjectStore => ({ ...memory.make({ bucket }), interruptFrees: true })
@@ -384,7 +384,7 @@ describe("a bucket that hangs", () => {
     })
   )
 
-  it.effect("together with another one is still tried: suspicion must not cost the quorum", () =>
+  it.effect("is tried despite its suspension if the quorum needs it", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       for (const each of world.buckets.slice(1)) setMode(each, "full", 0)
@@ -413,7 +413,7 @@ describe("a write", () => {
     })
   )
 
-  it.effect("under way or begun when the layer ends is answered", () =>
+  it.effect("returns even if the layer closes before it or while it runs", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       for (const each of world.buckets) each.plan.add({ operation: "put", fault: { kind: "hang", when: "before" } })
@@ -426,7 +426,7 @@ describe("a write", () => {
     })
   )
 
-  it.effect("to a store with a defect is decided by the others", () =>
+  it.effect("depends only on the other buckets if one store throws", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld({
         places: [{ region: "r1" }, { region: "r2" }],

@@ -1,6 +1,6 @@
 /**
- * Goal: a bucket that is left alone is called in where a write cannot succeed without it, within the bounds of any bucket.
- * Method: memory buckets behind fault plans on a clock that the test moves.
+ * Goal: a suspended bucket is used if a write cannot succeed without it, within the same limits as any bucket.
+ * Method: in-memory buckets with fault plans run on the test clock.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
@@ -21,7 +21,7 @@ const secondSuspended = Effect.gen(function* () {
 })
 
 describe("a bucket that is suspended", () => {
-  it.effect("is called in when another one fails meanwhile, before the write is given up", () =>
+  it.effect("is tried if another bucket fails during the write", () =>
     Effect.gen(function* () {
       const world = yield* secondSuspended
       const [, , third] = world.buckets
@@ -36,7 +36,7 @@ describe("a bucket that is suspended", () => {
     })
   )
 
-  it.effect("counts as skipped once that is sure: the count never goes back", () =>
+  it.effect("counts as skipped only when the write has ended, so the counter never decreases", () =>
     Effect.gen(function* () {
       const world = yield* secondSuspended
       const skips = (name: string) => world.status.counters.buckets[name]!.putSkips
@@ -55,7 +55,7 @@ describe("a bucket that is suspended", () => {
     })
   )
 
-  it.effect("has as many slots as any when many writes call it in at once", () =>
+  it.effect("keeps its limit on PUTs when many writes need it at once", () =>
     Effect.gen(function* () {
       const world = yield* secondSuspended
       const [, second, third] = world.buckets
@@ -75,7 +75,7 @@ describe("a bucket that is suspended", () => {
     })
   )
 
-  it.effect("is not called in once the deadline has passed", () =>
+  it.effect("is not tried once the deadline has passed", () =>
     Effect.gen(function* () {
       const world = yield* secondSuspended
       const [first, , third] = world.buckets

@@ -1,7 +1,6 @@
 /**
- * Goal: an agent knows within seconds whether what it writes gets to enough buckets; with nothing to write, and nothing else
- * to tell it, within a minute, for a few bytes.
- * Method: a quorum over memory buckets behind fault plans, on a clock that the test moves.
+ * Goal: an agent knows within seconds whether its segments reach a quorum. An idle agent knows it within a minute, at the
+ * cost of a few bytes. Method: a quorum of in-memory buckets with fault plans runs on the test clock.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
@@ -82,7 +81,7 @@ describe("a write to a local set", () => {
 })
 
 describe("an agent with nothing to write", () => {
-  it.effect("finds out within a minute that it may not write any more, and soon that it may again", () =>
+  it.effect("detects within a minute that its writes are denied, and soon that they work again", () =>
     Effect.gen(function* () {
       const { world, check } = yield* start
       const allow = forbid(world, 0, 1)
@@ -94,7 +93,7 @@ describe("an agent with nothing to write", () => {
     })
   )
 
-  it.effect("does not mind a bucket that the quorum can do without", () =>
+  it.effect("tolerates the failure of a bucket that the quorum does not need", () =>
     Effect.gen(function* () {
       const { world, check } = yield* start
       forbid(world, 2)
@@ -105,7 +104,7 @@ describe("an agent with nothing to write", () => {
     })
   )
 
-  it.effect("finds a full disk that the quorum can do without, and that there is room again", () =>
+  it.effect("detects a full disk that the quorum does not need, and its recovery", () =>
     Effect.gen(function* () {
       const { world } = yield* start
       const remove = world.buckets[2]!.plan.add({ operation: "put", fault: { kind: "storage-full" } })
@@ -119,7 +118,7 @@ describe("an agent with nothing to write", () => {
     })
   )
 
-  it.effect("finds out at once when its buckets do not answer", () =>
+  it.effect("detects at once that its buckets do not respond", () =>
     Effect.gen(function* () {
       const { world, check } = yield* start
       for (const index of [0, 1]) world.buckets[index]!.plan.add({ fault: { kind: "hang", when: "before" } })
@@ -132,7 +131,7 @@ describe("an agent with nothing to write", () => {
     })
   )
 
-  it.effect("makes one small object a minute, and keeps one", () =>
+  it.effect("writes one small object per minute, which replaces the previous one", () =>
     Effect.gen(function* () {
       const { world, puts } = yield* start
       yield* TestClock.adjust(600_000)
@@ -145,7 +144,7 @@ describe("an agent with nothing to write", () => {
     })
   )
 
-  it.effect("has few such writes under way, however long they hang", () =>
+  it.effect("limits its unfinished test writes, however long they hang", () =>
     Effect.gen(function* () {
       const { world, check, puts } = yield* start
       for (const each of world.buckets) {
@@ -159,7 +158,7 @@ describe("an agent with nothing to write", () => {
 })
 
 describe("an agent that writes", () => {
-  it.effect("needs nothing but its own segments to know that they get through", () =>
+  it.effect("makes no test write while its segments reach a quorum", () =>
     Effect.gen(function* () {
       const { world, check, puts } = yield* start
       for (let second = 0; second < 300; second++) {
@@ -199,7 +198,7 @@ describe("an agent that writes", () => {
     })
   )
 
-  it.effect("knows within seconds that they do not", () =>
+  it.effect("detects within seconds that its segments fail", () =>
     Effect.gen(function* () {
       const { world, check } = yield* start
       yield* Effect.orDie(write(world))
@@ -216,8 +215,8 @@ describe("an agent that writes", () => {
   )
 })
 
-describe("a question", () => {
-  it.effect("is answered by a write of now, and several at once by the same one", () =>
+describe("a request for a write check", () => {
+  it.effect("starts a new test write, which concurrent requests share", () =>
     Effect.gen(function* () {
       const { world, check, puts } = yield* start
       yield* TestClock.adjust(quorumLimits.writeCheckFreshMs)

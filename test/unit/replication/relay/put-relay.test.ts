@@ -21,7 +21,6 @@ import { SegmentStore } from "#core/ports/segment-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import * as PutRelay from "#replication/relay/put-relay.ts"
-import { bucketToRelay } from "#replication/relay/relay-choice.ts"
 import { relayLimits } from "#replication/relay/limits.ts"
 import * as PutServer from "#replication/relay/put-server.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
@@ -163,7 +162,7 @@ const startAuthor = Effect.fnUntraced(function* (isEnabled = true) {
     Effect.provideService(SegmentStore, world.store),
     Effect.provideService(QuorumStatus, world.status),
     Effect.provideService(CommitLog, { state }),
-    Effect.provideService(SegmentCommits, { submit: () => Effect.die("not committed") }),
+    Effect.provideService(SegmentCommits, { submit: (_command, pendingQuorum) => Effect.succeed(pendingQuorum) }),
     Effect.provideService(PeerDirectory, peersOf(agentIn("r2", 2), [SEQUENCER])),
     Effect.provideService(PeerLinks, { link: () => link }),
     Effect.provide(unpublishedMetrics)
@@ -171,7 +170,10 @@ const startAuthor = Effect.fnUntraced(function* (isEnabled = true) {
   /** Writes a segment, and returns when its command could be sent and when its write ended. */
   const write = Effect.fnUntraced(function* (segment = SEGMENT) {
     const address = yield* makeAddress
-    const written = yield* Effect.forkChild(path.write(address, [segment], {}), { startImmediately: true })
+    const submitted = Effect.flatMap(path(address, [segment]), ({ copies, submit }) =>
+      Effect.map(submit(copies), (pendingQuorum) => ({ ...copies, pendingQuorum }))
+    )
+    const written = yield* Effect.forkChild(submitted, { startImmediately: true })
     const ended = Effect.flatMap(
       Fiber.join(written),
       (ready) => ready.pendingQuorum?.reached ?? Effect.succeed(ready.ackedBuckets)
@@ -266,7 +268,7 @@ describe("the choice to relay a PUT", () => {
       const name = `b${index + 1}`
       return { name, region: `r${index + 1}`, putMs: ms, writes: name === suspended ? "suspended" : "healthy" } as const
     })
-    return bucketToRelay({ ...SET, buckets: buckets.map(({ name }) => name), ...changes }, buckets, "r1")?.name
+    return PutRelay.bucketToRelay({ ...SET, buckets: buckets.map(({ name }) => name), ...changes }, buckets, "r1")?.name
   }
 
   it("requires that the rest of a quorum is measurably faster than the bucket of the sequencer's region", () => {

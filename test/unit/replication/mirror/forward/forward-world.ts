@@ -11,10 +11,9 @@ import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import * as config from "#core/model/mirror-config.ts"
 import { numbersText } from "#core/model/number-list.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { ForwardError } from "#core/produce/forward-error.ts"
-import { type BatchOutcome, type Lane, LaneRouter } from "#core/produce/lanes.ts"
-import { LostBatches } from "#core/produce/retries/lost-batches.ts"
-import { withForwarding } from "#core/produce/write-forwarding.ts"
+import { type Lane, LaneRouter } from "#core/produce/lanes.ts"
+import { type BatchOutcome, ForwardError } from "#core/produce/produced-batch.ts"
+import { clientWriterOf, makeLaneChoice } from "#core/produce/write-policy.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -195,16 +194,16 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
   /** The commits of this cluster's own lane, which the sequencer decides when time passes. */
   const commits: Array<() => void> = []
   const local: Lane = {
-    append: (batches, onResolved) =>
+    append: (batches) =>
       void commits.push(() => {
-        const runs = batches.map(({ summary, partition }) => runOf([summary], { partition }))
-        onResolved(settle(state, [commitOf(state.seq, runs)])[0].runs.flat())
+        const runs = batches.map(({ batch: { summary, partition } }) => runOf([summary], { partition }))
+        const results = settle(state, [commitOf(state.seq, runs)])[0].runs.flat()
+        batches.forEach((pending, index) => pending.resolve(results[index]))
       })
   }
-  const forwarding = { isForwarded, makeLane: (lost) => lane.entranceFor(lost) }
-  const router = new LaneRouter(
-    withForwarding(forwarding, { log: { state } as never, lost: new LostBatches() }, () => local)
-  )
+  const lanes = { writerOf: clientWriterOf, isForwarded, forwarding: lane, segmentsOf: () => local }
+  const laneOf = makeLaneChoice(state, { ...lanes, inlineFor: () => undefined })
+  const router = new LaneRouter({ state, nowMs, laneOf, gate: (batches, route) => route(batches) })
 
   /** The outcomes, in the order of the `produce` calls. */
   const outcomes: Array<string> = []

@@ -6,7 +6,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { forwardLimits } from "#replication/mirror/forward/limits.ts"
 import { ProducerClaims } from "#replication/mirror/forward/producer-claims.ts"
-import { ForwardTally } from "#replication/mirror/forward/tally.ts"
+import { ForwardTally } from "#replication/mirror/forward/reports.ts"
 import { findMissingWritePermissions } from "#replication/mirror/source/write-permission.ts"
 import { batchOf, TOPIC } from "../../../log/log-builders.ts"
 

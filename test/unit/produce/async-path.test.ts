@@ -6,7 +6,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
-import { CopyConfirmations } from "#core/produce/copy-confirmations.ts"
+import { AsyncPath } from "#core/produce/async-path.ts"
 import { batchOf, commitOf, runOf, settle } from "../log/log-builders.ts"
 import { stateWithTransactions } from "../log/features/transactions/transaction-driver.ts"
 
@@ -25,15 +25,18 @@ it.effect.each([
       submit: (command) => Effect.sync(() => settle(state, [command]))
     }
     const metrics = { record: { copyLagMs: () => {} } }
-    const confirmations = new CopyConfirmations({ log, metrics, scope: yield* Effect.scope })
-    yield* Effect.forkScoped(confirmations.run)
+    const path = new AsyncPath({ log, metrics, scope: yield* Effect.scope })
+    yield* Effect.forkScoped(path.run)
     const commit = commitOf(1, [runOf([batchOf()])], { atRiskIn: "a", ackedBuckets: ["a"] })
-    const confirm = yield* confirmations.watch(commit, { region: "a", quorum: Effect.succeed(["a", "b"]) })
+    const { submit } = yield* path.commitAtRisk({
+      ackedBuckets: ["a"],
+      atRiskIn: "a",
+      quorum: Effect.succeed(["a", "b"])
+    })
 
     const after = Object.entries(members).map(([name, stage]) => [`bucket/${name}`, `${stage} 0 ${name}/1 quorum`])
     yield* log.submit({ kind: "configure", resource: REGIONS_RESOURCE, before: [], after })
-    yield* log.submit(commit)
-    yield* confirm
+    yield* submit(commit)
     yield* TestClock.adjust(1)
     assert.equal(state.atRisk.has(commit.segmentId), isAtRisk)
   })
