@@ -8,7 +8,7 @@ import {
   type Row,
   type Table
 } from "#replication/status/view.ts"
-import { type Child, type Markup, tag } from "./dom.ts"
+import { type Child, type Markup, tag } from "./markup.ts"
 import { pageOf, ROWS_PER_PAGE } from "./paging.ts"
 
 /** The place where blocks are shown: a panel, or the details of a row. It outlives the updates of the status. */

@@ -7,21 +7,7 @@
  * An element is kept for as long as it has the same key, or the same position if it has no key. An unchanged value is not
  * written again, so that the focus, selections, animations and screen readers are not disturbed.
  */
-export interface Markup {
-  readonly name: string
-  /** A function is an event handler, such as `onclick`. An attribute without a value is omitted. */
-  readonly attributes: Readonly<Record<string, string | number | ((event: Event) => void) | null | undefined>>
-  readonly children: ReadonlyArray<Child>
-}
-
-/** `false` keeps the position of a child that is not shown. */
-export type Child = Markup | string | false
-
-export const tag = (name: string, attributes: Markup["attributes"], ...children: ReadonlyArray<Child>): Markup => ({
-  name,
-  attributes,
-  children
-})
+import { type Child, type Markup } from "./markup.ts"
 
 export const byId = (id: string): HTMLElement => document.getElementById(id)!
 

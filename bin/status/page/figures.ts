@@ -1,6 +1,6 @@
 /** The large numbers at the top of the page. Their charts grow from the right, because the agent keeps no history of them. */
 import { cellOf, type Figure } from "#replication/status/view.ts"
-import { type Markup, tag } from "./dom.ts"
+import { type Markup, tag } from "./markup.ts"
 
 /** A chart shows the last minute, with one value per second. */
 const POINTS = 60

@@ -6,10 +6,11 @@
 import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
 import { type Block, blocksFor } from "#replication/status/view.ts"
 import { Place, renderBlocks } from "./blocks.ts"
-import { byId, type Child, patch, tag } from "./dom.ts"
+import { byId, patch } from "./dom.ts"
 import { renderFigure } from "./figures.ts"
 import { type Headline, headlineOf } from "./headline.ts"
 import { drawMap } from "./map.ts"
+import { type Child, tag } from "./markup.ts"
 import { type Preview, renderLoss, renderProblems, suggestionOf } from "./panels.ts"
 
 const INTERVAL_MS = 1_000

@@ -8,8 +8,9 @@ import { bytesText, countText } from "#core/model/text/formatting.ts"
 import { type Overview, type RegionStatus } from "#regions/status/overview.ts"
 import { isEvacuated } from "#regions/status/words.ts"
 import { regionCondition } from "./conditions.ts"
-import { byId, type Markup, patch, tag } from "./dom.ts"
+import { byId, patch } from "./dom.ts"
 import { type Card, linkPath, type Point, stageOf } from "./layout.ts"
+import { type Markup, tag } from "./markup.ts"
 
 /** The lowest rate, in bytes per second, that counts as traffic. Bucket identity checks stay below it. */
 const BYTES_SHOWN = 1_024

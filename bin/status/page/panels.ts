@@ -3,7 +3,7 @@ import { agoText } from "#core/model/text/formatting.ts"
 import { type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
 import { lossTone, problemText, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
 import { isPlanned } from "./conditions.ts"
-import { type Markup, tag } from "./dom.ts"
+import { type Markup, tag } from "./markup.ts"
 import { isHarmless } from "./headline.ts"
 
 /** The region whose loss the map previews. Hovering over a forecast selects its region, and a click keeps it selected. */
