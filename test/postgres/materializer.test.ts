@@ -9,7 +9,7 @@ import { serverUrl, storeOn } from "./postgres-store.ts"
 
 describe("a index flusher on PostgreSQL", () => {
   for (const seed of [1, 3]) {
-    it.live(`leaves every record findable, and agents that start now or follow along the same, seed ${seed}`, () =>
+    it.live(`keeps every record findable, and followers and new agents reach the same state, seed ${seed}`, () =>
       Effect.flatMap(
         Effect.suspend(() => storeOn(serverUrl())),
         (store) => flushIndexAlong(store, seed)

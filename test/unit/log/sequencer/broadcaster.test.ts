@@ -1,5 +1,5 @@
 // Goal: rows reach every agent through few messages from the sequencer, and a relay forgets agents that have left.
-// Method: a broadcaster whose list of members and whose messages the test holds.
+// Method: the test controls a broadcaster's member list, and records its messages.
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, FiberSet } from "effect"
 import { TestClock } from "effect/testing"
@@ -17,7 +17,7 @@ const memberOf = (nodeId: number): LogMember => ({
 })
 
 describe("a broadcaster that relays", () => {
-  it.effect("sends to the agents that the update names, and forgets those that have left", () =>
+  it.effect("relays to the agents that the update lists, and forgets agents that have left", () =>
     Effect.gen(function* () {
       const [self, second, third] = [1, 2, 3].map(memberOf) as [LogMember, LogMember, LogMember]
       let members: ReadonlyArray<LogMember> = [self, second, third]
@@ -100,7 +100,7 @@ describe("the sequencer's broadcaster at a high rate of entries", () => {
   const ROW = rowAfter(stateWithTopic(), [])
   const INTERVAL_MS = 1_000 / logLimits.remoteUpdatesPerSecond
 
-  /** The burst is already used up. `sent` lists the recipient's region and the number of rows for each update. */
+  /** Returns a broadcaster that has used up its burst. `sent` lists the region and row count of each update. */
   const setUp = Effect.gen(function* () {
     const members = ["home", "home", "east", "west"].map((region, nodeId) => ({ ...memberOf(nodeId), region }))
     const sent: Array<string> = []
@@ -129,7 +129,7 @@ describe("the sequencer's broadcaster at a high rate of entries", () => {
     })
   )
 
-  it.effect("sends rows at once to a region that waits for them, without a longer wait for later rows", () =>
+  it.effect("sends rows at once to a region that is waiting for them, and does not delay its later rows", () =>
     Effect.gen(function* () {
       const { broadcaster, broadcast, sent } = yield* setUp
       for (let count = 0; count < 3; count++) {

@@ -1,7 +1,7 @@
 /**
- * Goal: results follow Kafka's rules, a retried command gets the first answer, and commands of one entry see each other.
- * Method: commands are decided on a log state and applied; the same history is decided both in one entry and in many, which must
- * give the same answers.
+ * Goal: results follow Kafka's rules, a retry gets its original result, and commands of one entry see each other.
+ * Method: commands are decided on a log state and applied. A history must give the same results whether it is decided
+ * in one entry or in many.
  */
 import { assert, describe, it } from "vitest"
 import { type Command } from "#core/log/format/command.ts"
@@ -28,7 +28,7 @@ import { type DeleteRecordsResult } from "#core/log/features/topics/topic-rules.
 
 const firstBatch = (answer: unknown): BatchCommitResult => (answer as CommitSegmentResult).runs[0]![0]!
 
-/** Commits one batch in a segment of its own; its result and offset. */
+/** Commits one batch in its own segment, and returns its result and offset. */
 const commitBatch = (state: MutableLogState, segment: number, batch: ReturnType<typeof batchOf>): BatchCommitResult =>
   firstBatch(settle(state, [commitOf(segment, [runOf([batch])])])[0])
 
@@ -64,7 +64,7 @@ describe("refusals", () => {
     assert.deepEqual(commit(2, limits.orphanHorizonMs), accepted(0))
   })
 
-  it("refuses a lower epoch, and a higher one that does not begin at sequence 0", () => {
+  it("refuses a lower producer epoch, and a higher one that does not start at sequence 0", () => {
     const state = stateWithTopic()
     assert.deepEqual(commitBatch(state, 1, idempotent(7, 2, 100)), accepted(0))
     assert.deepEqual(commitBatch(state, 2, idempotent(7, 1, 0)), refused("invalidProducerEpoch"))
@@ -74,7 +74,7 @@ describe("refusals", () => {
     assert.deepEqual(commitBatch(state, 6, idempotent(7, 2, 101)), refused("invalidProducerEpoch"))
   })
 
-  it("refuses a sequence after a gap, and one that was partly seen", () => {
+  it("refuses a batch after a sequence gap, and a batch that partly overlaps accepted sequences", () => {
     const state = stateWithTopic()
     assert.deepEqual(commitBatch(state, 1, idempotent(7, 0, 0, 10)), accepted(0))
     assert.deepEqual(commitBatch(state, 2, idempotent(7, 0, 11)), refused("outOfOrderSequence"))
@@ -83,7 +83,7 @@ describe("refusals", () => {
     assert.deepEqual(commitBatch(state, 5, idempotent(7, 0, 10)), accepted(10))
   })
 
-  it("refuses a topic id that was ever used", () => {
+  it("refuses a topic id that has been used before", () => {
     const state = stateWithTopic()
     settle(state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
     const results = settle(state, [createTopicOf("orders"), createTopicOf("other"), createTopicOf("orders", 2)])
@@ -94,7 +94,7 @@ describe("refusals", () => {
     ])
   })
 
-  it("refuses names that differ only in . and _, but not those of deleted topics", () => {
+  it("refuses a name that differs from a topic's only in . and _, unless that topic is deleted", () => {
     const state = createLogState(0)
     const results = settle(state, [
       createTopicOf("a.b_c", 1),
@@ -112,7 +112,7 @@ describe("refusals", () => {
     ])
   })
 
-  it("refuses `indexed` beyond the log's end, or twice, also within one entry", () => {
+  it("refuses an `indexed` command that is beyond the log's end or repeated, even within one entry", () => {
     const state = stateWithTopic()
     assert.equal(state.seq, 2)
     const identity = (throughSeq: number): Command => ({ kind: "indexed", throughSeq })
@@ -136,7 +136,7 @@ describe("refusals", () => {
     assert.equal(state.indexedSeq, 3)
   })
 
-  it("refuses fewer partitions, and any command for an unknown topic", () => {
+  it("refuses to reduce the partition count, and refuses any command for an unknown topic", () => {
     const state = stateWithTopic()
     const unknown = idOf("topic", 9)
     const results = settle(state, [
@@ -293,7 +293,7 @@ describe("duplicates", () => {
     assert.equal(resultOf(createdAtMs), "accepted", "its author believes a leap that is still doubted here")
   })
 
-  it("gives a segment that comes twice in one entry one effect and the same result", () => {
+  it("commits a segment once if it appears twice in one entry, and returns the same result for both", () => {
     const state = stateWithTopic()
     const commit = commitOf(1, [runOf([batchOf({ offsetCount: 5 })])])
     const { effects, results } = decide(state, [commit, commit], { nowMs: NOW_MS })
@@ -301,7 +301,7 @@ describe("duplicates", () => {
     assert.deepEqual(results[0], results[1])
   })
 
-  it("returns deleted for a resent deletion of a deleted topic, and unknown for a first delivery", () => {
+  it("returns `deleted` for a resent deletion of a deleted topic, and `unknown` for a first delivery", () => {
     const deletion = (topic: number, mayBeDone: boolean): Command => ({
       kind: "delete-topic",
       topicId: idOf("topic", topic),
@@ -329,7 +329,7 @@ describe("duplicates", () => {
     assert.equal(state.topicByName("orders")!.topicId, idOf("topic", 2))
   })
 
-  it("returns created for a resent create-partitions if the topic has exactly that many", () => {
+  it("returns `created` for a resent create-partitions if the topic has exactly the requested count", () => {
     const grow = (partitions: number, mayBeDone: boolean, topic = 1): Command => ({
       kind: "create-partitions",
       topicId: idOf("topic", topic),
@@ -350,7 +350,7 @@ describe("duplicates", () => {
     assert.deepEqual([again.results, again.effects], [[{ result: "created", partitions: 6 }], []])
   })
 
-  it("returns created for a resent create-topic", () => {
+  it("returns `created` for a resent create-topic", () => {
     const state = stateWithTopic()
     assert.deepEqual(settle(state, [createTopicOf("orders")]), [{ result: "created", topicId: TOPIC }])
     assert.deepEqual(settle(state, [createTopicOf("orders", 2)]), [{ result: "exists", topicId: TOPIC }])
@@ -358,13 +358,13 @@ describe("duplicates", () => {
   })
 })
 
-/** Deletes records of "orders" below offsets. */
+/** Builds a command that deletes the records of "orders" below the given offsets. */
 const cutOf = (...starts: ReadonlyArray<readonly [partition: number, offset: number]>): Command => ({
   kind: "delete-records",
   starts: starts.map(([partition, offset]) => ({ topicId: TOPIC, partition, offset, position: offset * 10 }))
 })
 
-describe("a log start", () => {
+describe("the log start offset", () => {
   const answersOf = (state: MutableLogState, command: Command) =>
     (settle(state, [command])[0] as DeleteRecordsResult).starts.map(
       ({ result, logStartOffset }) => `${result} ${logStartOffset}`
@@ -393,7 +393,7 @@ describe("a log start", () => {
     assert.deepEqual(decide(state, [cutOf([0, 10])], { nowMs: NOW_MS }).effects, [], "nothing moves: nothing is said")
   })
 
-  it("makes the partition's size start at the run that contains it", () => {
+  it("reduces the partition's size by whole runs only", () => {
     const state = stateWithTopic()
     for (let n = 0; n < 5; n += 1) {
       settle(state, [commitOf(n, [runOf([batchOf({ offsetCount: 10 })], { byteLength: 100 + n })])])
@@ -442,7 +442,7 @@ describe("commands of one entry", () => {
     cutOf([0, 9], [0, 1])
   ]
 
-  it("see each other as if each had an entry of its own", () => {
+  it("see each other's effects as if each were in its own entry", () => {
     const together = settle(stateWithTopic(), history)
     const state = stateWithTopic()
     const alone = history.flatMap((command) => settle(state, [command]))
@@ -452,7 +452,7 @@ describe("commands of one entry", () => {
     assert.deepEqual(together[11], { first: limits.producerIdBlock, count: limits.producerIdBlock })
   })
 
-  it("leave the log state as it is until their entry is applied", () => {
+  it("do not change the log state until their entry is applied", () => {
     const state = stateWithTopic()
     const before = JSON.stringify(decide(state, history, { nowMs: NOW_MS }))
     assert.equal(JSON.stringify(decide(state, history, { nowMs: NOW_MS })), before)

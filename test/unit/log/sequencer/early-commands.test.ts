@@ -1,8 +1,7 @@
 /**
  * Goal: the sequencer commits an early command only with a quorum and in the order of its stream, and a held command
- * delays and fails nothing but the commits behind it.
- * Method: a sequencer and a remote agent in virtual time. The test decides when the sequencer's agent has written a
- * relayed copy, and when the author's own write ends.
+ * can delay or fail only the commits behind it. Method: a sequencer and a remote agent in virtual time. The test
+ * decides when the sequencer's agent has written a relayed copy, and when the author's own write ends.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber } from "effect"
@@ -114,7 +113,7 @@ describe("an early command", () => {
     })
   )
 
-  it.effect("fails with an unknown outcome if its write fails, and so do only the commits behind it", () =>
+  it.effect("fails with an unknown outcome if its write fails, and fails only the commits behind it", () =>
     Effect.gen(function* () {
       const { submit, submitEarly, storeCopy, ackedBucketsOf } = yield* start
       const [before, failing, behind] = [yield* submitEarly(1), yield* submitEarly(2), yield* submit(3)]
@@ -128,7 +127,7 @@ describe("an early command", () => {
     })
   )
 
-  it.effect("waits at its author if another agent is writing the copy, and then fails definitely", () =>
+  it.effect("is not sent while a third agent is writing the copy, so a failed write is a definite failure", () =>
     Effect.gen(function* () {
       const { sequencer, submit, submitEarly } = yield* start
       const { fiber, endWrite } = yield* submitEarly(1, "f".repeat(32))
@@ -159,7 +158,7 @@ describe("an early command", () => {
     ["has waited too long", { commandHeldMs: 20 }, logLimits.commandHeldCheckMs],
     ["exceeds the number of held commands", { commandsHeld: 1 }, 10]
   ] as const) {
-    it.effect(`is dropped with its followers if it ${limit}, and is resent in order with its quorum`, () =>
+    it.effect(`is dropped with later commits if it ${limit}, and is resent in order once it has a quorum`, () =>
       Effect.gen(function* () {
         const { sequencer, submit, submitEarly } = yield* start
         yield* withLimits(changes)

@@ -1,4 +1,4 @@
-/** Goal: who loses the log again and again gets it ever more seldom, within a bound; who keeps it, or was started anew, soon. */
+/** Goal: an agent that keeps losing the log waits longer to get it back, unless it keeps the log or is restarted. */
 import { assert, describe, it } from "@effect/vitest"
 import { LostEpochs } from "#core/log/sequencer/lost-epochs.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -9,7 +9,7 @@ const AWAY = holderOf("away", "west")
 const { sequencerHomeAfterMs, sequencerHomeAfterMaxMs } = logLimits
 
 describe("lost epochs", () => {
-  it("are waited for longer each time, up to a bound", () => {
+  it("double the wait before the agent gets the log back, up to a limit", () => {
     const lost = new LostEpochs({ homeRegion: "east" })
     let nowMs = 0
     const waits = []
@@ -28,7 +28,7 @@ describe("lost epochs", () => {
     assert.isTrue(lost.hasLostAgain(HOME.session))
   })
 
-  it("count no more for who has kept the log for as long as it was waited for", () => {
+  it("are forgotten once the agent has kept the log for as long as it had to wait", () => {
     const lost = new LostEpochs({ homeRegion: "east" })
     for (const [holder, nowMs] of [
       [HOME, 0],
@@ -43,7 +43,7 @@ describe("lost epochs", () => {
     assert.strictEqual(lost.homeAfterMs(HOME.session), 2 * sequencerHomeAfterMs)
   })
 
-  it("still count if the epoch lasted that long only because the failure took time to notice", () => {
+  it("still count if an epoch lasted long only because the failure took time to detect", () => {
     const lost = new LostEpochs({ homeRegion: "east" })
     lost.epochBegan(HOME, 0)
     lost.epochBegan(AWAY, 1_000)
@@ -52,14 +52,14 @@ describe("lost epochs", () => {
     assert.strictEqual(lost.homeAfterMs(HOME.session), 4 * sequencerHomeAfterMs)
   })
 
-  it("do not include a hand-over to the secondary region", () => {
+  it("do not include a handover to the secondary region", () => {
     const lost = new LostEpochs({ homeRegion: "east", secondaryRegion: "south" })
     lost.epochBegan(AWAY, 0)
     lost.epochBegan(holderOf("second", "south"), 15_000)
     assert.strictEqual(lost.takeOverAfterMs(AWAY.session), 0)
   })
 
-  it("are none of a process that was started anew, and of one that gave the log back to its home", () => {
+  it("do not count against a restarted agent, or one that returned the log to the home region", () => {
     const lost = new LostEpochs({ homeRegion: "east" })
     lost.epochBegan(HOME, 0)
     lost.epochBegan(AWAY, 1_000)

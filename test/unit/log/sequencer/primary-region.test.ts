@@ -18,7 +18,7 @@ it.for([
   )
 })
 
-it("a region is forgotten when the adapter finds that its endpoint is only a proxy", () => {
+it("the primary's region is forgotten when the adapter finds that its endpoint is a proxy", () => {
   const reports = ["third", undefined]
   const primaryRegion = followPrimary(() => reports.shift(), REGIONS, { formatLevel: 6 })
   assert.deepEqual([primaryRegion(), primaryRegion()], ["third", undefined])

@@ -1,4 +1,4 @@
-/** Goal: the log moves home when clients do not notice, and in the end in any case. */
+/** Goal: the sequencer returns to the home region when clients will not notice, or at the latest after a deadline. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
@@ -9,7 +9,7 @@ import { agentOf, HOME, inTime, makeWorld, setClock } from "../log-harness.ts"
 
 const { sequencerQuietMs, sequencerMoveWaitMs, sequencerBusyCheckMs } = logLimits
 
-/** When the move is made, which is due from 0 on. */
+/** Returns the time of a handover that becomes due at time 0. */
 const moveMs = (isBusy: (nowMs: number) => boolean, waiting: (nowMs: number) => number = () => 0): number => {
   const quiet = new QuietMoment()
   let nowMs = -60_000
@@ -20,28 +20,28 @@ const moveMs = (isBusy: (nowMs: number) => boolean, waiting: (nowMs: number) => 
   }
 }
 
-describe("a move that can wait", () => {
-  it("is made at once where nobody is busy", () => {
+describe("a handover that is not urgent", () => {
+  it("happens at once if the agent is idle", () => {
     assert.strictEqual(
       moveMs(() => false),
       0
     )
   })
 
-  it("waits until nobody has been busy for a while, also between two who are", () => {
+  it("waits until the agent has been idle for a while, and ignores a short gap between busy periods", () => {
     const madeMs = moveMs((nowMs) => nowMs < 5_000 || (nowMs > 6_000 && nowMs < 9_000))
     assert.isAtLeast(madeMs, 9_000 + sequencerQuietMs - sequencerBusyCheckMs)
     assert.isAtMost(madeMs, 9_000 + sequencerQuietMs)
   })
 
-  it("is made in the end where somebody always is", () => {
+  it("happens at its deadline if the agent is always busy", () => {
     assert.strictEqual(
       moveMs(() => true),
       sequencerMoveWaitMs
     )
   })
 
-  it("waits for a moment without commands, but not for long", () => {
+  it("waits a limited time for a moment without queued commands", () => {
     const someMs = moveMs(
       () => false,
       (nowMs) => (nowMs < 400 ? 1 : 0)
@@ -55,8 +55,8 @@ describe("a move that can wait", () => {
   })
 })
 
-describe("the log, away from home while a group rebalances", () => {
-  it.effect("moves when that is over", () =>
+describe("a sequencer outside the home region", () => {
+  it.effect("postpones its handover to the home region until a group has finished rebalancing", () =>
     Effect.gen(function* () {
       yield* setClock
       yield* withLimits({ sequencerHomeAfterMs: 1_000, sequencerQuietMs: 500, sequencerBusyCheckMs: 100 })

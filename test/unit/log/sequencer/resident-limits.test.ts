@@ -1,4 +1,4 @@
-/** Goal: the limits on in-memory runs follow the smallest member, and a new small member does not stop producers. */
+/** Goal: the limits on in-memory runs depend on the agent with the least memory, and a new one stops no producer. */
 import { assert, describe, it } from "@effect/vitest"
 import { residentLimitsOf } from "#core/log/sequencer/resident-limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -24,14 +24,14 @@ const flushAtOf = (partitionCount: number, ...members: ReadonlyArray<typeof OLDE
   residentLimitsOf(stateOf(partitionCount), members).flushAt
 
 describe("the limits on in-memory runs", () => {
-  it("grow with the memory of the smallest member, up to a ceiling", () => {
+  it("grow with the memory of the smallest agent, up to a maximum", () => {
     assert.equal(flushAtOf(1_000, withMemory(0.5)), 400_000)
     assert.equal(flushAtOf(1_000, withMemory(1), withMemory(8)), 400_000)
     assert.closeTo(flushAtOf(1_000, withMemory(2), withMemory(8)), 1_445_000, 1_000)
     assert.equal(flushAtOf(1_000, withMemory(64)), 2_000_000)
   })
 
-  it("count an agent of an older version as 1 GiB", () => {
+  it("assume that an agent of an older version has 1 GiB", () => {
     assert.equal(flushAtOf(1_000, withMemory(8), OLDER), 400_000)
   })
 
@@ -42,12 +42,12 @@ describe("the limits on in-memory runs", () => {
     })
   })
 
-  it("leave room for the partitions, but never fall below those of 1 GiB", () => {
+  it("leave memory for the partitions, but never fall below the limits for 1 GiB", () => {
     assert.isBelow(flushAtOf(50_000, withMemory(2)), flushAtOf(1_000, withMemory(2)))
     assert.equal(flushAtOf(10_000_000, withMemory(2)), 400_000)
   })
 
-  it("fall with the runs in memory after a small agent has joined, and do not rise again", () => {
+  it("fall only as runs leave memory after a small agent has joined, and do not rise again", () => {
     let limits = residentLimitsOf(stateOf(1), [withMemory(8)])
     const refusedAbove = [1_900_000, 2_200_000, 900_000, 100_000, 700_000].map((residentRuns) => {
       limits = residentLimitsOf(stateOf(1, residentRuns), [withMemory(8), withMemory(1)], limits)

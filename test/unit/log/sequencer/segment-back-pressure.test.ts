@@ -1,7 +1,7 @@
 /**
- * Goal: where index pages cannot be written, memory has a bound on every agent, no answer is wrong, and all goes on
- * as soon as pages can be written.
- * Method: agents on a store in memory that takes the log's rows and no pages for a while; a small bound, in virtual time.
+ * Goal: while index pages cannot be written, every agent's memory stays bounded and all results stay correct. Commits
+ * resume as soon as pages can be written again.
+ * Method: agents with a small run limit share a memory store that temporarily rejects pages, in virtual time.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
@@ -29,7 +29,7 @@ const commit = Effect.fnUntraced(function* ({ log }: LogAgent, n: number) {
   return answer.runs[0]![0]!.baseOffset
 })
 
-/** Two agents on a store that takes no pages while `isClosed`. */
+/** Starts two agents on a store that rejects index pages while `isClosed` is set. */
 const withoutPages = Effect.gen(function* () {
   yield* setClock
   const world = yield* makeWorld
@@ -48,14 +48,14 @@ const withoutPages = Effect.gen(function* () {
   return { world, state, first, second }
 })
 
-/** Messages of level error or info of the gate, as they come. */
+/** Returns the logged events that report the start and the end of back-pressure, in order. */
 const segmentEvents = ({ entries }: LogCollector): Array<string> =>
   entries.filter(({ event }) => /^produce\.(un)?blocked$/.test(event)).map(({ level, event }) => `${level}: ${event}`)
 
 const residentRuns = ({ log }: LogAgent): number => (log.state as MutableLogState).residentRuns
 
-describe("segments", () => {
-  it.effect("wait while memory is full of runs, here and at other agents, and all are taken in the end, in order", () =>
+describe("segment commits", () => {
+  it.effect("from all agents wait while memory is full of runs, and are then committed in order", () =>
     Effect.gen(function* () {
       const { state, first, second } = yield* withoutPages
       const results: Array<string> = []
@@ -85,7 +85,7 @@ describe("segments", () => {
       const { seq } = first.log.state as MutableLogState
       yield* inTime(Effect.sleep(5_000))
       assert.equal((first.log.state as MutableLogState).seq, seq, "nothing is appended")
-      // What is not a segment passes, also where segments were asked before it.
+      // Other commands do not wait, even if segments were submitted before them.
       const beforeMs = yield* nowMs
       yield* inTime(first.log.submit(createTopicOf("others", 7)))
       yield* inTime(second.log.submit(createTopicOf("more", 8)))
@@ -110,7 +110,7 @@ describe("segments", () => {
     })
   )
 
-  it.effect("that are more than may wait do not hold up what makes room for them", () =>
+  it.effect("that overflow the queue do not block the index flush that makes room for them", () =>
     Effect.gen(function* () {
       yield* withLimits({ commandsQueued: 3 })
       const { state, first, second } = yield* withoutPages
@@ -135,7 +135,7 @@ describe("segments", () => {
     })
   )
 
-  it.effect("that wait for too long fail as not confirmed, and that is logged once", () =>
+  it.effect("fail with a retriable error if they wait too long, and the problem is logged once", () =>
     Effect.gen(function* () {
       const logs = new LogCollector()
       yield* Effect.gen(function* () {
@@ -175,7 +175,7 @@ describe("the queue under back-pressure", () => {
   const takenFrom = (queue: CommandQueue) =>
     queue.take().map(({ command }) => (command.kind === "commit-segment" ? command.segmentId : command.kind))
 
-  it("keeps new segments back, in their order, and lets pass what else waits, and what is committed", () => {
+  it("holds new segments in order, but passes other commands and retries of committed segments", () => {
     const { queue, outcomes, offer, open } = closed()
     offer("a", segment(2))
     offer("topic", createTopicOf("t", 9))
@@ -199,7 +199,7 @@ describe("the queue under back-pressure", () => {
     assert.deepEqual(outcomes, [])
   })
 
-  it("closed behind segments that were queued keeps them before those that come", () => {
+  it("keeps segments that were queued before the back-pressure ahead of later ones", () => {
     const logState = stateWithTopic()
     const queue = new CommandQueue(new SegmentBackPressure(logState, () => 0))
     for (const n of [2, 3]) queue.offer(new Submission(segment(n), () => {}))
@@ -226,7 +226,7 @@ describe("the queue under back-pressure", () => {
     assert.isAbove(queue.postponeMs(2), 0)
   })
 
-  it("refuses segments when as many wait as may, and nothing else; and fails all at the end", () => {
+  it("refuses only segments when it is full, and fails all waiting commands when it ends", () => {
     const { queue, outcomes, offer } = closed()
     for (let n = 0; n < logLimits.commandsQueued; n += 1) offer(`${n}`, segment(2 + n))
     assert.isUndefined(offer("more", segment(99_999)))

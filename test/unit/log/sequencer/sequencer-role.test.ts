@@ -26,7 +26,7 @@ describe("a takeover", () => {
     suspect(undefined, { nowMs: 0, epoch: 1, holder: "gone", silentMs: 0, patienceMs: 0, rank, defers }, chance)!
       .takeOverAtMs
 
-  it("is tried by the region's agents with the role, then by its other agents, then by the next region", () => {
+  it("is tried first by the region's agents with the role, then its other agents, then the next region", () => {
     assert.isBelow(delayMs(0, false, 0.999), delayMs(0, true, 0))
     assert.isBelow(delayMs(0, true, 0), delayMs(1, false, 0))
   })
@@ -42,7 +42,7 @@ describe("a takeover", () => {
 describe("a stopping sequencer", () => {
   const next = (...given: Parameters<typeof successorsOf>) => successorOnLeaving(successorsOf(...given))?.name
 
-  it("prefers an agent with the role, but the region outranks the role", () => {
+  it("prefers an agent with the role, but a preferred region matters more than the role", () => {
     assert.strictEqual(next(SEQUENCER, [SERVER, STANDBY]), STANDBY.name)
     assert.strictEqual(next(SEQUENCER, [FAR_SEQUENCER, SERVER]), SERVER.name)
   })
@@ -55,7 +55,7 @@ describe("a stopping sequencer", () => {
     )
   })
 
-  it("never hands over to a region with buckets only", () => {
+  it("never hands over to a buckets-only region", () => {
     assert.isUndefined(next(SEQUENCER, [CLOUD_WORKER]))
   })
 })
@@ -66,7 +66,7 @@ describe("a healthy sequencer", () => {
     return preferredSuccessor(successorsOf(self, others), presence, { nowMs, epochSinceMs: 0 })?.name
   }
 
-  it("without the role hands over to an agent of its region that has had it for some time", () => {
+  it("without the role hands over to an agent of its region that has had the role for some time", () => {
     assert.strictEqual(next(SERVER, [SEQUENCER]), SEQUENCER.name)
     assert.isUndefined(next(SERVER, [SEQUENCER], logLimits.sequencerHomeAfterMs - 1))
     assert.isUndefined(next(SEQUENCER, [SERVER, STANDBY]))
@@ -82,7 +82,7 @@ describe("a healthy sequencer", () => {
     assert.isUndefined(next(SERVER, [SEQUENCER, OLDER]))
   })
 
-  it("has not lost its epoch if it hands over to an agent with the role", () => {
+  it("does not count as having lost its epoch if it hands over to an agent with the role", () => {
     const lost = new LostEpochs(PREFERENCE)
     for (const [nowMs, holder] of [SERVER, SEQUENCER, SERVER, SEQUENCER, SERVER].entries())
       lost.epochBegan(holder, nowMs)

@@ -1,6 +1,6 @@
 /**
- * Goal: an agent starts however slow its link to the database is, as long as it gets further.
- * Method: a log with a checkpoint in many chunks, on a store whose answers take seconds of virtual time.
+ * Goal: an agent starts however slow its link to the database is, as long as it makes progress.
+ * Method: the log's checkpoint has many chunks, and each read of a chunk takes seconds of virtual time.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit } from "effect"
@@ -17,7 +17,7 @@ const CHUNK_MS = 4_000
 
 const indexFlusher = { keepEntries: 4, keepMs: 10, intervalMs: 20, checkpointEntries: 5, keepRows: 5 }
 
-/** A log whose newest checkpoint takes longer to read than a start may take without progress. */
+/** Builds a log whose newest checkpoint takes longer to read than the timeout for a start without progress. */
 const withLargeCheckpoint = Effect.gen(function* () {
   yield* setClock
   yield* withLimits({ checkpointChunkBytesMax: 100 })
@@ -34,7 +34,7 @@ const withLargeCheckpoint = Effect.gen(function* () {
   return { world, first, chunkCount: newest!.chunkCount }
 })
 
-/** `fault`: of the calls for chunks, by their number. */
+/** Delays each read of a checkpoint chunk. `fault` gets the number of the read, and can make it fail. */
 const slowStore = (store: Store, fault: (call: number) => Effect.Effect<void, MetadataError> = () => Effect.void) => {
   const counts = { calls: 0, chunks: 0 }
   const slow: Store = {
@@ -55,8 +55,8 @@ const unavailable = new MetadataError({
   cause: "reset"
 })
 
-describe("a start", () => {
-  it.effect("reads a large checkpoint over a slow link, and once, though calls fail on the way", () =>
+describe("a starting agent", () => {
+  it.effect("reads each chunk of a large checkpoint once over a slow link, although some reads fail", () =>
     Effect.gen(function* () {
       const { world, first, chunkCount } = yield* withLargeCheckpoint
       const { slow, counts } = slowStore(world.store, (call) => (call % 10 === 0 ? unavailable : Effect.void))
@@ -68,7 +68,7 @@ describe("a start", () => {
     })
   )
 
-  it.effect("is given up where nothing more comes", () =>
+  it.effect("gives up if the database stops responding", () =>
     Effect.gen(function* () {
       const { world } = yield* withLargeCheckpoint
       const { slow } = slowStore(world.store, (call) => (call > 5 ? Effect.never : Effect.void))
@@ -79,7 +79,7 @@ describe("a start", () => {
     })
   )
 
-  it.effect("asks for fewer rows where many take longer than a call has", () =>
+  it.effect("requests fewer rows if a large read times out", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld

@@ -1,4 +1,4 @@
-/** Tests the limit on committed offsets, which follows the members' memory, and the usage of the log state's limits. */
+/** Tests the limit on committed offsets, which depends on the agents' memory, and the reported usage of all limits. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
@@ -31,7 +31,7 @@ const OLDER = memberOf(1, "east", "older")
 const withGiB = (gib: number) => ({ session: sessionWith(OLDER.session, { roles: ROLES, memoryBytes: gib * GiB }) })
 
 describe("the limit on committed offsets", () => {
-  it("follows the smallest member, between the limit of older versions and the ceiling", () => {
+  it("depends on the agent with the least memory, between the limit of older versions and the maximum", () => {
     const clusters = [[withGiB(4), withGiB(2)], [withGiB(4), OLDER], [withGiB(0.5)], [withGiB(64)]]
     const millions = clusters.map((members) => offsetsMaxOf(stateMemoryOf({ formatLevel: 5 }, members)) / 1e6)
     assert.deepStrictEqual(millions, [2, 1, 1, 8])
@@ -41,7 +41,7 @@ describe("the limit on committed offsets", () => {
     assert.equal(offsetsMaxOf(stateMemoryOf({ formatLevel: 4 }, [withGiB(8)])), 1_000_000)
   })
 
-  it("lets groups keep committing their partitions after it has fallen below the number of offsets", () => {
+  it("lets groups update their existing offsets after it has fallen below the number of stored offsets", () => {
     const state = stateWithTopic()
     settle(state, [commitOf("g", [0, 1])])
     const resultsAt = (offsetsMax: number) =>

@@ -1,7 +1,7 @@
 /**
- * Goal: a command that was sent before never fails as definite: the sequencer that answers does not know of earlier deliveries.
- * The submitter backs off only while the sequencer decides nothing.
- * Method: the submitter alone, with sequencers that give the planned replies.
+ * Goal: a resent command never fails with a definite outcome, because the responding sequencer does not know about
+ * earlier deliveries. The submitter backs off only while the sequencer decides nothing.
+ * Method: the submitter runs alone, against sequencers with scripted replies.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
@@ -30,7 +30,7 @@ const TOO_LATE: SubmitReply = {
 
 const QUEUE_FULL: SubmitReply = { kind: "refused", why: "overloaded" }
 
-/** Starts a submitter. `replyTo` gets the number of the stream and of the command on it; "lost" ends the stream without a reply. */
+/** Starts a submitter. `replyTo` gets the indexes of the stream and its command. "lost" ends the stream unanswered. */
 const startSubmitter = Effect.fnUntraced(function* (
   replyTo: (stream: number, command: number) => SubmitReply | "lost"
 ) {
@@ -81,15 +81,15 @@ const errorOf = (outcome: SubmitOutcome): CommitLogError => {
   return outcome.error
 }
 
-describe("a command that was sent", () => {
-  it.effect("once fails as the sequencer says", () =>
+describe("a submitted command", () => {
+  it.effect("fails with the outcome that the sequencer reports if it was sent only once", () =>
     Effect.gen(function* () {
       const { outcome } = yield* submitOne([REFUSED])
       assert.strictEqual(errorOf(outcome).outcome, "definite")
     })
   )
 
-  it.effect("before may be in the log, whatever the next sequencer could not do", () =>
+  it.effect("fails with an unknown outcome if it was resent, even if the second failure is definite", () =>
     Effect.gen(function* () {
       const { outcome, opened } = yield* submitOne(["lost", REFUSED])
       assert.strictEqual(opened, 2)
@@ -97,7 +97,7 @@ describe("a command that was sent", () => {
     })
   )
 
-  it.effect("once is too late for certain; after a resend an earlier attempt may have been in time", () =>
+  it.effect("gets the result `tooLate` only if it was sent once, because an earlier attempt may have succeeded", () =>
     Effect.gen(function* () {
       const once = yield* submitOne([TOO_LATE])
       assert.isTrue("result" in once.outcome)

@@ -1,8 +1,8 @@
 /**
- * Goal: whether the sequencer dies, sleeps, leaves or comes back, commands wait and take effect once; a deposed sequencer gets
- * nothing acknowledged, however long it slept.
- * Method: agents of three regions on one memory store, in virtual time. A sleeping agent is one that nobody reaches and
- * whose appends are held back and let go later.
+ * Goal: whether the sequencer dies, freezes, stops or returns, commands wait and take effect once. A deposed sequencer
+ * gets nothing acknowledged, however long it was frozen.
+ * Method: agents of three regions share a memory store, in virtual time. A frozen agent is unreachable, and its appends
+ * are held and released later.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Latch, Scope } from "effect"
@@ -43,7 +43,7 @@ describe("a cluster with a pool of sequencers", () => {
     })
   )
 
-  it.effect("has no sequencer while only an agent group has agents", () =>
+  it.effect("has no sequencer while all of its agents are in an agent group", () =>
     Effect.gen(function* () {
       yield* setClock
       const profile = { ...profileWith("serve"), agentGroup: { name: "analytics", isReadOnly: false } }
@@ -53,7 +53,7 @@ describe("a cluster with a pool of sequencers", () => {
     })
   )
 
-  it.effect("has no sequencer while only a region with buckets only has agents", () =>
+  it.effect("has no sequencer while all of its agents are in a buckets-only region", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -65,8 +65,8 @@ describe("a cluster with a pool of sequencers", () => {
   )
 })
 
-describe("a sequencer that is gone", () => {
-  it.effect("is replaced within a second, and commands wait through it", () =>
+describe("a sequencer that dies", () => {
+  it.effect("is replaced within a second, and commands wait for its successor", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const [, west, south] = agents as [LogAgent, LogAgent, LogAgent]
@@ -88,7 +88,7 @@ describe("a sequencer that is gone", () => {
     })
   )
 
-  it.effect("is replaced by an agent at home first, where there is one", () =>
+  it.effect("is replaced by an agent of the home region if there is one", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const second = yield* agentOf(world, { region: HOME })
@@ -98,7 +98,7 @@ describe("a sequencer that is gone", () => {
     })
   )
 
-  it.effect("and starts anew under its name takes over at once: its former self is surely dead", () =>
+  it.effect("takes over again at once if it restarts under the same name, because its old process is dead", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       world.peers.set(agents[0]!.name, "gone")
@@ -110,8 +110,8 @@ describe("a sequencer that is gone", () => {
   )
 })
 
-describe("a sequencer that sleeps", () => {
-  it.effect("is replaced when nothing was heard of it for a while", () =>
+describe("a frozen sequencer", () => {
+  it.effect("is replaced after it has been silent for a while", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const west = agents[1]!
@@ -119,7 +119,7 @@ describe("a sequencer that sleeps", () => {
       const startedMs = yield* nowMs
       assert.equal(yield* inTime(commit(west.log, 1)), 0)
       const tookMs = (yield* nowMs) - startedMs
-      // It was asked meanwhile: its answer, which never comes, holds up nothing.
+      // The takeover does not wait for the response to a ping, which the frozen sequencer never sends.
       const { sequencerSilentMs, takeoverForeignDelayMs, takeoverJitterMs, failoverCheckMs } = logLimits
       assert.isBelow(tookMs, sequencerSilentMs + takeoverForeignDelayMs + takeoverJitterMs + 2 * failoverCheckMs)
       assert.isAtLeast(tookMs, logLimits.sequencerSilentMs - logLimits.sequencerHeartbeatMs)
@@ -149,7 +149,7 @@ describe("a sequencer that sleeps", () => {
     })
   )
 
-  it.effect("gets nothing acknowledged when it wakes, whatever it had on its way", () =>
+  it.effect("gets none of its in-flight appends acknowledged when it resumes", () =>
     Effect.gen(function* () {
       const backPressure = yield* Latch.make(true)
       const { world, agents } = yield* threeRegions([(store) => heldAppends(store, backPressure)])
@@ -163,7 +163,7 @@ describe("a sequencer that sleeps", () => {
       backPressure.openUnsafe()
       world.peers.set(home.name, "up")
       const exit = yield* inTime(Fiber.join(own))
-      // Its command was not acknowledged by its own, lost row: it was sent on to the new sequencer, and settled there once.
+      // Its own append failed, so it sent the command to the new sequencer, which committed it once.
       assert.isTrue(Exit.isSuccess(exit))
       assert.equal(Exit.isSuccess(exit) ? exit.value : -1, 9)
       const rows = yield* assertOneHistory(world, agents)
@@ -176,7 +176,7 @@ describe("a sequencer that sleeps", () => {
     })
   )
 
-  it.effect("does not find its next slot free where `meridian users --config` took it, and trimming goes on", () =>
+  it.effect("cannot append to a slot that `meridian users --config` took, even after the log is trimmed", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -197,12 +197,12 @@ describe("a sequencer that sleeps", () => {
     })
   )
 
-  it.effect("and found a slot that was taken and trimmed meanwhile does not act on it", () =>
+  it.effect("does not act on a takeover whose slot was filled and trimmed while it was frozen", () =>
     Effect.gen(function* () {
       const backPressure = yield* Latch.make(true)
       const { world, agents } = yield* threeRegions([undefined, (store) => heldAppends(store, backPressure)])
       const [home, west, south] = agents as [LogAgent, LogAgent, LogAgent]
-      // The candidate in the west has looked at the log and is about to take over when it falls asleep.
+      // The candidate in the west has read the log, and freezes just before its takeover is appended.
       backPressure.closeUnsafe()
       world.peers.set(home.name, "silent")
       world.peers.set(south.name, "silent")
@@ -222,8 +222,8 @@ describe("a sequencer that sleeps", () => {
   )
 })
 
-describe("a sequencer that leaves", () => {
-  it.effect("hands over, and nobody waits", () =>
+describe("a sequencer that shuts down", () => {
+  it.effect("hands over, so that commits do not wait for a takeover", () =>
     Effect.gen(function* () {
       const { world, agents, scopes } = yield* threeRegions()
       const west = agents[1]!
@@ -238,8 +238,8 @@ describe("a sequencer that leaves", () => {
   )
 })
 
-describe("an agent that gets the log handed over while it tries to take it", () => {
-  it.effect("acts, though its own attempt was lost", () =>
+describe("an agent that receives a handover during its own takeover attempt", () => {
+  it.effect("becomes the sequencer, although its own attempt fails", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -264,8 +264,8 @@ describe("an agent that gets the log handed over while it tries to take it", () 
   )
 })
 
-describe("a sequencer whose hand-over hangs", () => {
-  it.effect("is silent after a while, and replaced", () =>
+describe("a sequencer whose handover hangs", () => {
+  it.effect("stops sending heartbeats after a while, and is replaced", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -288,8 +288,8 @@ describe("a sequencer whose hand-over hangs", () => {
   )
 })
 
-describe("an agent that is connecting to a sequencer that sleeps", () => {
-  it.effect("turns to the next one as soon as its epoch has begun", () =>
+describe("an agent that is connecting to a frozen sequencer", () => {
+  it.effect("switches to the next sequencer as soon as the new epoch starts", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const second = yield* agentOf(world, { region: HOME })
@@ -303,8 +303,8 @@ describe("an agent that is connecting to a sequencer that sleeps", () => {
   )
 })
 
-describe("home", () => {
-  it.effect("has its sequencer back when an agent has been there for a while", () =>
+describe("the home region", () => {
+  it.effect("gets the sequencer back once one of its agents has been running for a while", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       world.peers.set(agents[0]!.name, "gone")
@@ -322,7 +322,7 @@ describe("home", () => {
 })
 
 describe("the secondary region", () => {
-  /** The agent at home sequences. Five agents run in a third region. */
+  /** Starts the sequencer in the home region, and five agents in a third region. */
   const withSecondary = Effect.gen(function* () {
     yield* setClock
     const world = yield* makeWorld
@@ -357,8 +357,8 @@ describe("the secondary region", () => {
   )
 })
 
-describe("an agent at home that does not answer", () => {
-  it.effect("is not handed the log that it has just lost, however long it is still listed", () =>
+describe("an unresponsive agent in the home region", () => {
+  it.effect("does not get back the log that it has just lost, however long it remains a member", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const [home, west, south] = agents as [LogAgent, LogAgent, LogAgent]
@@ -375,7 +375,7 @@ describe("an agent at home that does not answer", () => {
     })
   )
 
-  it.effect("and listens again is given some time before it gets the log back", () =>
+  it.effect("does not get the log back immediately when it responds again", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const [home, west] = agents as [LogAgent, LogAgent]
@@ -388,7 +388,7 @@ describe("an agent at home that does not answer", () => {
     })
   )
 
-  it.effect("is passed over by a sequencer that leaves", () =>
+  it.effect("is skipped by a sequencer that shuts down", () =>
     Effect.gen(function* () {
       const { world, agents, scopes } = yield* threeRegions()
       const west = agents[1]!
@@ -403,8 +403,8 @@ describe("an agent at home that does not answer", () => {
   )
 })
 
-describe("the log messages about the sequencer", () => {
-  it.effect("report each change, once, by the agent that it concerns", () => {
+describe("the log events about the sequencer", () => {
+  it.effect("report each change once, and come from the agent that the change affects", () => {
     const logs = new LogCollector()
     const takeEvents = () => logs.entries.splice(0).map(({ event, fields }) => `${event} ${JSON.stringify(fields)}`)
     return Effect.gen(function* () {
@@ -431,8 +431,8 @@ describe("the log messages about the sequencer", () => {
   })
 })
 
-describe("the database's note of who sequences", () => {
-  it.effect("follows takeovers, and keeps what it says of the log's front", () =>
+describe("the database's record of the current sequencer", () => {
+  it.effect("is updated after a takeover, and keeps its trim position", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const [home, west] = agents as [LogAgent, LogAgent]
@@ -449,7 +449,7 @@ describe("the database's note of who sequences", () => {
     })
   )
 
-  it.effect("is made as soon as the database takes it", () =>
+  it.effect("is written as soon as the database accepts it", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -468,8 +468,8 @@ describe("the database's note of who sequences", () => {
   )
 })
 
-describe("commands in an order", () => {
-  it.effect("keep it over takeovers: none is decided without those before it", () =>
+describe("the commands of one agent", () => {
+  it.effect("are committed in submission order across a takeover", () =>
     Effect.gen(function* () {
       const { world, agents } = yield* threeRegions()
       const [home, west] = agents as [LogAgent, LogAgent]

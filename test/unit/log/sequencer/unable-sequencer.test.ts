@@ -1,8 +1,8 @@
 /**
- * Goal: an agent that cannot append does not stay sequencer, whatever the reason and whatever it reports; agents do not take the
- * log from each other for ever where none can append, or where one cannot and does not notice.
- * Method: agents on one memory store in virtual time, some of them behind faults of their own. An agent of an older version is
- * played: it says that it is there for as long as it lives.
+ * Goal: an agent that cannot append does not remain the sequencer, whatever it reports. Agents do not take the log from
+ * each other endlessly if none can append, or if one cannot and does not notice.
+ * Method: agents share a memory store in virtual time, and some have their own faults. A fake agent of an older version
+ * reports that it is the sequencer for as long as it runs.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit } from "effect"
@@ -34,10 +34,10 @@ const commit = ({ log }: LogAgent) => {
   return Effect.exit(log.submit(commitOf(lastSegment, [runOf([batchOf()])], { createdAtMs: log.nowMs() })))
 }
 
-/** As what is answered where no server takes the agent's password or certificate. */
+/** The fault that occurs when every database server rejects the agent's password or certificate. */
 const REFUSED = { kind: "fail-before", reason: "Misconfigured", outcome: "definite" } as const
 
-/** Large entries get nowhere, the small ones with which epochs begin do. */
+/** While `isBroken`, appends of large entries end in `fate`. The small entries that start an epoch still succeed. */
 const withoutLarge = (store: Store, isBroken: () => boolean, fate: Effect.Effect<never, MetadataError>): Store => ({
   ...store,
   append: (row) => Effect.suspend(() => (isBroken() && row.entry.length > 90 ? fate : store.append(row)))
@@ -47,7 +47,7 @@ const refusal = Effect.suspend(
   () => new MetadataError({ reason: "Misconfigured", outcome: "definite", operation: "append", cause: "no room" })
 )
 
-/** Commits at the agent again and again for so long; answers with how long nothing was committed, at most. */
+/** Commits through the agent repeatedly for `forMs`, and returns the longest time without a successful commit. */
 const longestPauseMs = Effect.fnUntraced(function* (agent: LogAgent, forMs: number) {
   const startMs = yield* nowMs
   let lastMs = startMs
@@ -64,8 +64,8 @@ const longestPauseMs = Effect.fnUntraced(function* (agent: LogAgent, forMs: numb
 
 const epochsOf = (world: LogWorld) => Effect.map(allRows(world.store), (rows) => rows.at(-1)!.epoch)
 
-describe("a sequencer that the database refuses, and nobody else", () => {
-  it.effect("is replaced within seconds, stays so, and gets the log back when it is let in again", () =>
+describe("when the database rejects only the sequencer, that agent", () => {
+  it.effect("is replaced within seconds, and gets the log back only once the database accepts it again", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -76,7 +76,7 @@ describe("a sequencer that the database refuses, and nobody else", () => {
       yield* inTime(other.log.submit(createTopicOf("orders")))
       assert.isTrue(first.view.isActing())
       isRefused = true
-      // It is still a member: nothing but its appends says what is wrong.
+      // The sequencer is still a member, so only its failed appends reveal the problem.
       const { sequencerSilentMs, takeoverForeignDelayMs, takeoverJitterMs } = logLimits
       const pauseMs = yield* longestPauseMs(other, 20_000)
       assert.isBelow(pauseMs, sequencerSilentMs + takeoverForeignDelayMs + takeoverJitterMs + 1_000)
@@ -88,7 +88,7 @@ describe("a sequencer that the database refuses, and nobody else", () => {
     })
   )
 
-  it.effect("is replaced though nobody has anything to append, when its membership has ended", () =>
+  it.effect("is replaced when its membership ends, even if the cluster is idle", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -104,7 +104,7 @@ describe("a sequencer that the database refuses, and nobody else", () => {
   )
 })
 
-/** An agent of an older version that holds the log and says for ever that it gets on. */
+/** Starts a fake sequencer of an older version, which fails every command but always reports that it is acting. */
 const olderSequencer = Effect.fnUntraced(function* (world: LogWorld) {
   const session = entropyOf(77).uuid()
   const name = "older"
@@ -127,8 +127,8 @@ const olderSequencer = Effect.fnUntraced(function* (world: LogWorld) {
   return name
 })
 
-describe("a sequencer of an older version that the database refuses", () => {
-  it.effect("is believed as long as it is a member, and no longer", () =>
+describe("a sequencer of an older version that the database rejects", () => {
+  it.effect("is trusted only as long as it is a member", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -137,7 +137,7 @@ describe("a sequencer of an older version that the database refuses", () => {
       const older = yield* olderSequencer(world)
       yield* inTime(Effect.sleep(5_000))
       assert.strictEqual(agent.view.holder()?.name, older)
-      // For a moment only: the database was slow.
+      // Its membership lapses briefly, as it would with a slow database.
       world.peers.setListed(older, false)
       yield* inTime(Effect.sleep(logLimits.sequencerUnlistedMs / 2))
       world.peers.setListed(older, true)
@@ -153,8 +153,8 @@ describe("a sequencer of an older version that the database refuses", () => {
   )
 })
 
-describe("a database that refuses everybody", () => {
-  it.effect("sees no new epochs", () =>
+describe("a database that rejects the appends of all agents", () => {
+  it.effect("causes no series of takeovers", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -170,7 +170,7 @@ describe("a database that refuses everybody", () => {
     })
   )
 
-  it.effect("or takes nothing but the beginnings of epochs sees ever fewer of them", () =>
+  it.effect("causes takeovers at a falling rate if it still accepts the entries that start an epoch", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld
@@ -191,8 +191,8 @@ describe("a database that refuses everybody", () => {
   )
 })
 
-describe("an agent at home whose large entries hang, while all else goes through", () => {
-  it.effect("is given the log ever more seldom", () =>
+describe("an agent in the home region whose appends hang only for large entries", () => {
+  it.effect("gets the log back less and less often", () =>
     Effect.gen(function* () {
       yield* setClock
       yield* withLimits({ sequencerHomeAfterMs: 3_000 })
@@ -204,9 +204,9 @@ describe("an agent at home whose large entries hang, while all else goes through
       yield* inTime(away.log.submit(createTopicOf("orders")))
       isBroken = true
       yield* longestPauseMs(away, 50_000)
-      // It holds it at first, and again after 6, 12 and 24 s.
+      // The agent has the log at the start, and gets it back after 6, 12 and 24 s.
       assert.isAtMost(yield* epochsOf(world), 1 + 3 * 2)
-      // Who starts it anew thinks that it is mended.
+      // A restart resets the backoff, because the operator has presumably fixed the problem.
       world.peers.set(home.name, "gone")
       isBroken = false
       const anew = yield* inTime(agentOf(world, { name: home.name, seed: 99 }))
@@ -217,7 +217,7 @@ describe("an agent at home whose large entries hang, while all else goes through
 })
 
 describe("a fenced agent", () => {
-  it.effect("hands the log over, and takes it up no more", () =>
+  it.effect("hands the log over, and does not take over while it is fenced", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld

@@ -50,7 +50,7 @@ describe("an unconfirmed row", () => {
     })
   )
 
-  it.effect("costs no confirmation if the sequencer's update delivers it", () =>
+  it.effect("needs no confirmation if the sequencer's update delivers it", () =>
     Effect.gen(function* () {
       const tail = yield* tailWith(() => Effect.fail(NO_STANDBY))
       tail.received([], 2)
@@ -72,7 +72,7 @@ describe("an unconfirmed row", () => {
     })
   )
 
-  it.effect("does not hold up a barrier after a failover has lost it", () =>
+  it.effect("does not block a barrier after a failover has lost it", () =>
     Effect.gen(function* () {
       const store = yield* storeThrough(3)
       const tail = yield* startTail(store, 2)
@@ -108,13 +108,13 @@ describe.each(CHECKS)("when %s finds too few rows, the agent", (_name, appliedSe
     return tail.ended !== undefined
   })
 
-  it.effect("continues if the primary has them", () =>
+  it.effect("continues if the primary has the missing rows", () =>
     Effect.map(stops(storeThrough(3)), (hasStopped) => assert.isFalse(hasStopped))
   )
   it.effect("continues if no primary can be verified", () =>
     Effect.map(stops(Effect.fail(NO_STANDBY)), (hasStopped) => assert.isFalse(hasStopped))
   )
-  it.effect("stops if the primary lacks them", () =>
+  it.effect("stops if the primary lacks the rows too", () =>
     Effect.map(stops(storeThrough(2)), (hasStopped) => assert.isTrue(hasStopped))
   )
 })

@@ -44,7 +44,7 @@ describe("LogClock", () => {
     })
   )
 
-  it.effect("goes by the database's clock, whatever this machine's says", () =>
+  it.effect("uses the database's clock, whatever the local clock shows", () =>
     Effect.gen(function* () {
       const { logClock, look } = yield* setUp
       yield* TestClock.setTime(DATABASE_MS + 86_400_000)
@@ -56,7 +56,7 @@ describe("LogClock", () => {
     })
   )
 
-  it.effect("does not follow this machine's clock when somebody sets it back", () =>
+  it.effect("is not affected when the local clock is set back", () =>
     Effect.gen(function* () {
       const { logClock, look } = yield* setUp
       yield* TestClock.setTime(DATABASE_MS)
@@ -66,7 +66,7 @@ describe("LogClock", () => {
     })
   )
 
-  it.effect("is not moved by an answer that was long under way, as long as it may be true", () =>
+  it.effect("is not adjusted by a slow response that is consistent with its current estimate", () =>
     Effect.gen(function* () {
       const { database, logClock, look } = yield* setUp
       yield* look
@@ -83,7 +83,7 @@ describe("LogClock", () => {
     })
   )
 
-  it.effect("goes on slowly where the database's clock was set back behind what the log says", () =>
+  it.effect("advances slowly if the database's clock is set back behind the log's time", () =>
     Effect.gen(function* () {
       const { database, state, logClock, look } = yield* setUp
       yield* TestClock.setTime(DATABASE_MS - 60_000)
@@ -101,7 +101,7 @@ describe("LogClock", () => {
     })
   )
 
-  it.effect("goes on at half its pace however often something is committed meanwhile", () =>
+  it.effect("advances at half speed while it is ahead of the database, however frequent commits are", () =>
     Effect.gen(function* () {
       const { database, state, logClock, look } = yield* setUp
       yield* TestClock.setTime(DATABASE_MS - 3_600_000)
@@ -118,7 +118,7 @@ describe("LogClock", () => {
     })
   )
 
-  it.effect("looks again and again", () =>
+  it.effect("reads the database's clock periodically", () =>
     Effect.gen(function* () {
       const { database, logClock } = yield* setUp
       yield* Effect.forkChild(logClock.watch, { startImmediately: true })
@@ -132,8 +132,8 @@ describe("LogClock", () => {
   )
 })
 
-describe("the time that passes for whoever sequences", () => {
-  it.effect("is told until the log has counted it, and begins anew with each epoch", () =>
+describe("the time that elapses on the sequencer", () => {
+  it.effect("is reported until the log has counted it, and restarts at zero in each epoch", () =>
     Effect.gen(function* () {
       const { database, state, logClock, look } = yield* setUp
       yield* look
@@ -155,7 +155,7 @@ describe("the time that passes for whoever sequences", () => {
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
 
-/** An agent that looks again and again, on a machine and beside a database that may be wrong; `now` is the right time. */
+/** Starts a log clock whose machine and database can each have a wrong time. `now` returns the true time. */
 const watching = Effect.gen(function* () {
   const right = yield* Clock.Clock
   const now = () => right.currentTimeMillisUnsafe()
@@ -180,8 +180,8 @@ const watching = Effect.gen(function* () {
 
 const AWAY = new MetadataError({ reason: "Unavailable", outcome: "definite", operation: "now", cause: "away" })
 
-describe("the database's clock leaps", () => {
-  it.effect("forward for a while: nobody is told the wrong time, and the log does not go there", () =>
+describe("when the database's clock jumps", () => {
+  it.effect("forward briefly, neither record timestamps nor the log's time follow it", () =>
     Effect.gen(function* () {
       const { database, logClock, now } = yield* watching
       yield* TestClock.adjust(MINUTE_MS)
@@ -194,7 +194,7 @@ describe("the database's clock leaps", () => {
     })
   )
 
-  it.effect("forward for longer than 10 minutes: it is believed, and what people are told is right again at once", () =>
+  it.effect("forward for over 10 minutes, it is trusted, and timestamps follow its correction at once", () =>
     Effect.gen(function* () {
       const { database, state, logClock, now } = yield* watching
       database.aheadMs = DAY_MS
@@ -208,7 +208,7 @@ describe("the database's clock leaps", () => {
     })
   )
 
-  it.effect("back for a while: what is committed then is not stamped as old", () =>
+  it.effect("back briefly, new commits do not get old timestamps", () =>
     Effect.gen(function* () {
       const { database, logClock, now } = yield* watching
       database.aheadMs = -365 * DAY_MS
@@ -217,7 +217,7 @@ describe("the database's clock leaps", () => {
     })
   )
 
-  it.effect("and this machine's clock agrees with neither time: the new one is believed after 10 minutes", () =>
+  it.effect("and the local clock matches neither time, the new time is trusted after 10 minutes", () =>
     Effect.gen(function* () {
       const { database, machine, logClock, now } = yield* watching
       machine.aheadMs = -2 * DAY_MS
@@ -232,7 +232,7 @@ describe("the database's clock leaps", () => {
     })
   )
 
-  it.effect("before the agent starts: it goes by the log, which the others carry on", () =>
+  it.effect("before an agent starts, that agent uses the log's time, which other agents keep current", () =>
     Effect.gen(function* () {
       const { database, state, now, start } = yield* watching
       for (const aheadMs of [30 * DAY_MS, -30 * DAY_MS]) {
@@ -247,11 +247,11 @@ describe("the database's clock leaps", () => {
     })
   )
 
-  it.effect("because this machine was suspended: it is followed at once, and nothing gets old at once", () =>
+  it.effect("because this machine was suspended, timestamps follow at once, but nothing expires early", () =>
     Effect.gen(function* () {
       const { database, machine, logClock, now } = yield* watching
       yield* TestClock.adjust(20 * MINUTE_MS)
-      // A machine's monotonic clock stands still while it is suspended: to it both others leap.
+      // The monotonic clock stops during a suspension, so both the wall clock and the database's clock appear to jump.
       machine.aheadMs = DAY_MS
       database.aheadMs = DAY_MS
       yield* TestClock.adjust(logLimits.logClockReadMs)
@@ -261,8 +261,8 @@ describe("the database's clock leaps", () => {
   )
 })
 
-describe("the time by which things get old", () => {
-  it.effect("is not known before the database has told it for 10 minutes", () =>
+describe("the steady time, which decides expiry,", () => {
+  it.effect("is unknown until the database's clock has been consistent for 10 minutes", () =>
     Effect.gen(function* () {
       const { logClock, now } = yield* watching
       yield* TestClock.adjust(10 * MINUTE_MS - 1)
@@ -272,7 +272,7 @@ describe("the time by which things get old", () => {
     })
   )
 
-  it.effect("follows a leap forward after 10 minutes, and one back at once", () =>
+  it.effect("follows a forward jump after 10 minutes, and a backward jump at once", () =>
     Effect.gen(function* () {
       const { database, logClock, now } = yield* watching
       yield* TestClock.adjust(20 * MINUTE_MS)
@@ -292,7 +292,7 @@ describe("the time by which things get old", () => {
     })
   )
 
-  it.effect("is not moved by a clock that leaps again and again", () =>
+  it.effect("ignores a clock that jumps repeatedly", () =>
     Effect.gen(function* () {
       const { database, logClock, now } = yield* watching
       yield* TestClock.adjust(10 * MINUTE_MS)
@@ -304,7 +304,7 @@ describe("the time by which things get old", () => {
     })
   )
 
-  it.effect("is forgotten where the database does not answer for so long, and known again when it does", () =>
+  it.effect("is unknown after the database has been down for 10 minutes, and known again when it responds", () =>
     Effect.gen(function* () {
       const { database, logClock, now } = yield* watching
       yield* TestClock.adjust(20 * MINUTE_MS)

@@ -1,5 +1,5 @@
-// Goal: a log that cannot be followed is asked seldom and said aloud, and followed again when it can be.
-// Method: a tail over a store whose rows the test gives, on the test clock.
+// Goal: a tail that cannot follow the log backs off, logs the problem, and resumes when it can.
+// Method: a log tail reads from a store whose rows the test controls, on the test clock.
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import { TestClock } from "effect/testing"
@@ -12,7 +12,7 @@ import { LogCollector } from "../../../support/log-collector.ts"
 import { idOf, rowAfter } from "../log-builders.ts"
 import { inTime, memoryStore, type Store } from "../log-harness.ts"
 
-/** From the log's beginning. */
+/** Returns the first `count` rows of a log. */
 const rowsOf = (count: number): ReadonlyArray<LogRow> => {
   const begun = { isKept: false, epoch: 0 }
   const first = rowAfter(createLogState(0), [{ kind: "genesis", clusterId: idOf("cluster", 1) }], {
@@ -31,8 +31,8 @@ const rowsOf = (count: number): ReadonlyArray<LogRow> => {
   return rows
 }
 
-describe("a poll that reads rows which do not follow, and finds no checkpoint", () => {
-  it.effect("pauses longer and longer, says what is missing, and goes on when it is there", () => {
+describe("a poll that finds a gap in the log and no checkpoint", () => {
+  it.effect("backs off, logs which rows are missing, and continues once they appear", () => {
     const logs = new LogCollector()
     return Effect.gen(function* () {
       const rows = rowsOf(portLimits.logRowsPerRead * 2)
@@ -43,7 +43,7 @@ describe("a poll that reads rows which do not follow, and finds no checkpoint", 
         read: ({ after, limit }) =>
           Effect.suspend(() => {
             reads += 1
-            // More than anyone should ask: a loop that does not pause ends here.
+            // This limit stops a poll loop that never pauses.
             if (reads > 1_000) return Effect.never
             return Effect.succeed(rows.filter(({ seq }) => seq > (isGap ? Math.max(after, 9) : after)).slice(0, limit))
           })

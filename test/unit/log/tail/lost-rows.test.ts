@@ -1,7 +1,7 @@
 /**
- * Goal: a database that has lost acknowledged rows (a standby that was behind became the primary, a backup came back) is never
- * taken for the log: nothing is acknowledged on it, no agent starts, until an operator accepts the loss.
- * Method: agents on a database in memory that is put back to an earlier state, on virtual time.
+ * Goal: agents detect a database that has lost acknowledged rows, for example because a lagging standby was promoted or
+ * a backup was restored. Until an operator accepts the loss, nothing is acknowledged and no agent starts.
+ * Method: agents share an in-memory database that the test reverts to an earlier state, in virtual time.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Scope } from "effect"
@@ -19,7 +19,7 @@ const commit = (log) =>
     return answer.runs[0][0].baseOffset
   })
 
-/** Until the agent's log has ended; a readiness probe asks as often. */
+/** Runs barriers as often as a readiness probe does, until the agent's log stops. Returns the reason for the stop. */
 const probed = (log) =>
   inTime(
     Effect.gen(function* () {
@@ -31,7 +31,7 @@ const probed = (log) =>
     })
   )
 
-/** Two agents and a topic; the first sequences, and has `lost` commits acknowledged that the database loses. */
+/** Starts two agents and a topic. The first is the sequencer, and acknowledges `lost` commits that `putBack` undoes. */
 const failover = Effect.fnUntraced(function* (lost) {
   yield* setClock
   const world = yield* makeWorld
@@ -45,7 +45,7 @@ const failover = Effect.fnUntraced(function* (lost) {
 })
 
 describe("a database that lost rows", () => {
-  it.effect("takes no commit, and stops every agent", () =>
+  it.effect("gets no further commit, and stops every agent", () =>
     Effect.gen(function* () {
       const { world, one, two, putBack } = yield* failover(3)
       putBack()
@@ -59,7 +59,7 @@ describe("a database that lost rows", () => {
     })
   )
 
-  it.effect("stops an agent that did not know the lost rows before it acknowledges anything", () =>
+  it.effect("stops even an agent that never saw the lost rows, before that agent acknowledges anything", () =>
     Effect.gen(function* () {
       const { world, one, two, putBack } = yield* failover(2)
       world.peers.set("one", "silent")
@@ -80,7 +80,7 @@ describe("a database that lost rows", () => {
     })
   )
 
-  it.effect("lets no agent start, until the loss is accepted; then the log goes on", () =>
+  it.effect("lets no agent start until the loss is accepted, after which the log continues", () =>
     Effect.gen(function* () {
       const { world, one, putBack } = yield* failover(2)
       putBack()
@@ -96,7 +96,7 @@ describe("a database that lost rows", () => {
     })
   )
 
-  it.effect("says which records are gone", () =>
+  it.effect("causes a log event that lists the lost records", () =>
     Effect.gen(function* () {
       const logs = new LogCollector()
       yield* Effect.gen(function* () {
@@ -111,11 +111,11 @@ describe("a database that lost rows", () => {
   )
 })
 
-describe("another history in the place of the agent's own", () => {
-  it.effect("is noticed by who slept, also where it is as long", () =>
+describe("a log that has diverged from a frozen agent's history", () => {
+  it.effect("is detected when the agent resumes, even if the log is as long as its own history", () =>
     Effect.gen(function* () {
       const { world, one, putBack } = yield* failover(1)
-      // Whoever knew the lost row sleeps: nobody can warn the others.
+      // The agents that know the lost row are frozen or dead, so they cannot warn the new agent.
       world.peers.set("one", "silent")
       world.peers.set("two", "gone")
       putBack()
@@ -128,7 +128,7 @@ describe("another history in the place of the agent's own", () => {
     })
   )
 
-  it.effect("stops nobody else where the loss was accepted while it slept", () =>
+  it.effect("stops only that agent if the loss was accepted while it was frozen", () =>
     Effect.gen(function* () {
       const { world, one, two, putBack } = yield* failover(2)
       world.peers.set("one", "silent")

@@ -37,7 +37,7 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("shared reads of index pages", () => {
-  it.effect("send the reads that a result did not cover first, together with those that arrived since", () =>
+  it.effect("resend the reads that a result did not cover, ahead of the reads that have arrived since", () =>
     Effect.gen(function* () {
       const { calls, start, respond } = yield* setUp
       const readers = [...(yield* start(0, 1, 2)), ...(yield* start(3))]
@@ -65,7 +65,7 @@ describe("shared reads of index pages", () => {
     })
   )
 
-  it.effect("fail the waiting reads together with a failed call, and send later reads again", () =>
+  it.effect("fail the waiting reads if a call fails, and make a new call for later reads", () =>
     Effect.gen(function* () {
       const { calls, start, respond } = yield* setUp
       const readers = [...(yield* start(0)), ...(yield* start(1))]

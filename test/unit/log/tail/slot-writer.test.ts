@@ -1,6 +1,6 @@
 /**
- * Goal: a slot is taken only right after the log was read, and a row in an old slot harms nobody.
- * Method: a memory store that trims as SQL does, tails that were left behind, calls that fail as planned.
+ * Goal: an agent writes to a slot only directly after reading the log, and a row in a trimmed slot does no harm.
+ * Method: a memory store trims as the SQL stores do. Some tails lag behind, and some calls fail on demand.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber } from "effect"
@@ -25,7 +25,7 @@ interface History {
   readonly rows: ReadonlyArray<LogRow>
 }
 
-/** What one sequencer appends: as many rows as are asked for, in epoch 1. */
+/** Starts the log of one sequencer in epoch 1. `goOn` appends empty rows up to a given seq. */
 const historyOf = Effect.gen(function* () {
   const store = yield* memoryStore
   const state = createLogState(0)
@@ -53,8 +53,8 @@ const tailAt = Effect.fnUntraced(function* ({ store, rows }: Pick<History, "stor
 const failure = (operation: string): MetadataError =>
   new MetadataError({ reason: "Unavailable", outcome: "indefinite", operation, cause: new Error("cut off") })
 
-describe("a row in a slot whose row was trimmed long ago", () => {
-  it.effect("is refused where the row before it was trimmed as well", () =>
+describe("an append to a slot that was trimmed long ago", () => {
+  it.effect("is refused if the previous row was trimmed too", () =>
     Effect.gen(function* () {
       yield* setClock
       const history = yield* historyOf
@@ -71,7 +71,7 @@ describe("a row in a slot whose row was trimmed long ago", () => {
     })
   )
 
-  it.effect("is passed over by its author, and by whoever has applied it, where the row before it was kept", () =>
+  it.effect("succeeds if the previous row was kept, but its author and other readers then skip it", () =>
     Effect.gen(function* () {
       yield* setClock
       const history = yield* historyOf
@@ -98,8 +98,8 @@ describe("a row in a slot whose row was trimmed long ago", () => {
   )
 })
 
-describe("a row in doubt", () => {
-  it.effect("is read back after its append timed out, and not reported as failed", () =>
+describe("a row whose append has an unknown outcome", () => {
+  it.effect("is read back after a timeout, and is not reported as failed", () =>
     Effect.gen(function* () {
       yield* setClock
       const history = yield* historyOf
@@ -115,7 +115,7 @@ describe("a row in doubt", () => {
     })
   )
 
-  it.effect("is not issued again before the log was read", () =>
+  it.effect("is not appended again until the log has been read", () =>
     Effect.gen(function* () {
       yield* setClock
       const history = yield* historyOf

@@ -1,7 +1,7 @@
 /**
- * Goal: an error of the database's clock deletes nothing that is not old, is over when the clock is right again, and stops nobody
- * from writing, whatever time it has driven the log to.
- * Method: agents on one store whose clock leaps; what lasts minutes takes seconds.
+ * Goal: a wrong database clock deletes no recent data and blocks no writes, however far it has advanced the log's time.
+ * Timestamps are correct again as soon as the clock is.
+ * Method: agents share a store whose clock jumps. Lowered limits shorten minutes to seconds.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
@@ -21,7 +21,7 @@ const setUp = Effect.gen(function* () {
   const database = { aheadMs: 0 }
   const store: Store = { ...world.store, now: Effect.map(nowMs, (ms) => ms + database.aheadMs) }
   let segments = 0
-  /** A record of now for each partition: one with its producer's time, one with that of the append. */
+  /** Writes one record to each partition. Partition 0 uses the producer's time, and partition 1 the append time. */
   const produce = (agent: LogAgent, batch = batchOf()) =>
     Effect.gen(function* () {
       const runs = [
@@ -40,8 +40,8 @@ const createTopic = ({ log }: LogAgent) =>
 
 const logStarts = ({ log }: LogAgent) => log.state.topicById(TOPIC)!.partitions.map((each) => each.logStartOffset)
 
-describe("the database's clock is 30 days ahead", () => {
-  it.effect("for a moment: it gets into no entry", () =>
+describe("when the database's clock is 30 days ahead", () => {
+  it.effect("for a moment, no entry gets the wrong time", () =>
     Effect.gen(function* () {
       const { database, produce, start } = yield* setUp
       const agent = yield* inTime(start)
@@ -57,7 +57,7 @@ describe("the database's clock is 30 days ahead", () => {
     })
   )
 
-  it.effect("where an agent starts, and writes: what comes after is as if nothing had been", () =>
+  it.effect("while an agent starts and writes, writes after the correction behave normally", () =>
     Effect.gen(function* () {
       const { database, produce, start } = yield* setUp
       database.aheadMs = 30 * DAY_MS
@@ -81,12 +81,12 @@ describe("the database's clock is 30 days ahead", () => {
       assert.strictEqual((yield* produce(first, idempotent(7, 0, 3))).result, "duplicateWithoutOffset")
       assert.deepEqual(logStarts(first), [0, 0], "nothing is old yet")
       yield* inTime(Effect.sleep(RETENTION_MS + 1_000))
-      // What was stamped within the error keeps its partition until its time has come.
+      // The record with the wrong append time blocks retention in its partition until that time has passed.
       assert.deepEqual(logStarts(first), [10, 0])
     })
   )
 
-  it.effect("and so is the clock of the machine that both run on: nothing is deleted for it", () =>
+  it.effect("together with the local clock, no records or producers expire early", () =>
     Effect.gen(function* () {
       const machine = { aheadMs: 0 }
       const right = yield* Clock.Clock

@@ -67,7 +67,7 @@ describe("a deferred pack", () => {
     })
   )
 
-  it("keeps its period open for scrub and garbage collection, until it is confirmed", () => {
+  it("keeps its period open, so that scrub and garbage collection wait until it is confirmed", () => {
     const { state, confirm } = stateWithDeferredPack()
     settle(state, [{ kind: "note-time" }], NOW_MS + 2 * limits.orphanHorizonMs)
     assert.equal(atOnce(residentSegments(state)).closedThroughMs, NOW_MS - 1)

@@ -1,7 +1,7 @@
 /**
- * Goal: a delegate that fails costs only a short delay, and no agent performs a task on another log than the
- * sequencer's.
- * Method: the sequencer's side with scripted delegates, and the delegate's side on a real log tail, in test time.
+ * Goal: a delegate that fails costs only a short delay, and no agent performs a task on a log that differs from the
+ * sequencer's. Method: the sequencer's side with scripted delegates, and the delegate's side on a real log tail, in
+ * test time.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber } from "effect"
@@ -45,7 +45,7 @@ const delegationAmong = Effect.fnUntraced(function* (
 })
 
 describe("the sequencer", () => {
-  it.effect("gives tasks in turn to the background agents of its own region", () =>
+  it.effect("distributes tasks round-robin among the background agents of its own region", () =>
     Effect.gen(function* () {
       const others = [...eastern(2), memberOf(3, "east", ["serve"]), memberOf(4, "west", ROLES)]
       const { perform } = yield* delegationAmong(others)
@@ -70,7 +70,7 @@ describe("the sequencer", () => {
     })
   )
 
-  it.effect("passes over agents that are dead or refuse, and tries them again later", () =>
+  it.effect("skips agents that are dead or refuse a task, and tries them again later", () =>
     Effect.gen(function* () {
       const { perform, asked } = yield* delegationAmong(eastern(3), {
         1: Effect.fail(new LogPeerError({ reason: "Gone", member: "a1", cause: "killed" })),
@@ -129,7 +129,7 @@ const whyOf = (fiber: Fiber.Fiber<TaskReply>) =>
   Effect.map(inTime(Fiber.join(fiber)), (reply) => (reply.kind === "failed" ? reply.why : `done: ${reply.result}`))
 
 describe("a delegate", () => {
-  it.effect("waits for the sequencer's row, and may be ahead of it", () =>
+  it.effect("waits until it has applied the sequencer's row, and also accepts a task if it is ahead", () =>
     Effect.gen(function* () {
       const { tail, rows, pages, start } = yield* delegateOf({ behind: 1 })
       const waiting = yield* start()

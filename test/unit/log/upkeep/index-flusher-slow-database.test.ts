@@ -1,8 +1,8 @@
 /**
- * Goal: over a database that takes little at a time, or fails again and again, the log's past gets there all the same, and
- * nothing is left over that grows with failures.
- * Method: stores in memory of which each turn gets so many calls of a kind and no more; chunks and writes made small. What
- * others left behind, or do meanwhile, is put into the store beside.
+ * Goal: index pages and checkpoints are written even if the database is slow or fails repeatedly, and failures do not
+ * leave a growing amount of garbage.
+ * Method: chunks and writes are small, and a memory store fails one operation after every few calls. The test writes
+ * directly to the store to simulate other agents.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
@@ -31,15 +31,15 @@ const timedOut = (operation: string): MetadataError =>
 
 interface Slow {
   readonly store: Store
-  /** Calls that get through before one times out; after it the next ones do again. */
+  /** The number of calls that succeed between two timeouts. */
   allowance: number
-  /** Whether the call that times out takes effect all the same. */
+  /** Whether the call that times out still takes effect. */
   isLostAnswer: boolean
   readonly chunks: Array<CheckpointChunk>
   deletes: number
 }
 
-/** The operation gets through so many times, then fails once, and so on. */
+/** Wraps the store so that the operation times out once after every `allowance` successful calls. */
 const slowly = (store: Store, operation: keyof Store, allowance: number): Slow => {
   let left = allowance
   const call = store[operation] as (argument: unknown) => Effect.Effect<unknown, MetadataError>
@@ -69,7 +69,7 @@ const slowly = (store: Store, operation: keyof Store, allowance: number): Slow =
   return slow
 }
 
-/** A log with a topic of so many partitions and runs in each, beyond the first window. */
+/** Builds a log with one topic, which has `rounds` runs in each partition after the first window. */
 const logOf = Effect.fnUntraced(function* (store: Store, partitions: number, rounds: number) {
   const logState = createLogState(0)
   yield* appendEffects(store, logState, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
@@ -93,7 +93,7 @@ const seqsOf = (chunks: ReadonlyArray<CheckpointChunk>): ReadonlyArray<number> =
   ...new Set(chunks.map(({ seq }) => seq))
 ]
 
-/** Chunks in the store, whole checkpoints or not. */
+/** Counts the stored chunks of each checkpoint, including incomplete checkpoints. */
 const chunksIn = Effect.fnUntraced(function* (store: Store, seqMax: number) {
   const found = new Map<number, number>()
   for (let seq = 1; seq <= seqMax; seq += 1) {
@@ -108,7 +108,7 @@ const chunksIn = Effect.fnUntraced(function* (store: Store, seqMax: number) {
 describe("a checkpoint", () => {
   for (const isLostAnswer of [false, true]) {
     const how = isLostAnswer ? "got through without an answer" : "did not get through"
-    it.effect(`that takes many turns, because a chunk ${how}, is gone on with until it is there`, () =>
+    it.effect(`is completed over many rounds if a chunk sometimes ${how}`, () =>
       Effect.gen(function* () {
         yield* withLimits({ checkpointChunkBytesMax: 200 })
         const store = yield* memoryStore
@@ -126,7 +126,7 @@ describe("a checkpoint", () => {
         assert.equal(seqsOf(slow.chunks).length, 1, "it was one checkpoint all the time")
         const again = slow.chunks.length - slow.chunks[0]!.chunkCount
         assert.isAtMost(again, failed, "what got through is not written again")
-        // What it holds is what the log state was: another agent starts from it.
+        // The checkpoint matches the log state, so another agent can start from it.
         assert.equal(digest(yield* catchUp(store, createLogState(0))), digest(agent.state))
         for (let n = 0; n < 80; n += 1) {
           yield* appendDecided(store, agent.state, [], NOW_MS + 900_000)
@@ -137,7 +137,7 @@ describe("a checkpoint", () => {
     )
   }
 
-  it.effect("that is read back over many turns is read once", () =>
+  it.effect("is verified only once, even if reading it back takes many rounds", () =>
     Effect.gen(function* () {
       yield* withLimits({ checkpointChunkBytesMax: 200 })
       const store = yield* memoryStore
@@ -151,7 +151,7 @@ describe("a checkpoint", () => {
     })
   )
 
-  it.effect("that never gets through leaves one behind, and the log is tidied all the same", () =>
+  it.effect("that always fails leaves only one partial checkpoint, and does not stop trimming", () =>
     Effect.gen(function* () {
       yield* withLimits({ checkpointChunkBytesMax: 80 })
       const store = yield* memoryStore
@@ -163,7 +163,7 @@ describe("a checkpoint", () => {
       }
       assert.equal((yield* store.checkpoints(0)).length, 2)
       const oldest = yield* oldestTrimmable(store)
-      // Its segments are forgotten from now on, so that the older checkpoint alone bounds trimming.
+      // This commit expires the earlier segments, so that only the older checkpoint limits trimming.
       yield* appendDecided(
         store,
         logState,
@@ -191,7 +191,7 @@ describe("a checkpoint", () => {
     })
   )
 
-  it.effect("that a former sequencer left half written is deleted; one that a later one writes is not", () =>
+  it.effect("that is incomplete is deleted if a former sequencer left it, but not if a later one writes it", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const logState = yield* logOf(store, 2, 40)
@@ -206,12 +206,12 @@ describe("a checkpoint", () => {
     })
   )
 
-  it.effect("whose chunks were deleted while it was written does not count, whoever wrote them", () =>
+  it.effect("is not used if a successor deleted some of its chunks while it was being written", () =>
     Effect.gen(function* () {
       yield* withLimits({ checkpointChunkBytesMax: 200 })
       const store = yield* memoryStore
       const slow = slowly(store, "writeCheckpointChunk", 5)
-      // From its second turn on nothing holds it up.
+      // Only the first round fails.
       slow.allowance = 1_000
       const deposed = sequencerWith(slow.store, yield* logOf(store, 2, 40))
       assert.isTrue(Exit.isFailure(yield* Effect.exit(deposed.indexFlusher.runOnce)))
@@ -230,7 +230,7 @@ describe("a checkpoint", () => {
     })
   )
 
-  it.effect("that went after its chunks were read back, before the last of them was, does not count", () =>
+  it.effect("is not used if chunks that were already verified disappear before the last one is read", () =>
     Effect.gen(function* () {
       yield* withLimits({ checkpointChunkBytesMax: 200 })
       const store = yield* memoryStore
@@ -242,7 +242,7 @@ describe("a checkpoint", () => {
           Effect.suspend(() => {
             reads += 1
             if (reads !== 4) return store.readCheckpointChunk(at)
-            // Of three that are read already. A database that lost them, or an operator: who tidies up leaves whole ones.
+            // Remove the three chunks that were read, as a database loss or an operator could. Cleanup never does.
             const gone = store.deleteCheckpoints({ shard: 0, before: at.seq + 1, which: "all" })
             const chunks = encodeCheckpoint(logState)
             const again = Effect.forEach([...chunks.entries()].slice(3), ([chunk, body]) =>
@@ -258,7 +258,7 @@ describe("a checkpoint", () => {
     })
   )
 
-  it.effect("is given up where another agent's is newer, and where this agent no longer sequences", () =>
+  it.effect("is abandoned if the agent stops being the sequencer, or if another agent writes a newer one", () =>
     Effect.gen(function* () {
       yield* withLimits({ checkpointChunkBytesMax: 200 })
       const store = yield* memoryStore
@@ -284,7 +284,7 @@ describe("a checkpoint", () => {
   )
 })
 
-describe("a window", () => {
+describe("the flush of a window", () => {
   const PARTITIONS = 40
 
   const assertAllFound = Effect.fnUntraced(function* (store: Store, logState: MutableLogState) {
@@ -300,7 +300,7 @@ describe("a window", () => {
     return paged
   })
 
-  /** Its first window, of the topic's creation, is over; the second has runs in each partition. */
+  /** Builds a log whose first window (the topic's creation) is flushed. The second has runs in each partition. */
   const withWindow = Effect.fnUntraced(function* (store: Store) {
     const logState = yield* logOf(store, PARTITIONS, 10)
     yield* sequencerWith(store, logState, { checkpointEntries: 1_000_000 }).indexFlusher.runOnce
@@ -309,7 +309,7 @@ describe("a window", () => {
     return logState
   })
 
-  it.effect("of more pages than one attempt gets through is gone on with, each page once", () =>
+  it.effect("resumes after each failed write, and writes each page once", () =>
     Effect.gen(function* () {
       yield* withLimits({ indexPagesPerWrite: 3 })
       const store = yield* memoryStore
@@ -322,13 +322,13 @@ describe("a window", () => {
         assert.isBelow(failed, 100, "it comes to an end")
         if (Exit.isFailure(yield* Effect.exit(agent.indexFlusher.runOnce))) failed += 1
       }
-      // Four pages of three runs at most per partition, three pages per write, two writes per failure.
+      // Each partition has four pages of up to three runs. A write has three pages, and every third write fails.
       assert.equal(failed, Math.floor((PARTITIONS * 4 - 1) / 3 / 2))
       assert.equal(yield* assertAllFound(store, logState), PARTITIONS * 10)
     })
   )
 
-  it.effect("is gone on with by an agent that did not sequence meanwhile, while topics come and go", () =>
+  it.effect("resumes each time the agent becomes the sequencer again, while topics are created and deleted", () =>
     Effect.gen(function* () {
       yield* withLimits({ indexPagesPerWrite: 3 })
       const store = yield* memoryStore
@@ -364,7 +364,7 @@ describe("a window", () => {
     })
   )
 
-  it.effect("whose topics were deleted deletes the pages of each once", () =>
+  it.effect("deletes the pages of each deleted topic once, although some deletions fail", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const logState = yield* logOf(store, 2, 1)
@@ -389,7 +389,7 @@ describe("a window", () => {
     })
   )
 
-  it.effect("begins, where memory is full, also when nothing came after the last one", () =>
+  it.effect("starts when memory is full, even if no entry has followed the previous flush", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const logState = yield* logOf(store, 10, 10)
@@ -406,7 +406,7 @@ describe("a window", () => {
     })
   )
 
-  it.effect("is tried again soon while memory is full: segments wait for it", () =>
+  it.effect("is retried quickly while memory is full, because segments are waiting for it", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const logState = yield* logOf(store, 10, 10)

@@ -1,9 +1,9 @@
 /**
- * Goal: whatever happens to whoever flushes to the index, every record is found where the log state or a page says it is, all agents
- * hold the same in memory, an agent can start from what is left, and nothing that anyone needs is deleted.
- * Method: seeded histories over a store in memory; a second apply of the same effects that never drops anything says where
- * each run is. The store ends an agent's calls at each step in turn, before and after they took effect, and another agent
- * goes on. Frozen agents with old applies write and delete late.
+ * Goal: whatever happens to the flushing agent, every record can be found through the log state or an index page, all
+ * agents have the same state, a new agent can start, and nothing that is still needed is deleted.
+ * Method: seeded histories run on a memory store. A shadow log state that is never flushed provides the expected runs.
+ * An agent crashes at each store call in turn, before or after the call takes effect, and another agent continues.
+ * Frozen agents with stale states write and delete late.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
@@ -34,20 +34,20 @@ import {
   type TestSequencer
 } from "./index-flusher-harness.ts"
 
-describe("a index flusher", () => {
+describe("an index flusher", () => {
   for (const seed of [1, 2, 3, 4]) {
-    it.effect(`leaves every record findable, and agents that start now or follow along the same, seed ${seed}`, () =>
+    it.effect(`keeps every record findable, and followers and new agents reach the same state, seed ${seed}`, () =>
       Effect.flatMap(memoryStore, (store) => flushIndexAlong(store, seed))
     )
   }
 
-  it.live("does so on SQLite, whose rows, numbers and limits are a database's", () =>
+  it.live("keeps every record findable on SQLite too", () =>
     Effect.gen(function* () {
       yield* flushIndexAlong(yield* sqlite.make({ file: yield* temporaryFile, fsync: false }), 2)
     })
   )
 
-  it.effect("keeps in memory what is young, and not more", () =>
+  it.effect("keeps only recent runs in memory", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), { keepEntries: 10, keepMs: 1_000 })
@@ -70,7 +70,7 @@ describe("a index flusher", () => {
     })
   )
 
-  it.effect("does not wait where memory would grow over its bound", () =>
+  it.effect("flushes early if memory would exceed its limit", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const options = { keepEntries: 1_000_000, keepMs: 1_000_000, residentRunsMax: 20 }
@@ -83,7 +83,7 @@ describe("a index flusher", () => {
     })
   )
 
-  it.effect("does nothing in a shard where nothing happens", () =>
+  it.effect("appends nothing in an idle shard", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store))
@@ -123,7 +123,7 @@ describe("a index flusher", () => {
   )
 })
 
-/** A log in the store with the cluster's beginning and the topic "orders". */
+/** Starts a log with a genesis entry and the topic "orders". */
 const logWithTopic = Effect.fnUntraced(function* (store: Store) {
   const state = createLogState(0)
   yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
@@ -135,7 +135,7 @@ const logWithTopic = Effect.fnUntraced(function* (store: Store) {
 const commit = (agent: TestSequencer, n: number) =>
   appendDecided(agent.store, agent.state, [commitOf(n, [runOf([batchOf()])], { createdAtMs: NOW_MS + n })], NOW_MS + n)
 
-/** Of the index flusher's: a crash ends it at one of these. */
+/** The store operations of the index flusher. A crash can happen at any of them. */
 const OPERATIONS = [
   "writeSegmentLists",
   "writeIndexPages",
@@ -149,10 +149,10 @@ const OPERATIONS = [
   "trim"
 ] as const
 
-/** `half`: of the pages or lists of one write only the first ones took effect; else as `after`. */
+/** With `half`, only the first half of a write's pages or lists is stored. Other calls treat it as `after`. */
 type When = "before" | "half" | "after"
 
-/** The store for an agent whose n-th call dies, before or after it took effect. */
+/** Wraps the store for an agent that crashes at the given call, before or after that call takes effect. */
 const crashing = (store: Store, at: { readonly call: number; readonly when: When }, seen: Array<string>): Store => {
   let calls = 0
   const crash = new MetadataError({ reason: "Unavailable", outcome: "indefinite", operation: "crash", cause: "crash" })
@@ -173,7 +173,7 @@ const crashing = (store: Store, at: { readonly call: number; readonly when: When
   return wrapped as unknown as Store
 }
 
-/** Of a history, those with many records up to the end: without them there are no windows to cut differently. */
+/** Returns a history with many records up to its end, so that two agents can choose different window boundaries. */
 const denseHistory = (seed: number) => {
   const history = effectsOf(seed, 130)
   const runsAt = (count: number): number => {
@@ -193,33 +193,31 @@ describe("a crash", () => {
   for (const [seed, when] of [18, 22, 30].flatMap((each) =>
     (["before", "half", "after"] as const).map((w) => [each, w] as const)
   )) {
-    it.effect(
-      `${when} each step takes effect loses nothing: another agent, of other options, goes on, seed ${seed}`,
-      () =>
-        Effect.gen(function* () {
-          const history = denseHistory(seed)
-          const seen: Array<string> = []
-          for (let call = 1; ; call += 1) {
-            const before = seen.length
-            const isCutOff = yield* crashAndGoOn(history, { call, when }, seen)
-            if (!isCutOff && seen.length === before) break
-          }
-          for (const operation of [
-            "writeSegmentLists",
-            "writeIndexPages",
-            "append",
-            "writeCheckpointChunk",
-            "readCheckpointChunk",
-            "trim"
-          ]) {
-            assert.include(seen, operation, "it was cut off there")
-          }
-        })
+    it.effect(`loses nothing at any step (${when}), and an agent with other options continues, seed ${seed}`, () =>
+      Effect.gen(function* () {
+        const history = denseHistory(seed)
+        const seen: Array<string> = []
+        for (let call = 1; ; call += 1) {
+          const before = seen.length
+          const isCutOff = yield* crashAndGoOn(history, { call, when }, seen)
+          if (!isCutOff && seen.length === before) break
+        }
+        for (const operation of [
+          "writeSegmentLists",
+          "writeIndexPages",
+          "append",
+          "writeCheckpointChunk",
+          "readCheckpointChunk",
+          "trim"
+        ]) {
+          assert.include(seen, operation, "it was cut off there")
+        }
+      })
     )
   }
 })
 
-/** One agent dies at its n-th call, another goes on; whether it died. */
+/** Crashes one agent at the given call, and lets another continue. Returns whether the first one's round failed. */
 const crashAndGoOn = Effect.fnUntraced(function* (
   history: ReadonlyArray<LogRow>,
   at: { readonly call: number; readonly when: When },
@@ -233,7 +231,7 @@ const crashAndGoOn = Effect.fnUntraced(function* (
     if (index < 70) yield* healthy.indexFlusher.runOnce
   }
   const { state } = yield* sequencerOf(store)
-  // More patient than the next one: a window of its own would end earlier.
+  // This agent keeps more entries in memory than its successor, so it would choose an earlier end for a window.
   const options = { keepEntries: 14 }
   const isFailed = yield* Effect.exit(sequencerWith(crashing(store, at, seen), state, options).indexFlusher.runOnce)
   const next = yield* sequencerOf(store, { keepEntries: 3, checkpointEntries: 5, keepRows: 7 })
@@ -247,21 +245,21 @@ const crashAndGoOn = Effect.fnUntraced(function* (
   return Exit.isFailure(isFailed)
 })
 
-describe("an agent that only believes to sequence", () => {
+describe("a deposed sequencer that still flushes", () => {
   for (const seed of [7, 8, 9]) {
-    it.effect(`writes what is there, or what will be, and deletes nothing that anyone needs, seed ${seed}`, () =>
+    it.effect(`writes only what its successor also writes, and deletes nothing that is needed, seed ${seed}`, () =>
       Effect.gen(function* () {
         const store = yield* memoryStore
         const shadow = new Shadow()
         const agent = yield* sequencerOf(store)
-        // Less patient and more patient than the agent: windows of their own would end later, or earlier.
+        // These keep fewer and more entries in memory than the sequencer, so they would end a window later or earlier.
         const others = [2, 14].map((keepEntries) => ({ keepEntries, checkpointEntries: 3 }))
         const frozen: Array<TestSequencer> = []
         let deposed = 0
         for (const [index, row] of effectsOf(seed).entries()) {
           const late = yield* sequencerOf(store, others[index % 2]!)
           yield* step(agent, shadow, row)
-          // It writes its pages beside the agent's own; its entry comes too late.
+          // The deposed agent writes its pages, but the slot of its `indexed` entry is already taken.
           if (index % 3 === 0) {
             const ended = yield* Effect.exit(late.indexFlusher.runOnce)
             if (Exit.isFailure(ended)) {
@@ -269,7 +267,7 @@ describe("an agent that only believes to sequence", () => {
               deposed += 1
             }
           } else if (index % 17 === 16) frozen.push(late)
-          // Now and then only: in between there is something to be done, and the others do it first.
+          // The sequencer flushes rarely, so that the deposed agents find work and do it first.
           if (index % 11 === 10) yield* agent.indexFlusher.runOnce
         }
         assert.isAbove(deposed, 5)
@@ -282,7 +280,7 @@ describe("an agent that only believes to sequence", () => {
 })
 
 describe("trimming", () => {
-  it.effect("keeps the entries of all remembered segments, so that a retried commit gets its first answer", () =>
+  it.effect("keeps the entries of all remembered segments, so that a retried commit gets its first result", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), { keepRows: 0 })
@@ -310,7 +308,7 @@ describe("trimming", () => {
     })
   )
 
-  it.effect("goes no further than the older checkpoint, and not at all with one that cannot be read", () =>
+  it.effect("stops at the older checkpoint, and removes nothing while the checkpoints are unreadable", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const damaged = { ...store } as { -readonly [K in keyof Store]: Store[K] }
@@ -338,7 +336,7 @@ describe("trimming", () => {
     })
   )
 
-  it.effect("does not go by checkpoints that are there as they were written, and that no agent would take", () =>
+  it.effect("ignores checkpoints that are stored intact but contain an invalid state", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), { keepRows: 0 })
@@ -349,7 +347,7 @@ describe("trimming", () => {
           yield* agent.indexFlusher.runOnce
         }
       })
-      // A state that cannot be: whatever made it so, its checkpoint is refused.
+      // This makes the state invalid, so every agent would reject its checkpoint.
       state.deletedTopicIds.set(TOPIC, 0)
       yield* goOn()
       assert.equal(yield* oldestTrimmable(store), 2)
@@ -377,7 +375,7 @@ describe("trimming", () => {
     })
   )
 
-  it.effect("is noted before anything is gone", () =>
+  it.effect("records its position in the database before it deletes rows", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const state = yield* logWithTopic(store)
@@ -396,7 +394,7 @@ describe("trimming", () => {
   )
 })
 
-describe("the newest checkpoint", () => {
+describe("loading a checkpoint", () => {
   const storeWithCheckpoints = Effect.gen(function* () {
     const store = yield* memoryStore
     const { rows } = historyOf(3)
@@ -408,7 +406,7 @@ describe("the newest checkpoint", () => {
     return { store, chunks: encodeCheckpoint(state) }
   })
 
-  it.effect("is the newest sound one after a seq", () =>
+  it.effect("returns the newest valid one after the given seq", () =>
     Effect.gen(function* () {
       const { store, chunks } = yield* storeWithCheckpoints
       const seqAfter = (after: number) =>
@@ -422,7 +420,7 @@ describe("the newest checkpoint", () => {
     })
   )
 
-  it.effect("is the one before where it is damaged, or of a newer program, or under a wrong seq", () =>
+  it.effect("falls back to the previous one if the newest is damaged, has a newer format or has a wrong seq", () =>
     Effect.gen(function* () {
       const { chunks } = yield* storeWithCheckpoints
       const flipped = Buffer.from(chunks[0]!)
@@ -441,7 +439,7 @@ describe("the newest checkpoint", () => {
     })
   )
 
-  it.effect("is the one before where the database has lost the row of the newest, and another took its place", () =>
+  it.effect("falls back to the previous one if the log row of the newest was lost or replaced", () =>
     Effect.gen(function* () {
       const { store, chunks } = yield* storeWithCheckpoints
       yield* writeCheckpoint(store, { shard: 0, seq: 200, chunks })
@@ -455,7 +453,7 @@ describe("the newest checkpoint", () => {
     })
   )
 
-  it.effect("is looked for again where it was deleted while it was read", () =>
+  it.effect("searches again if the checkpoint is deleted while it is being read", () =>
     Effect.gen(function* () {
       const { store, chunks } = yield* storeWithCheckpoints
       let isFirst = true
@@ -479,8 +477,8 @@ describe("the newest checkpoint", () => {
   )
 })
 
-describe("the loop", () => {
-  it.effect("goes on after failures, more slowly, and ends when it is interrupted", () =>
+describe("the flusher's loop", () => {
+  it.effect("backs off after failures, recovers, and stops when it is interrupted", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const state = yield* logWithTopic(store)

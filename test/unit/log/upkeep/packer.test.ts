@@ -121,7 +121,7 @@ describe("the packer", () => {
     })
   )
 
-  it.effect("waits longer for records alone, but packs a marker behind them as soon as before", () =>
+  it.effect("waits longer if there are only records, but packs a later marker after the usual interval", () =>
     Effect.gen(function* () {
       const { buckets, first, second } = yield* startCluster()
       yield* withLimits({ recordPackIntervalMs: 5 * INTERVAL_MS })
@@ -152,7 +152,7 @@ describe("the packer", () => {
     })
   )
 
-  it.effect("does not wait for the interval after a pack that had to end early", () =>
+  it.effect("does not wait for the interval after a pack that could not include all waiting runs", () =>
     Effect.gen(function* () {
       const { buckets, first } = yield* startCluster()
       yield* withLimits({ segmentBatchesMax: 2 })

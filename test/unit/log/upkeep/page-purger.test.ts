@@ -1,6 +1,6 @@
 /**
  * Goal: purging a large topic does not delay index flushes, and no page is left behind by a failure or a new sequencer.
- * Method: a memory store whose deletions hang or fail on demand, with small portions.
+ * Method: a memory store whose deletions hang or fail on demand, with small deletion batches.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
@@ -61,7 +61,7 @@ describe("the pages of a purged topic", () => {
     })
   )
 
-  it.effect("are deleted from a cursor, which a failure does not reset", () =>
+  it.effect("are deleted in batches, and a failure does not reset the cursor", () =>
     Effect.gen(function* () {
       const { store, state, hasPages } = yield* withDeletedTopics
       const cursors: Array<IndexPageCursor | undefined> = []

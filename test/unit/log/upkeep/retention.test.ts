@@ -1,7 +1,7 @@
 /**
- * Goal: retention deletes just what Kafka's rules say, wherever it lies, and reads little to find it.
- * Method: random partitions whose runs go to index pages as they grow, with timestamps out of order or missing; after every
- * check the log start is compared with one that is found by walking all runs. Calls to the database are counted.
+ * Goal: retention deletes exactly what Kafka's rules require, in memory and in index pages, and needs few reads.
+ * Method: random partitions with unordered or missing timestamps grow and are flushed to index pages. After each check,
+ * the log start offset is compared with the result of a scan of all runs. Database calls are counted.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -26,7 +26,7 @@ interface Clock {
   nowMs: number
 }
 
-/** An agent that sequences, whose topic "orders" has one partition, and all the runs that it ever had. */
+/** Starts a sequencer whose topic "orders" has one partition. `runs` records every run that is appended to it. */
 const setUp = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>>) {
   const store = yield* memoryStore
   const agent = yield* sequencerOf(store)
@@ -69,7 +69,7 @@ const append = Effect.fnUntraced(function* (
   yield* agent.indexFlusher.runOnce
 })
 
-/** By Kafka's rules, of all runs. */
+/** Computes the log start offset by applying Kafka's rules to all runs. */
 const expectedStart = (
   { agent, clock, runs }: World,
   { retentionMs, retentionBytes }: { readonly retentionMs: number; readonly retentionBytes: number }
@@ -96,7 +96,7 @@ describe("retention", () => {
     { retentionMs: 0, retentionBytes: 0 }
   ]
   for (const [seed, bound] of bounds.entries()) {
-    it.effect(`goes by ${bound.retentionMs} ms and ${bound.retentionBytes} bytes, as a walk over all runs would`, () =>
+    it.effect(`matches a full scan with limits of ${bound.retentionMs} ms and ${bound.retentionBytes} bytes`, () =>
       Effect.gen(function* () {
         const world = yield* setUp({
           "retention.ms": String(bound.retentionMs),
@@ -113,7 +113,7 @@ describe("retention", () => {
           const byteLength = 1 + Math.floor(random() * 300)
           yield* append(world, { offsetCount: 1 + Math.floor(random() * 4), byteLength, maxTimestampMs })
           if (random() > 0.15) continue
-          // A pause, after which much is too old at once.
+          // After this pause, many runs expire at once.
           if (random() < 0.2) clock.nowMs += 30_000
           const partition = partitionOf(agent.state)
           const before = partition.logStartOffset
@@ -135,7 +135,7 @@ describe("retention", () => {
   }
 
   it.effect.each([{ "retention.ms": "2500" }, { "retention.bytes": "300" }])(
-    "with %o stops at each snapshot, and a later snapshot leaves out what only an earlier one keeps",
+    "with %o stops at each snapshot, and a new snapshot omits records that only an older one keeps",
     (configs) =>
       Effect.gen(function* () {
         const world = yield* setUp(configs)
@@ -172,7 +172,7 @@ describe("retention", () => {
       })
   )
 
-  it.effect("stops at the first record that is not fed back, and follows the feed", () =>
+  it.effect("stops at the first record that the reverse feed has not sent, and advances with the feed", () =>
     Effect.gen(function* () {
       const world = yield* setUp({ "retention.ms": "1" })
       const { store, state } = world.agent
@@ -189,7 +189,7 @@ describe("retention", () => {
     })
   )
 
-  it.effect("leaves compacted topics and those without bounds as they are, whatever they hold", () =>
+  it.effect("deletes nothing from compacted topics or topics without retention limits", () =>
     Effect.gen(function* () {
       for (const configs of [
         { "cleanup.policy": "compact", "retention.ms": "1" },
@@ -206,7 +206,7 @@ describe("retention", () => {
   )
 })
 
-/** Old runs in many pages. */
+/** Appends enough runs, one second apart, to fill many index pages. */
 const fill = Effect.fnUntraced(function* (world: World, runs: number) {
   for (let n = 0; n < runs; n += 1) {
     world.clock.nowMs += 1_000
@@ -229,8 +229,8 @@ const slow = new MetadataError({
   cause: "slow"
 })
 
-describe("what retention reads", () => {
-  it.effect("is a few pages, however many it deletes, and nothing where nothing can have changed", () =>
+describe("a retention check", () => {
+  it.effect("reads a few pages however many it deletes, and none if nothing can have changed", () =>
     Effect.gen(function* () {
       const world = yield* setUp({ "retention.ms": "1000000", "retention.bytes": "-1" })
       const { clock, retention, counts } = world
@@ -247,7 +247,7 @@ describe("what retention reads", () => {
     })
   )
 
-  it.effect("is a few pages also where sizes say how much goes", () =>
+  it.effect("also reads only a few pages for a size limit", () =>
     Effect.gen(function* () {
       const world = yield* setUp({ "retention.ms": "-1", "retention.bytes": "10050" })
       yield* fill(world, 300)
@@ -258,7 +258,7 @@ describe("what retention reads", () => {
     })
   )
 
-  it.effect("is bounded a check where records without timestamps are among old ones that were committed lately", () =>
+  it.effect("reads a limited number of pages if recent commits mix old and missing timestamps", () =>
     Effect.gen(function* () {
       const world = yield* setUp({ "retention.ms": "1000000", "retention.bytes": "-1" })
       for (let n = 0; n < 400; n += 1) yield* append(world, { offsetCount: 1, byteLength: 1, maxTimestampMs: 5 })
@@ -273,7 +273,7 @@ describe("what retention reads", () => {
     })
   )
 
-  it.effect("keeps records whose pages cannot be used", () =>
+  it.effect("keeps records whose pages are missing or damaged", () =>
     Effect.gen(function* () {
       const world = yield* setUp({ "retention.ms": "1000", "retention.bytes": "-1" })
       yield* fill(world, 300)
@@ -301,7 +301,7 @@ describe("what retention reads", () => {
 
   for (const isDeleted of [true, false]) {
     it.effect(
-      `pages that are gone are ${isDeleted ? "as they should be" : "an error"}: the topic ${isDeleted ? "too" : "is there"}`,
+      `treats missing pages as ${isDeleted ? "normal if the topic is deleted" : "an error if the topic exists"}`,
       () => {
         const logs = new LogCollector()
         return Effect.gen(function* () {
@@ -330,7 +330,7 @@ describe("what retention reads", () => {
     )
   }
 
-  it.effect("goes on with other partitions where one cannot be read", () =>
+  it.effect("continues with other partitions if one cannot be read", () =>
     Effect.gen(function* () {
       const world = yield* setUp({ "retention.ms": "1000", "retention.bytes": "-1" })
       yield* fill(world, 300)
@@ -368,7 +368,7 @@ describe("what retention reads", () => {
     })
   )
 
-  it.effect("stops at several partitions that cannot be read, and continues after them in the next check", () =>
+  it.effect("stops after several unreadable partitions, and the next check continues after them", () =>
     Effect.gen(function* () {
       const { agent, clock } = yield* setUp({ "retention.ms": "1000" })
       const partitions = logLimits.retentionFailuresMax

@@ -76,7 +76,7 @@ describe("transaction timeouts", () => {
     })
   )
 
-  it.effect("retries after a failure, and works off a backlog in portions without waiting for the next check", () =>
+  it.effect("retries after a failure, and clears a backlog in batches without waiting for the next check", () =>
     Effect.gen(function* () {
       yield* withLimits({ abortsPerCheck: 2 })
       const { state, world, begin } = yield* start
@@ -93,7 +93,7 @@ describe("transaction timeouts", () => {
 })
 
 describe("the expiry of transactional ids", () => {
-  it.effect("removes idle ids in portions, only by the steady clock, and spares open transactions", () =>
+  it.effect("removes idle ids in batches, only by the steady clock, and keeps ids with open transactions", () =>
     Effect.gen(function* () {
       yield* withLimits({ expiredIdsPerCommand: 2 })
       const { state, logs, begin, expireAt } = yield* start

@@ -47,7 +47,7 @@ const start = Effect.gen(function* () {
 })
 
 describe("the eviction of transactional ids", () => {
-  it.effect("lets a job use one id per checkpoint, and spares an idle application and a stopped job", () =>
+  it.effect("lets a job use one id per checkpoint, and keeps the ids of an idle application and a stopped job", () =>
     Effect.gen(function* () {
       const { use, evictedAt } = yield* start
       use(["payments", ...named("stopped-0-", 4)])
@@ -68,7 +68,7 @@ describe("the eviction of transactional ids", () => {
     })
   )
 
-  it.effect("takes other ids only near the limit, after the minimum age, and the least recently used first", () =>
+  it.effect("evicts other ids only near the limit and after the minimum age, least recently used first", () =>
     Effect.gen(function* () {
       const { use, evictedAt } = yield* start
       use(["of-another-principal"], "commit", 8)
@@ -82,7 +82,7 @@ describe("the eviction of transactional ids", () => {
     })
   )
 
-  it.effect("spares an id that is used after it was chosen", () =>
+  it.effect("keeps an id that is used again after it was chosen for eviction", () =>
     Effect.gen(function* () {
       const { world, use, evictedAt } = yield* start
       use(named("task-", 91))

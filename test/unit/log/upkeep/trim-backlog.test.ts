@@ -18,7 +18,7 @@ const REASONS_TO_FLUSH = [
   { reason: "the window is old", options: { maxMs: 1_000 } }
 ]
 
-it.effect.each(REASONS_TO_FLUSH)("a flush runs beside a long trim when $reason", ({ options }) =>
+it.effect.each(REASONS_TO_FLUSH)("a flush does not wait for a long trim when $reason", ({ options }) =>
   Effect.gen(function* () {
     yield* withLimits({ logRowsPerTrim: 1 })
     const store = yield* memoryStore

@@ -124,7 +124,7 @@ describe("the flush of a window", () => {
     })
   )
 
-  it.effect("leaves about half of the allowed runs in memory under a steady load", () =>
+  it.effect("keeps the runs in memory at about half of the limit under a steady load", () =>
     Effect.gen(function* () {
       const { store, state } = yield* withWindow
       const { runOnce } = sequencerWith(store, state, { ...PATIENT, residentRunsMax: 20 * PARTITIONS }).indexFlusher
@@ -156,7 +156,7 @@ describe("the flush of a window", () => {
 describe("an early flush for compaction", () => {
   const COMPACT = { "cleanup.policy": "compact" }
 
-  /** Writes 1 MiB to a topic, and returns the number of flushes in the next 20 seconds. Two flushes page the run. */
+  /** Writes 1 MiB to a topic, and counts the flushes in the next 20 seconds. Moving the run to a page takes two. */
   const countFlushes = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>>) {
     const store = yield* memoryStore
     const state = createLogState(0)

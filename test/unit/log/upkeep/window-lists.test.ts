@@ -1,7 +1,7 @@
 /**
- * Goal: when a window has left memory its segments are in lists, each in the one of its bucket set, period and window; whoever
- * wrote them, in whatever portions; and a cluster at rest comes to rest with all of its segments listed.
- * Method: stores in memory that take so much and no more, and say what they were asked for; the test's clock.
+ * Goal: after a window is flushed, each of its segments is in the list for its bucket set, period and window, whichever
+ * agents wrote the lists. An idle cluster lists all of its segments, and then stops appending.
+ * Method: memory stores record their calls and fail after a given number of them, on the test clock.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
@@ -25,7 +25,7 @@ import {
 
 const PERIOD_MS = limits.segmentListPeriodMs
 
-/** A log with the cluster's beginning and "orders" with two partitions. */
+/** Starts a log with a genesis entry and the topic "orders", which has two partitions. */
 const logWithTopic = Effect.fnUntraced(function* (store: Store) {
   const state = createLogState(0)
   yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
@@ -33,7 +33,7 @@ const logWithTopic = Effect.fnUntraced(function* (store: Store) {
   return state
 })
 
-/** One segment with a run in both partitions of the topic. */
+/** Commits one segment with a run in both partitions of the topic. */
 const commit = (
   store: Store,
   state: MutableLogState,
@@ -45,7 +45,7 @@ const commit = (
   return appendDecided(store, state, [{ ...command, bucketSet: options.bucketSet ?? "quorum" }], NOW_MS + n)
 }
 
-/** Two turns of an agent that waits for nothing: the first one's entry is where the second one's window ends. */
+/** Flushes all runs. That takes two rounds, because a window ends at the previous round's `indexed` entry. */
 const flushAllIndexes = Effect.fnUntraced(function* ({ state, store, indexFlusher }: TestSequencer) {
   for (let round = 0; round < 2; round += 1) {
     yield* appendEffects(store, state, [])
@@ -58,7 +58,7 @@ const AT_ONCE = { keepEntries: 0, keepMs: 0 }
 
 const idsOf = (list: SegmentList) => decodeSegmentList(list).map(({ segmentId }) => segmentId)
 
-/** The store, and the lists of each call that came. */
+/** Wraps the store, and records the lists of each write. */
 const watched = (store: Store): { readonly store: Store; readonly calls: Array<ReadonlyArray<SegmentList>> } => {
   const calls: Array<ReadonlyArray<SegmentList>> = []
   return {
@@ -74,7 +74,7 @@ const watched = (store: Store): { readonly store: Store; readonly calls: Array<R
 }
 
 describe("segment lists of a window", () => {
-  it.effect("hold each segment once, by bucket set and period of creation", () =>
+  it.effect("contain each segment once, grouped by bucket set and creation period", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), AT_ONCE)
@@ -97,7 +97,7 @@ describe("segment lists of a window", () => {
     })
   )
 
-  it.effect("are there when the entry that ends it is", () =>
+  it.effect("are written before the window's `indexed` entry is appended", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), AT_ONCE)
@@ -114,7 +114,7 @@ describe("segment lists of a window", () => {
     })
   )
 
-  it.effect("are sent in calls of so many lists and bytes, and what got through is not sent again", () =>
+  it.effect("are written in calls of limited count and size, and a stored list is not sent again", () =>
     Effect.gen(function* () {
       yield* withLimits({ segmentListsPerWrite: 3, segmentListBytesPerWrite: 100 })
       const store = yield* memoryStore
@@ -149,7 +149,7 @@ describe("segment lists of a window", () => {
     })
   )
 
-  it.effect("are gathered in slices, and left alone when another agent ends the window meanwhile", () =>
+  it.effect("are collected in slices, and are not written if another agent flushes the window meanwhile", () =>
     Effect.gen(function* () {
       yield* withLimits({ residentRunsPerSlice: 3 })
       const store = yield* memoryStore
@@ -168,7 +168,7 @@ describe("segment lists of a window", () => {
     })
   )
 
-  it.effect("name at least what lives: a topic that is deleted between two attempts takes nothing out of them", () =>
+  it.effect("keep their segments if a topic is deleted between two attempts", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const state = yield* logWithTopic(store)
@@ -189,42 +189,40 @@ describe("segment lists of a window", () => {
     })
   )
 
-  it.effect(
-    "are gone on with behind the last one that is there, also where those before it would be fewer by now",
-    () =>
-      Effect.gen(function* () {
-        yield* withLimits({ segmentListsPerWrite: 1 })
-        const store = yield* memoryStore
-        const state = yield* logWithTopic(store)
-        yield* appendDecided(store, state, [createTopicOf("kept", 2, 1)], NOW_MS)
-        const toKept = (n: number) =>
-          commitOf(n, [runOf([batchOf()], { topicId: idOf("topic", 2) })], { createdAtMs: NOW_MS + n * PERIOD_MS })
-        yield* commit(store, state, 1, { createdAtMs: NOW_MS })
-        yield* appendDecided(store, state, [toKept(2)], NOW_MS + 2 * PERIOD_MS)
-        yield* appendDecided(store, state, [toKept(3)], NOW_MS + 4 * PERIOD_MS)
-        yield* sequencerWith(store, state, AT_ONCE).indexFlusher.runOnce
-        yield* appendEffects(store, state, [])
-        let left = 1
-        const slow: Store = {
-          ...store,
-          writeSegmentLists: (lists) => ((left -= 1) >= 0 ? store.writeSegmentLists(lists) : Effect.fail(timedOut))
-        }
-        const agent = sequencerWith(slow, state, AT_ONCE)
-        assert.isTrue(Exit.isFailure(yield* Effect.exit(agent.indexFlusher.runOnce)))
-        assert.lengthOf(yield* listsOf(store, "quorum"), 1)
-        yield* appendDecided(store, state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
-        left = 10
-        yield* agent.indexFlusher.runOnce
-        assert.equal(state.residentRuns, 0)
-        assert.lengthOf(yield* listsOf(store, "quorum"), 3)
-      })
+  it.effect("resume after the last stored list, even if a topic deletion has removed an earlier one", () =>
+    Effect.gen(function* () {
+      yield* withLimits({ segmentListsPerWrite: 1 })
+      const store = yield* memoryStore
+      const state = yield* logWithTopic(store)
+      yield* appendDecided(store, state, [createTopicOf("kept", 2, 1)], NOW_MS)
+      const toKept = (n: number) =>
+        commitOf(n, [runOf([batchOf()], { topicId: idOf("topic", 2) })], { createdAtMs: NOW_MS + n * PERIOD_MS })
+      yield* commit(store, state, 1, { createdAtMs: NOW_MS })
+      yield* appendDecided(store, state, [toKept(2)], NOW_MS + 2 * PERIOD_MS)
+      yield* appendDecided(store, state, [toKept(3)], NOW_MS + 4 * PERIOD_MS)
+      yield* sequencerWith(store, state, AT_ONCE).indexFlusher.runOnce
+      yield* appendEffects(store, state, [])
+      let left = 1
+      const slow: Store = {
+        ...store,
+        writeSegmentLists: (lists) => ((left -= 1) >= 0 ? store.writeSegmentLists(lists) : Effect.fail(timedOut))
+      }
+      const agent = sequencerWith(slow, state, AT_ONCE)
+      assert.isTrue(Exit.isFailure(yield* Effect.exit(agent.indexFlusher.runOnce)))
+      assert.lengthOf(yield* listsOf(store, "quorum"), 1)
+      yield* appendDecided(store, state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
+      left = 10
+      yield* agent.indexFlusher.runOnce
+      assert.equal(state.residentRuns, 0)
+      assert.lengthOf(yield* listsOf(store, "quorum"), 3)
+    })
   )
 
-  it.effect("are not said to be whole in a log whose first window had none", () =>
+  it.effect("are not marked as complete if the log's first window was flushed without lists", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const state = yield* logWithTopic(store)
-      // As a program did that knew of no lists.
+      // Flush as an older version did, without segment lists.
       yield* appendDecided(store, state, [{ kind: "indexed", throughSeq: 1 }])
       yield* commit(store, state, 1)
       const agent = sequencerWith(store, state, AT_ONCE)
@@ -243,7 +241,7 @@ const timedOut = new MetadataError({
 })
 
 describe("a cluster with few entries", () => {
-  it.effect("has all runs in pages and all segments in lists after two times, and appends nothing more", () =>
+  it.effect("flushes all runs and segments within two maximum intervals, and then appends nothing more", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), { keepEntries: 2_000, keepMs: 30_000 })
@@ -268,7 +266,7 @@ describe("a cluster with few entries", () => {
     })
   )
 
-  it.effect("keeps its runs in memory until then", () =>
+  it.effect("keeps its runs in memory until the maximum flush interval has passed", () =>
     Effect.gen(function* () {
       const store = yield* memoryStore
       const agent = sequencerWith(store, yield* logWithTopic(store), { keepEntries: 2_000, keepMs: 30_000 })

@@ -1,4 +1,4 @@
-/** Goal: the audit event of a mirror command shows what the mirror will follow, and never the source's login. Method: arguments as data. */
+/** Goal: the audit event of a mirror command shows what the mirror will copy, but never the source's credentials. */
 import { assert, it } from "vitest"
 import { MirrorCommand } from "#replication/mirror/mirror-requests.ts"
 

@@ -1,4 +1,4 @@
-/** Goal: a copy says of the source's transactions what readers of committed records must know, also where the source has deleted some. */
+/** Goal: mirrored batches carry the transaction state that `read_committed` needs, even after source deletions. */
 import { assert, describe, it } from "vitest"
 import { buildBatch } from "#core/records/build-batch.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -14,8 +14,8 @@ const batchOf = (baseOffset, count, producerId) =>
     records: Array.from({ length: count }, () => ({ key: null, value: null }))
   })
 
-describe("a copy", () => {
-  it("that begins within a transaction's batch says that it begins where the copy does", () => {
+describe("a mirrored batch", () => {
+  it("starts its transaction at the first copied offset if copying starts within the batch", () => {
     const { batch, nextOffset } = buildCopy(placeAt(12), batchOf(10, 5, 7))
     assert.deepStrictEqual(batch.copied.transactions, [{ kind: "begun", producerId: 7, offset: 12 }])
     assert.strictEqual(batch.summary.offsetCount, 3)
@@ -23,7 +23,7 @@ describe("a copy", () => {
   })
 })
 
-describe("a gap", () => {
+describe("the filler for an offset gap", () => {
   const markersOf = ({ batch: { batch } }) => {
     const found = []
     batchHeader.walkBatches(batch, (at) => {
@@ -33,14 +33,14 @@ describe("a gap", () => {
     return found
   }
 
-  it("takes the offsets up to its end, without a record", () => {
+  it("covers all offsets of the gap, and has no records", () => {
     const gap = buildGapFiller(placeAt(3), 10, [])
     assert.strictEqual(gap.batch.summary.offsetCount, 7)
     assert.deepStrictEqual(gap.batch.copied, { expectedOffset: 3, transactions: [] })
     assert.strictEqual(batchHeader.recordCount(gap.batch.batch, 0), 0)
   })
 
-  it("ends the transactions that are open before it, because their own markers may have been in it", () => {
+  it("aborts the transactions that are open before the gap, because their markers may have been in it", () => {
     const gap = buildGapFiller(placeAt(3), 10, [7, 8])
     assert.deepStrictEqual(markersOf(gap), [
       [7, 8],
@@ -53,7 +53,7 @@ describe("a gap", () => {
     assert.strictEqual(gap.batch.summary.offsetCount, 7)
   })
 
-  it("ends all of them, also where it has fewer offsets", () => {
+  it("aborts all open transactions, even if the gap has too few offsets for their markers", () => {
     const gap = buildGapFiller(placeAt(9), 10, [7, 8])
     assert.deepStrictEqual(markersOf(gap), [[7, 9]])
     assert.deepStrictEqual(

@@ -1,4 +1,4 @@
-/** Goal: ACLs that follow a source allow no more here than there, also on the way. Method: single ACLs under different documents. */
+/** Goal: mirrored ACLs never allow more than the source's, even midway. Method: single ACLs and different documents. */
 import { assert, describe, it } from "vitest"
 import { CLUSTER } from "#core/security/acl.ts"
 import { aclKey } from "#core/security/acl-codes.ts"
@@ -25,12 +25,12 @@ describe("an ACL of the source", () => {
     return found.map(({ patternType, resourceName }) => `${patternType} ${resourceName}`).join()
   }
 
-  it("holds for copies and topics to come, and not for others of the same name", () => {
+  it("applies to current and future mirror topics, but not to excluded or local topics", () => {
     const found = ["orders", "later", "test", "local", "*"].map((resourceName) => namesOf({ resourceName }))
     assert.deepEqual(found, ["Literal orders", "Literal later", "", "", "Literal *"])
   })
 
-  it("goes with its topics to their new names", () => {
+  it("is translated to the new names of renamed topics", () => {
     const rename = { "*": "old.*" }
     for (const fields of [{}, { resourceName: "*" }, { patternType: "Prefixed", resourceName: "ord" }]) {
       assert.strictEqual(namesOf(fields, { rename }), "Literal old.orders")
@@ -38,32 +38,32 @@ describe("an ACL of the source", () => {
     assert.strictEqual(namesOf({ resourceType: "Group" }, { rename }), "Literal orders")
   })
 
-  it("denies by a pattern as soon as another allows a topic to come", () => {
+  it("that denies by prefix also covers a future topic that another ACL allows", () => {
     const deny = { patternType: "Prefixed", resourceName: "lat", permissionType: "Deny" }
     const others = [acl({ resourceName: "later" })]
     assert.strictEqual(namesOf(deny, { rename: { "*": "old.*" }, others }), "Literal old.later")
   })
 
-  it("makes nobody an administrator unasked", () => {
+  it("grants cluster administration only if the document enables cluster ACLs", () => {
     assert.isEmpty(namesOf({ ...CLUSTER, operation: "Alter" }))
     assert.isNotEmpty(namesOf({ ...CLUSTER, operation: "Alter" }, { acls: { cluster: true } }))
     assert.isNotEmpty(namesOf({ ...CLUSTER, operation: "IdempotentWrite" }))
   })
 
-  it("is left out by its principal, unless it denies everybody", () => {
+  it("is skipped if its principal is not included, unless it denies all principals", () => {
     const acls = { include: ["User:billing"] }
     assert.isEmpty(namesOf({}, { acls }))
     assert.isNotEmpty(namesOf({ principal: "User:*", permissionType: "Deny" }, { acls }))
   })
 
-  it("denies an excluded principal where the rights of everybody follow", () => {
+  it("that denies an excluded principal is copied if the ACLs for `User:*` are copied", () => {
     const acls = { exclude: ["User:shop"] }
     assert.isEmpty(namesOf({}, { acls }))
     assert.isNotEmpty(namesOf({ permissionType: "Deny" }, { acls }))
     assert.isEmpty(namesOf({ permissionType: "Deny" }, { acls: { include: ["User:billing"] } }))
   })
 
-  it("takes rights away before any are given", () => {
+  it("is changed in an order that revokes permissions before it grants any", () => {
     const [oldDeny, newDeny] = ["a", "b"].map((resourceName) => acl({ resourceName, permissionType: "Deny" }))
     const [oldAllow, newAllow, ofOther] = ["a", "b", "c"].map((resourceName) => acl({ resourceName }))
     const rows = new Map([oldDeny, oldAllow].map((each) => [aclKey(each), "old"])).set(aclKey(ofOther), "other")
@@ -99,7 +99,7 @@ describe("after the promotion of an application's topic", () => {
     assert.deepEqual(changedKeys(others, []), others.map(aclKey))
   })
 
-  it.for(["Topic", "Group"])("a clean-up at the source does not open a denied %s", (resourceType) => {
+  it.for(["Topic", "Group"])("deleting ACLs at the source does not grant access to a denied %s", (resourceType) => {
     const all = acl({ resourceType, resourceName: "*" })
     const deny = acl({ resourceType, resourceName: "salaries", permissionType: "Deny" })
     assert.isEmpty(changedKeys([all, deny], []))
@@ -110,7 +110,7 @@ describe("after the promotion of an application's topic", () => {
     assert.deepEqual(changedKeys([all], [narrower]), [aclKey(narrower)])
   })
 
-  it("a topic stays closed if its new Deny also covers the promoted topic", () => {
+  it("a topic gets no new Allow if its new Deny is withheld because it covers the promoted topic", () => {
     const deny = acl({ patternType: "Prefixed", resourceName: "ord", permissionType: "Deny" })
     const [covered, other] = ["orders-eu", "payments"].map((resourceName) => acl({ resourceName }))
     assert.deepEqual(changedKeys([], [deny, covered, other]), [aclKey(other)])

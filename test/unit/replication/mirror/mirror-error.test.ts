@@ -1,5 +1,5 @@
 /**
- * Goal: the fix for a failed TLS handshake names fields that a mirror's document has, and an outage is not taken for
+ * Goal: the fix for a failed TLS handshake names fields that a mirror's document has, and an outage is not reported as
  * unreadable data.
  */
 import { assert, it } from "@effect/vitest"
@@ -32,7 +32,7 @@ it.each([
   assert.strictEqual(failureText(error), `cannot connect to the source's broker old:9094: ${expected}`)
 })
 
-it("names an unreachable broker once, with the reason in words", () => {
+it("reports an unreachable broker once, with a readable reason", () => {
   const cause = new ConnectError({ reason: "Refused", host: "old", port: 9092, cause: "ECONNREFUSED" })
   const error = new ClientError({
     reason: "Unreachable",

@@ -1,4 +1,4 @@
-/** Goal: what a source deleted before it was copied is remembered once, with its offsets, and within bounds. */
+/** Goal: offsets that the source deleted before they were copied are recorded once, in a bounded number of ranges. */
 import { afterEach, assert, describe, it } from "vitest"
 import { missedConfigs, missedIn, sumsOf, withMissed } from "#replication/mirror/copy/missed-offsets.ts"
 import { changeLimits } from "../../../support/limits.ts"
@@ -19,14 +19,14 @@ describe("offsets that were deleted before they were copied", () => {
   let undo = () => {}
   afterEach(() => undo())
 
-  it("are kept in the log as they were found", () => {
+  it("are stored in the log and read back unchanged", () => {
     const missed = add(EMPTY, range(5, 9), range(2, 4, { partition: 1, kind: "expired" }))
     assert.deepStrictEqual(missedIn(missedConfigs(missed)), missed)
     assert.strictEqual(missedConfigs(EMPTY).size, 0)
     assert.deepStrictEqual(sumsOf(missed), { lost: 4, expired: 2 })
   })
 
-  it("count once, whoever finds them again", () => {
+  it("are counted once, even if they are reported again", () => {
     const first = add(EMPTY, range(5, 9))
     assert.deepStrictEqual(add(first, range(5, 9)), first)
     assert.deepStrictEqual(add(first, range(5, 12)).ranges, [range(5, 12)])
@@ -43,7 +43,7 @@ describe("offsets that were deleted before they were copied", () => {
     assert.deepStrictEqual(missed.ranges, [range(1, 2, { topicId: B })])
   })
 
-  it("become a sum where there are too many, the expired ones first", () => {
+  it("are reduced to totals if there are too many ranges, starting with the expired ones", () => {
     undo = changeLimits({ mirrorMissedRangesKept: 2 })
     const missed = add(EMPTY, range(1, 2), range(5, 8, { kind: "expired" }), range(10, 14), range(20, 21))
     assert.deepStrictEqual(missed, { ranges: [range(10, 14), range(20, 21)], others: { lost: 1, expired: 3 } })

@@ -1,4 +1,4 @@
-/** Goal: what a mirror would do is clear before it does it: patterns, documents, and what becomes of each topic. */
+/** Tests how a mirror is planned: name patterns, document validation, topic configs, and the action for each topic. */
 import { assert, describe, it } from "vitest"
 import { MIRROR_CONFIG, MIRROR_SOURCE_ID_CONFIG } from "#core/model/mirror-config.ts"
 import { defaultSettings } from "#core/config/settings.ts"
@@ -10,8 +10,8 @@ import { planTopic } from "#replication/mirror/sync/topic-plan.ts"
 import { mirrorConfigs, mirrorIn } from "#replication/mirror/mirrors-in-log.ts"
 import { unmatchedPatterns, isIncluded, matches, renamed } from "#replication/mirror/document/topic-patterns.ts"
 
-describe("patterns of names", () => {
-  it("match whole names, and a cluster's own only where they say so", () => {
+describe("name patterns", () => {
+  it("match whole names, and match internal topics only explicitly", () => {
     const all = { include: ["*"], exclude: ["tmp-?"] }
     assert.deepStrictEqual(
       ["orders", "tmp-1", "tmp-12", "__schemas", "a.b"].map((name) => isIncluded(all, name)),
@@ -21,18 +21,18 @@ describe("patterns of names", () => {
     assert.isFalse(isIncluded({ include: ["a.b"], exclude: [] }, "axb"))
   })
 
-  it("take no time, however many stars they have", () => {
+  it("match quickly, however many wildcards they have", () => {
     assert.isFalse(matches(`${"*a".repeat(100)}b`, "a".repeat(249)))
     assert.isTrue(matches("*ab*c*", "aabbc"))
   })
 
-  it("rename by the rule for the name, else by the first that matches", () => {
+  it("rename by the rule for the exact name, or else by the first rule that matches", () => {
     const rules = { "eu.*.v1": "*", "*": "old.*", _schemas: "_schemas" }
     const names = ["eu.orders.v1", "logs", "_schemas", "constructor"].map((name) => renamed(rules, name))
     assert.deepStrictEqual(names, ["orders", "old.logs", "_schemas", "old.constructor"])
   })
 
-  it("that match nothing are told, with what was meant", () => {
+  it("are reported with a hint if they match nothing", () => {
     const names = ["orders.eu", "Payments"]
     assert.deepStrictEqual(unmatchedPatterns(["orders.*", "payments", "^orders.+$", "x*"], names), [
       { pattern: "payments", hint: 'did you mean "Payments"?' },
@@ -49,7 +49,7 @@ topics: { include: ["orders-*"] }
 `
 
 describe("a mirror's document", () => {
-  it("is kept in the log as it was written", () => {
+  it("is stored in the log and read back unchanged", () => {
     const document = parseMirrorDocument(DOCUMENT)
     assert.isTrue(isMirrorDocument(document))
     const mirror = { document, isPaused: true }
@@ -63,7 +63,7 @@ describe("a mirror's document", () => {
     assert.include(problem.message, 'write a map such as { include: ["orders-*"] }')
   })
 
-  it("names each mistake with its field and the fix", () => {
+  it("reports each mistake with its field and the fix", () => {
     const problemsOf = (text) => parseMirrorDocument(text).map(({ path, message }) => `${path}: ${message}`)
     const wrong = problemsOf(`
 name: "old cluster"
@@ -101,11 +101,11 @@ limits: { bytesPerSecond: 10 }
   })
 })
 
-describe("the login to a source", () => {
+describe("the validation of a source's security settings", () => {
   const fieldsOf = (security) =>
     securityProblems(security).map(({ path, message }) => `${path.replace("source.security.", "")} ${message}`)
 
-  it("says what is missing, what is too much, and what must not stand there", () => {
+  it("reports missing fields, unused fields and invalid values", () => {
     const secret = "${env:SECRET}"
     assert.deepStrictEqual(fieldsOf({ protocol: "SASL_SSL", mechanism: "PLAIN", username: "me", password: secret }), [])
     assert.deepStrictEqual(fieldsOf({ protocol: "SASL_SSL", mechanism: "OAUTHBEARER", token: secret }), [])
@@ -131,7 +131,7 @@ describe("the login to a source", () => {
 describe("the secrets of a document", () => {
   const problemOf = (password, allowed = defaultSettings.mirrorSecrets) => forbiddenSecret({ password }, allowed)
 
-  it("are those that the operator allows", () => {
+  it("may refer only to the variables and files that the operator allows", () => {
     for (const password of ["${env:MIRROR_A}", "${file:/run/secrets/mirror-a}", "${file:/run/secrets/mirror/a}"]) {
       assert.isUndefined(problemOf(password))
       assert.match(problemOf(password, ""), /allows \(nothing\)/)
@@ -144,7 +144,7 @@ describe("the secrets of a document", () => {
   })
 })
 
-describe("the settings of a copy", () => {
+describe("the configs of a mirror topic", () => {
   const configs = [
     { name: "segment.ms", value: "5", from: "topic" },
     { name: "confluent.tier.enable", value: "true", from: "topic" },
@@ -155,7 +155,7 @@ describe("the settings of a copy", () => {
   const settingsOf = (mirror, defaults = []) =>
     Object.fromEntries(followedSettings(mirror, configs, new Map(defaults)).settings)
 
-  it("are the topic's own, and the defaults of its brokers that would be others here", () => {
+  it("include the source topic's own configs, and the source's defaults that differ from this cluster's", () => {
     assert.deepStrictEqual(settingsOf({}), { "segment.ms": "5", "cleanup.policy": "compact" })
     assert.include(settingsOf({}, [["log.retention.ms", "1000"]]), { "retention.ms": "604800000" })
   })
@@ -182,7 +182,7 @@ describe("the settings of a copy", () => {
     assert.deepStrictEqual([inlineOf("local:east"), inlineOf("async")], [undefined, "true"])
   })
 
-  it("can be pinned, or left out", () => {
+  it("can be overridden or excluded by the document", () => {
     const mirror = { settings: { "segment.ms": 7 }, followSettings: { exclude: ["cleanup.*"] } }
     assert.deepStrictEqual(settingsOf(mirror), { "segment.ms": "7" })
   })

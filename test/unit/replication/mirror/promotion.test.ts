@@ -1,6 +1,6 @@
 /**
- * Goal: transactions that nobody will end do not keep committed readers waiting after a promotion, and a comparison finds what differs.
- * Method: markers are decided and applied as the agent would write them; a copy with known faults is compared with its source.
+ * Goal: open transactions block no `read_committed` consumer after a promotion, and verification finds differences.
+ * Method: markers are decided and applied as on an agent. A mirror topic with known faults is compared with its source.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -41,8 +41,8 @@ describe("the record of a promotion", () => {
   })
 })
 
-describe("open transactions of a copy", () => {
-  it.effect("end as aborted, by markers that every consumer knows", () =>
+describe("the open transactions of a mirror topic", () => {
+  it.effect("are aborted with standard abort markers", () =>
     Effect.gen(function* () {
       const state = withOpenTransactions()
       const partition = state.topicById(TOPIC).partitions[0]
@@ -79,14 +79,14 @@ describe("the seal of a promotion", () => {
   const before = [OWN, [MIRROR_CONFIG, "old"]]
   const seal = { topicId: TOPIC, before, after: [...before, [MIRROR_SEALED_CONFIG, "true"]] }
 
-  it("keeps out a copy that was on its way, also in the same entry", () => {
+  it("rejects a mirrored batch that was in flight, even in the same entry", () => {
     const copied = { expectedOffset: 20, transactions: [{ kind: "begun", producerId: 9, offset: 20 }] }
     const late = commitOf(2, [runOf([batchOf({ offsetCount: 1 })], { copied })])
     const [, { runs }] = settle(withOpenTransactions(), [{ kind: "configure-topics", changes: [seal] }, late])
     assert.strictEqual(runs[0][0].result, "notNext")
   })
 
-  it("keeps out a command whose sender saw the topic without it, also in the same entry", () => {
+  it("rejects a conditional command whose sender saw the unsealed topic, even in the same entry", () => {
     const conditions = [{ resource: { type: "topic", name: TOPIC }, digest: configDigest(before) }]
     const deletion = {
       kind: "conditional",
@@ -101,7 +101,7 @@ describe("the seal of a promotion", () => {
     ])
   })
 
-  it("is on all topics or none", () => {
+  it("is set on all topics or on none", () => {
     const state = withOpenTransactions()
     const changes = [seal, { ...seal, topicId: "f".repeat(32) }]
     assert.deepStrictEqual(settle(state, [{ kind: "configure-topics", changes }]), [{ result: "unknown" }])
@@ -109,13 +109,13 @@ describe("the seal of a promotion", () => {
   })
 })
 
-describe("a comparison of source and copy", () => {
+describe("a comparison of a source topic and its mirror topic", () => {
   const batch = (baseOffset, value) => buildBatch({ baseOffset, records: [{ key: null, value: Buffer.from(value) }] })
   const source = [batch(0, "a"), batch(1, "b"), batch(5, "c")]
   const compare = (there, here, end = 10) =>
     compareBatches({ source: Buffer.concat(there), copy: Buffer.concat(here) }, { offset: 0, endOffset: end })
 
-  it("finds nothing where only epochs of leaders and empty batches differ", () => {
+  it("ignores differences in leader epochs and empty batches", () => {
     const here = source.map((bytes) => Buffer.from(bytes))
     for (const bytes of here) bytes.writeInt32BE(3, batchHeader.AT_LEADER_EPOCH)
     here.splice(2, 0, buildEmptyBatch({ baseOffset: 4 }))
@@ -136,13 +136,13 @@ describe("a comparison of source and copy", () => {
     assert.include(compare(gap, marked), { records: 1, goneAtSource: 0, differsAt: undefined })
   })
 
-  it("finds nothing where the source has compacted a part of a batch", () => {
+  it("finds no difference if the source has compacted part of a batch", () => {
     const whole = buildBatch({ records: ["a", "b"].map((value) => ({ key: null, value: Buffer.from(value) })) })
     assert.include(compare([batch(1, "b")], [whole]), { records: 1, goneAtSource: 1, differsAt: undefined })
     assert.strictEqual(compare([batch(1, "a")], [whole]).differsAt, 1)
   })
 
-  it("finds the first batch that is another one, or missing; what the source has removed is counted apart", () => {
+  it("finds the first different or missing batch, and counts records deleted at the source separately", () => {
     assert.strictEqual(compare(source, [source[0], batch(1, "x"), source[2]]).differsAt, 1)
     assert.strictEqual(compare(source, [source[0], source[1]]).differsAt, 5)
     assert.strictEqual(compare(source, [source[0], source[1]], 5).differsAt, undefined, "it is not compared yet")

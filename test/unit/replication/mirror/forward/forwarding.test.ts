@@ -123,7 +123,7 @@ describe("forwarding", () => {
     })
   )
 
-  it.effect("names the permission that the mirror's user lacks, and passes on errors about the batch", () =>
+  it.effect("reports the permission that the mirror's user lacks, and passes on errors about the batch", () =>
     Effect.gen(function* () {
       const { produce, pass, requests, outcomes, messages } = yield* makeForwardWorld()
       const { TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED, MESSAGE_TOO_LARGE } = errorCodes
@@ -198,7 +198,7 @@ describe("an agent whose log state may be out of date", () => {
     })
   )
 
-  it.effect("writes a late batch here if its log state has the promotion, even if both clocks have stood still", () =>
+  it.effect("writes a late batch locally if its log state has the promotion, even if both clocks have stopped", () =>
     Effect.gen(function* () {
       const { produce, pass, requests, outcomes, mirror } = yield* withKnownProducer
       produce(1)
@@ -212,7 +212,7 @@ describe("an agent whose log state may be out of date", () => {
 })
 
 describe("a promotion", () => {
-  it.effect("holds batches, which then continue in this cluster in their order", () =>
+  it.effect("holds batches, and then writes them to this cluster in order", () =>
     Effect.gen(function* () {
       const { produce, pass, sent, outcomes, mirror } = yield* withKnownProducer
       mirror.hold()
@@ -264,7 +264,7 @@ describe("a promotion", () => {
 
   for (const producer of [{}, NO_PRODUCER]) {
     const kind = producer === NO_PRODUCER ? "without idempotence" : "with idempotence"
-    it.effect(`acknowledges a slow batch that was copied, and writes a late one here, ${kind}`, () =>
+    it.effect(`acknowledges a slow batch that was copied, and writes a late one locally, ${kind}`, () =>
       Effect.gen(function* () {
         const { produce, pass, requests, outcomes, mirror } = yield* withKnownProducer
         for (const sequence of [1, 2]) produce(producer === NO_PRODUCER ? -1 : sequence, producer)
@@ -283,7 +283,7 @@ describe("a promotion", () => {
     )
   }
 
-  it.effect("hides a lost response from an idempotent producer, but not from another one", () =>
+  it.effect("hides a lost response from an idempotent producer, but not from a non-idempotent one", () =>
     Effect.gen(function* () {
       const { produce, pass, requests, outcomes, mirror } = yield* withKnownProducer
       produce(1)
@@ -312,7 +312,7 @@ describe("a rollback", () => {
     return world
   })
 
-  it.effect("forwards a batch that was in a lane at the hold, and those behind it, with the new id and the shift", () =>
+  it.effect("forwards a batch in flight at the hold, and later ones, with the new id and the offset shift", () =>
     Effect.gen(function* () {
       const { produce, pass, sent, requests, outcomes, mirror } = yield* promoted
       produce(2)
@@ -344,7 +344,7 @@ describe("a rollback", () => {
   )
 })
 
-it.effect("at format level 5, a retry to a fed-back topic returns to its producer while the original is at risk", () =>
+it.effect("at format level 5, a retry to a fed-back topic gets an error while the original is at risk", () =>
   Effect.gen(function* () {
     const { mirror, produce, pass, outcomes } = yield* makeForwardWorld()
     mirror.promote()

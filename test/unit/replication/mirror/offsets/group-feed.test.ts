@@ -61,14 +61,14 @@ const sync = async (world: World) => {
 }
 
 describe("a group that runs in this cluster", () => {
-  it("gets its offset and metadata at the source once, and no echo", async () => {
+  it("has its offset and metadata copied to the source once, and not copied back", async () => {
     const world = shifted()
     world.commit(12, "stream time")
     assert.deepEqual(await sync(world), [12, 10])
     assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
   })
 
-  it("waits for a deferred pack only with the offsets that it did not see before the first marker", async () => {
+  it("waits for a deferred pack only with offsets that the feed first saw after the first marker", async () => {
     const world = shifted()
     world.commit(3)
     world.source.isDenied = true
@@ -85,7 +85,7 @@ describe("a group that runs in this cluster", () => {
 
   it.for(["unpacked", "deferred"])("waits for an earlier %s marker after the clock is set back", async (kind) => {
     const world = shifted()
-    // A command does not wait for the packer.
+    // Call the feed as a command does, without waiting for the packer.
     Object.assign(world.mirror, { order: undefined })
     endTransaction(world)
     if (kind === "deferred") deferPack(world)
@@ -111,7 +111,7 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([await feeding, ...offsetsOf(world)], ["waiting", 2, undefined])
   })
 
-  it("is never ahead of the fed records at the source", async () => {
+  it("never has an offset at the source that is ahead of the fed records", async () => {
     const world = shifted()
     world.produce(10)
     world.commit(35, "stream time")
@@ -121,7 +121,7 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 35, 30])
   })
 
-  it("keeps a reset, even while its old members are still listed at the source", async () => {
+  it("keeps an offset reset, even while the source still lists its old members", async () => {
     const world = shifted()
     commitThere(world, 20)
     await sync(world)
@@ -132,7 +132,7 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual(await sync(world), [5, 5])
   })
 
-  it("has moved, and has not failed, if an older broker reports that its members are rebalancing", async () => {
+  it("is reported as moved, not failed, if an older broker reports that its members are rebalancing", async () => {
     const world = shifted()
     Object.assign(world.source, { hasMembers: true, membersError: errorCodes.REBALANCE_IN_PROGRESS })
     world.commit(5)
@@ -153,7 +153,7 @@ describe("a group that runs in this cluster", () => {
     assert.equal(world.committed?.offset, 6, "the sequencer checks the owner too")
   })
 
-  it("is fed again if it commits while its offset is on the way", async () => {
+  it("has its offset fed again if it commits while the previous offset is in flight", async () => {
     const world = shifted()
     world.commit(20)
     world.source.onCommit = async () => world.source.commits === 0 && world.commit(22)
@@ -201,7 +201,7 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual(await sync(world), [22, 17])
   })
 
-  it("is fed again when the source expires its offset, but only while it has members", async () => {
+  it("has its offset fed again when the source expires it, but only while the group has members", async () => {
     const world = shifted()
     world.commit(20)
     await sync(world)
@@ -212,7 +212,7 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual(await sync(world), [20, 15])
   })
 
-  it("fails, in the status and in the dry run, if the source denies the commit", async () => {
+  it("is reported as failed by the status and the dry run if the source denies the commit", async () => {
     const world = shifted()
     const check = () =>
       Effect.runPromise(checkGroupPermissions(world.mirror, { groups: [{ groupId: GROUP }] }, "orders"))
@@ -264,7 +264,7 @@ describe("a commit of the feed that is delayed past a newer one", () => {
 })
 
 describe("a group that runs at the source", () => {
-  it("is followed forwards and backwards after it has returned, up to the fed records", async () => {
+  it("has its offset copied, whether it rises or falls, after it has returned, up to the fed records", async () => {
     const world = shifted()
     world.commit(20)
     await sync(world)
@@ -279,7 +279,7 @@ describe("a group that runs at the source", () => {
     assert.equal(world.source.commits, 1)
   })
 
-  it("is still followed after the promotion has renewed its offset", async () => {
+  it("still has its offset copied after the promotion has renewed that offset", async () => {
     const world = shifted()
     commitThere(world, 3)
     await sync(world)

@@ -49,7 +49,7 @@ describe("an offset map", () => {
     for (const offset of there.keys()) assert.equal(nextOf(here, await world.toLocal(offset)), nextOf(there, offset))
   })
 
-  it("stays empty while the offsets are identical, as the dry run says", () => {
+  it("stays empty while the offsets are identical, as the dry run reports", () => {
     const world = new World()
     const isIdentical = () => offsetForecastOf(world.state, world.partition.topic).isIdentical
     world.feed([[40, 40]])
@@ -130,7 +130,7 @@ describe("the stored form of offset maps", () => {
     assert.deepEqual(mapOf(restored), mapOf(world))
   })
 
-  it("survives the way to the sequencer and back", () => {
+  it("is unchanged when commands and results are encoded and decoded", () => {
     const groups = [{ groupId: "g", offsets: [{ ...PLACE, offset: 7, committedAtMs: 9 }] }]
     for (const [command, result] of [
       [{ kind: "page-jumps", ranges }, "done"],

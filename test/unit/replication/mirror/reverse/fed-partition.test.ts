@@ -61,7 +61,7 @@ describe("a fed partition", () => {
     assert.deepEqual(progress.foreign, [{ offset: 0, sourceOffset: 0, count: 5 }])
   })
 
-  it("does not pass a foreign range for which the log has no room", () => {
+  it("does not skip a foreign range if the log has no room to record it", () => {
     const partition = partitionInSync()
     const passed = Array.from({ length: logLimits.feedForeignRangesMax + 1 }, () => {
       const { offset, sourceOffset, records } = partition.position
@@ -72,7 +72,7 @@ describe("a fed partition", () => {
     assert.equal(partition.position.sourceOffset, 2 * logLimits.feedForeignRangesMax + 1)
   })
 
-  it("stops only after the source has reported a problem without interruption", () => {
+  it("stops only if the source reports a problem continuously", () => {
     const [partition, stop] = [partitionInSync(), { kind: "diverged", detail: "truncated" } as const]
     partition.doubt(stop, 0)
     partition.confirm(ROUTE, 1)

@@ -80,7 +80,7 @@ const manyOf = (count: number, fields: Partial<NewBatch> = {}): Array<Buffer> =>
   Array.from({ length: count }, (_, index) => stored(10 + 2 * index, 2, fields))
 
 describe("the batches of the reverse feed", () => {
-  it("keep their records' bytes, and lose the marks of transactions and of LogAppendTime", () => {
+  it("keep their records' bytes, and lose the transactional and LogAppendTime flags", () => {
     const input = [
       stored(10, 3, { codec: CODEC_GZIP, isTransactional: true }),
       stored(13, 2, { timestampType: "append" })

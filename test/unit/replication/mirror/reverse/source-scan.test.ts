@@ -26,7 +26,7 @@ describe("a scan of the source", () => {
     assert.deepEqual(found, { ranges: [2, -4, 4, -2], divergence: undefined })
   })
 
-  it("attributes removed offsets by the sequence number of the feed's next batch", () => {
+  it("attributes removed offsets to their writer by the sequence number of the feed's next batch", () => {
     assert.deepEqual(scan([batch(120, 30)]), { ranges: [22], divergence: undefined })
     assert.deepEqual(scan([batch(120, 10)]), { ranges: [-20, 2], divergence: undefined })
     assert.deepEqual(scan([batch(120, 15)], SEQUENCES - 5), { ranges: [22], divergence: undefined })
