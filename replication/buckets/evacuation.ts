@@ -27,7 +27,6 @@ import { type BucketMember } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { addressOf } from "../repair/repair-plan.ts"
 import { type IncarnationOf } from "./incarnation.ts"
-import { readProgress } from "#replication/copies/progress.ts"
 import { repairLimits } from "#replication/repair/limits.ts"
 import { namesOf } from "#replication/scrub/background-scrub.ts"
 import { scrubLimits } from "#replication/scrub/limits.ts"
@@ -69,7 +68,7 @@ export const readEvacuationProgress = Effect.fnUntraced(function* (
       // Scrub progress is recorded for each incarnation, so it cannot be looked up while the incarnation is unknown.
       const names = incarnation === undefined ? undefined : namesOf({ name: bucket }, incarnation, { name })
       const [newMs, wholeMs] =
-        names === undefined ? [0, 0] : [yield* readProgress(store, names.new), yield* readProgress(store, names.whole)]
+        names === undefined ? [0, 0] : [yield* store.progress(names.new), yield* store.progress(names.whole)]
       if (newMs >= checkedToMs && wholeMs >= member.sinceMs) continue
       unchecked.add(bucket)
       // A bucket that was never checked has no recorded progress.

@@ -35,7 +35,6 @@ import { changedRegions, drainedRegions, REGIONS_RESOURCE } from "#regions/drain
 import { type Topology } from "#regions/topology/topology.ts"
 import { type WriteWait, writeWaitOf } from "#regions/write-wait.ts"
 import { type IncarnationOf } from "./incarnation.ts"
-import { noteProgress } from "#replication/copies/progress.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { WALK_REQUESTED } from "#replication/scrub/background-scrub.ts"
 import { readEvacuationProgress } from "./evacuation.ts"
@@ -114,7 +113,7 @@ const changeRegion = Effect.fnUntraced(function* (
   // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
   // unnecessary scrub.
   if (needsFullScrub(before, cluster, { action, region })) {
-    yield* Effect.mapError(noteProgress(store, WALK_REQUESTED, nowMs), unavailable)
+    yield* Effect.mapError(store.noteProgress({ name: WALK_REQUESTED, value: nowMs }), unavailable)
   }
   const regions = topology.regions.map(({ name }) => name)
   const { errorCode, errorMessage } = yield* changeConfigs({ log }, REGIONS_RESOURCE, (current) => {

@@ -1,6 +1,6 @@
 /**
  * The stateful job that holds the key map of one compaction pass, fills it, and cleans runs with it [pure]. Worker
- * threads load this file, so it must not import Effect. cleaner-client.ts is the main thread's side.
+ * threads load this file, so it must not import Effect. key-maps.ts is the main thread's side.
  *
  * Each step calls one method of `PassCleaner`. A method that takes batches processes only a slice of them, so that an
  * agent without threads can serve clients in between.

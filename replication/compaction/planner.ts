@@ -19,7 +19,8 @@ import {
 } from "#core/compaction/pass.ts"
 import { PlanPieces } from "#core/compaction/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
+import { type LogState, type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
 import { nextGeneration } from "#core/log/state/generations.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
@@ -28,10 +29,8 @@ import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
-import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
+import { type OutputDraft, PerBucketSet, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
 import { piecesWithin } from "../rewrite/stored-runs.ts"
-import { extendSurvey, type Survey, surveyFrom } from "./dirty-records.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
@@ -284,3 +283,72 @@ const draftPlan = Effect.fnUntraced(function* (
   const pieces = piecesWithin(chosen, { partition, generation }, stored)
   return { parameters: parametersOf(pass, partition.logStartOffset), slices: [pieces] } satisfies OutputDraft
 })
+
+/**
+ * A survey measures how much of a partition is dirty and eligible for compaction. A record is eligible if it is in an
+ * index page, is older than `min.compaction.lag.ms`, and precedes the first open transaction and the first record that a
+ * mirror has yet to feed back to its source.
+ *
+ * Each survey resumes where the previous one ended, so each index page is read once, and an idle partition costs no reads.
+ */
+interface Survey {
+  readonly dirtyOffset: number
+  readonly minLagMs: number
+  endOffset: number
+  dirtyBytes: number
+  /** The timestamp of the first dirty run that the survey counted. */
+  firstMs: number
+  /**
+   * The time of the run at `endOffset`, if the survey stopped there because that run was newer than
+   * `min.compaction.lag.ms`.
+   */
+  youngMs: number
+}
+
+/** Returns the previous survey if it is still valid, and otherwise starts a new one. */
+const surveyFrom = (last: Survey | undefined, dirtyOffset: number, minLagMs: number): Survey =>
+  last?.dirtyOffset === dirtyOffset && last.minLagMs === minLagMs
+    ? last
+    : { dirtyOffset, minLagMs, endOffset: dirtyOffset, dirtyBytes: 0, firstMs: Infinity, youngMs: -Infinity }
+
+/** Returns whether `extendSurvey` may find more eligible records. */
+const isBehind = (survey: Survey, stableOffset: number, steadyMs: number | undefined): boolean =>
+  survey.endOffset < stableOffset && survey.youngMs < oldMsOf(survey, steadyMs)
+
+/** Continues the survey for a limited number of index pages. Returns false if more pages remain to be read. */
+const extendSurvey = Effect.fnUntraced(function* (tools: RewriteTools, partition: PartitionState, survey: Survey) {
+  const steadyMs = tools.steadyMs()
+  for (let pages = 0; isBehind(survey, stableOffsetOf(tools.state, partition), steadyMs); pages++) {
+    if (pages === compactionLimits.pagesPerTurn) return false
+    const stableOffset = stableOffsetOf(tools.state, partition)
+    for (const run of yield* tools.loadRuns(partition, survey.endOffset, stableOffset)) {
+      if (timeOf(run) >= oldMsOf(survey, steadyMs)) {
+        survey.youngMs = timeOf(run)
+        return true
+      }
+      const endOffset = Math.min(run.nextOffset, stableOffset)
+      const share = (endOffset - survey.endOffset) / (run.nextOffset - run.baseOffset)
+      if (survey.dirtyBytes === 0) survey.firstMs = Math.min(timeOf(run), run.segment.appendTimeMs)
+      survey.dirtyBytes += Math.ceil(run.byteLength * share)
+      survey.endOffset = endOffset
+    }
+  }
+  return true
+})
+
+const stableOffsetOf = (state: LogState, partition: PartitionState): number =>
+  Math.min(
+    partition.residentOffset,
+    partition.transactions?.firstOpenOffset ?? Infinity,
+    firstUnfedOffsetOf(state, partition)
+  )
+
+/**
+ * Returns the time before which runs are old enough to compact. As in Kafka, all runs are old enough if there is no
+ * minimum lag, even runs with future timestamps.
+ */
+const oldMsOf = ({ minLagMs }: Survey, steadyMs: number | undefined): number =>
+  minLagMs === 0 ? Infinity : (steadyMs ?? -Infinity) - minLagMs
+
+/** Records without a timestamp get the time of their commit. */
+const timeOf = (run: RunRef): number => (run.maxTimestampMs >= 0 ? run.maxTimestampMs : run.segment.appendTimeMs)

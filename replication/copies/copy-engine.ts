@@ -29,10 +29,12 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { paced, withReserved } from "#core/runtime/limiting.ts"
 import { Budget } from "#core/model/budget.ts"
+import { type BucketSets } from "#regions/topology/topology.ts"
 import { outcomeOfPut } from "#replication/quorum/put-health.ts"
 import { extraPutMs, within } from "#replication/quorum/timeouts.ts"
+import { distanceOf, type ReadPlace } from "../quorum/bucket-distance.ts"
+import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { type QuorumStatus } from "../quorum/quorum.ts"
-import { type CopyPlace, sourcesOf } from "./copy-sources.ts"
 import { Pauses } from "./pauses.ts"
 import { copyLimits } from "./limits.ts"
 
@@ -190,6 +192,22 @@ export const withValidCopy = Effect.fnUntraced(function* (
   }
   return worst
 })
+
+export interface CopyPlace extends ReadPlace {
+  readonly buckets: ReadonlyArray<Bucket>
+  readonly bucketSets: BucketSets
+}
+
+/**
+ * Returns the other buckets that may have the segment, nearest first. These are the buckets of its set, or all buckets
+ * if the set is unknown.
+ */
+export const sourcesOf = (address: SegmentAddress, target: string, place: CopyPlace): ReadonlyArray<Bucket> => {
+  const set = place.bucketSets.get(address.bucketSet)
+  return place.buckets
+    .filter(({ name }) => name !== target && (set === undefined || allBucketsOf(set).includes(name)))
+    .toSorted((left, right) => distanceOf(place, left) - distanceOf(place, right))
+}
 
 /** Returns undefined if the target does not have the segment. */
 const checkTarget = Effect.fnUntraced(function* (engine: CopyEngine, address: SegmentAddress, target: Bucket) {

@@ -1,12 +1,27 @@
-/** Adds the cost of each placement to an estimate (estimate.ts) [pure]. */
+/**
+ * Divides a load by placement (core/model/topic-placement.ts), and adds the cost of each placement to an estimate
+ * (estimate.ts) [pure].
+ */
 import { type OrProblem } from "#core/model/problem.ts"
-import { placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
+import {
+  ASYNC_PLACEMENT,
+  bucketSetOf,
+  parsePlacement,
+  placementText,
+  QUORUM_PLACEMENT,
+  QUORUM_SET,
+  type TopicPlacement
+} from "#core/model/topic-placement.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
+import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
+import { placementCheckOf } from "#regions/placement-check.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
+import { type Topology } from "#regions/topology/topology.ts"
+import { type Load } from "./cost-model.ts"
 import { type Basis, type CostReport, estimateMeasured, estimatePlanned, priceLoad } from "./estimate.ts"
-import { type Measured } from "./measured-load.ts"
-import { chosenPlacement, loadOfWrites, possiblePlacements, topologyOfPlacement } from "./placements.ts"
+import { type Measured, type PlacedWrites } from "./measured-load.ts"
+import { NO_REQUESTS } from "./planned-load.ts"
 
 export interface PlacementCost {
   readonly placement: string
@@ -87,4 +102,47 @@ export const measureByPlacement = (measured: Measured, basis: Basis): OrProblem<
     return [{ placement, bytesPerSecond: load.segmentBytes, dollarsPerHour: totalPerHour }]
   })
   return { ...report, placement: undefined, placements }
+}
+
+const problemOf = (topology: Topology, placement: TopicPlacement): string | undefined =>
+  placementCheckOf(topology, new ActiveBucketSets(topology))(placement)
+
+/** Returns the placement that `--placement` selects, or an error message. */
+const chosenPlacement = (topology: Topology, text = "quorum"): OrProblem<TopicPlacement> => {
+  const placement = parsePlacement(text)
+  if (placement === undefined) return `--placement ${text}: give quorum, async or local:REGION`
+  const problem = problemOf(topology, placement)
+  return problem === undefined ? placement : `--placement ${text}: ${problem}`
+}
+
+const possiblePlacements = (topology: Topology): ReadonlyArray<TopicPlacement> =>
+  [
+    QUORUM_PLACEMENT,
+    ASYNC_PLACEMENT,
+    ...agentRegions(topology.regions).map((region) => ({ kind: "local", region }) as const)
+  ].filter((placement) => problemOf(topology, placement) === undefined)
+
+/**
+ * Returns the part of the topology that stores topics with this placement, as a cluster of its own whose set `quorum` is
+ * the placement's set. Returns undefined if the topology has no such set.
+ */
+const topologyOfPlacement = (topology: Topology, placement: TopicPlacement): Topology | undefined => {
+  if (placement.kind !== "local") return topology
+  const set = new ActiveBucketSets(topology).get(bucketSetOf(placement))
+  if (set === undefined) return undefined
+  return {
+    ...topology,
+    regions: topology.regions.filter(({ name }) => name === placement.region),
+    buckets: topology.buckets.filter(({ region }) => region === placement.region),
+    bucketSets: new Map([[QUORUM_SET, set]])
+  }
+}
+
+/** Returns the load of writing these segments to each bucket of the topology's set `quorum`. */
+const loadOfWrites = ({ bucketSets }: Topology, writes: ReadonlyArray<PlacedWrites>): Load => {
+  const bytes = writes.reduce((sum, each) => sum + each.bytes, 0)
+  const buckets = writes.flatMap(({ region: agentRegion, segments: puts, bytes: putBytes }) =>
+    bucketSets.get(QUORUM_SET)!.buckets.map((bucket) => ({ ...NO_REQUESTS, bucket, agentRegion, puts, putBytes }))
+  )
+  return { buckets, producedBytes: bytes, segmentBytes: bytes, betweenZones: [] }
 }

@@ -25,11 +25,11 @@ import {
   type AgentWrites,
   type FlushPolicy,
   longerIntervalMs,
+  mergeLoadOf,
   plannedLoad,
   putsLeft,
   segmentsPerSecond
 } from "./planned-load.ts"
-import { mergeLoadOf } from "./planned-merges.ts"
 import { LIST_PRICES, type PriceKind, priceKindOf, type PriceTable } from "./prices.ts"
 
 /**

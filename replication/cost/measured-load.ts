@@ -4,7 +4,6 @@
  */
 import { type OrProblem } from "#core/model/problem.ts"
 import { ASYNC_PLACEMENT, QUORUM_PLACEMENT, type TopicPlacement } from "#core/model/topic-placement.ts"
-import { type PlacedWrites } from "./placements.ts"
 import { type BucketLoad, type Load } from "./cost-model.ts"
 import { type AgentWrites } from "./planned-load.ts"
 
@@ -14,6 +13,12 @@ export interface Measured {
   readonly placements: ReadonlyArray<PlacedWrites>
   /** The regions that have more agents than were queried. Part of their load is missing from the measurement. */
   readonly unseen: ReadonlyArray<{ readonly region: string; readonly alive: number; readonly queried: number }>
+}
+
+/** The segments that the agents of one region write for one placement, per second. */
+export interface PlacedWrites extends AgentWrites {
+  readonly placement: TopicPlacement
+  readonly region: string
 }
 
 export interface Reading {

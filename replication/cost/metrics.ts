@@ -10,7 +10,6 @@ import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { COST_KINDS, type CostKind, pricesOfRegion, requestDollars } from "./cost-model.ts"
 import { type BucketCounters } from "#replication/quorum/bucket-state.ts"
-import { CostRate } from "./cost-rate.ts"
 import { LIST_PRICES, priceKindOf } from "./prices.ts"
 import { costLimits } from "./limits.ts"
 import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
@@ -65,3 +64,34 @@ export const observeCost = Effect.fnUntraced(function* (
     all((one) => one.rate.perHour())
   )
 })
+
+/**
+ * Computes dollars per hour over a sliding window, from samples of the total so far.
+ *
+ * Several collectors may read a gauge, each at its own interval, so the rate cannot be the difference from the previous
+ * reading. Samples older than the window are dropped, except for the newest of them, which marks the start of the
+ * window.
+ */
+export class CostRate {
+  readonly #windowMs: number
+  readonly #samples: Array<{ readonly atMs: number; readonly dollars: number }> = []
+
+  constructor(windowMs: number) {
+    this.#windowMs = windowMs
+  }
+
+  sample(atMs: number, dollars: number): void {
+    this.#samples.push({ atMs, dollars })
+    while (this.#samples.length > 2 && this.#samples[1]!.atMs <= atMs - this.#windowMs) this.#samples.shift()
+  }
+
+  /** Returns 0 until there are two samples. */
+  perHour(): number {
+    const first = this.#samples[0]
+    const last = this.#samples.at(-1)
+    if (first === undefined || last === undefined || last.atMs <= first.atMs) return 0
+    return ((last.dollars - first.dollars) / (last.atMs - first.atMs)) * MS_PER_HOUR
+  }
+}
+
+const MS_PER_HOUR = 3_600_000

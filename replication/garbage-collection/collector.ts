@@ -9,14 +9,15 @@
  * - The collector checks its log state against the database before it acts, because the database may have lost log
  *   entries that this agent has applied.
  */
-import { Context, Effect, Layer } from "effect"
+import { Clock, Context, Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
 import { gcLimits } from "./limits.ts"
 import { ObsoletePages } from "./obsolete-pages.ts"
 import {
@@ -26,14 +27,13 @@ import {
   type RoundMemory,
   type RoundParts,
   runFullRound,
-  runIncrementalRound
+  runIncrementalRound,
+  Waits
 } from "./round.ts"
-import { Waits } from "./waits.ts"
+import { sizeOfTopic } from "./storage-report.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
-export type CollectorParts = RoundParts
-
-export interface CollectorOptions extends Omit<CollectorParts, "store" | "log" | "owns"> {
+export interface CollectorOptions extends Omit<RoundParts, "store" | "log" | "owns"> {
   readonly isEnabled: boolean
 }
 
@@ -51,14 +51,14 @@ export class CollectorStatus extends Context.Service<
 >()("meridian/replication/garbage-collection/CollectorStatus") {}
 
 export class Collector implements RoundMemory {
-  readonly parts: CollectorParts
+  readonly parts: RoundParts
   readonly collected: CollectedCounters = { segments: 0, bytes: 0 }
   readonly waits = new Waits()
   readonly pages: ObsoletePages
   scheduledSeq = 0
   doneAtMs: number | undefined = undefined
 
-  constructor(parts: CollectorParts) {
+  constructor(parts: RoundParts) {
     this.parts = parts
     this.pages = new ObsoletePages(parts)
   }
@@ -108,3 +108,20 @@ const skipRound = (collector: Collector): Effect.Effect<number> =>
     collector.doneAtMs = undefined
     return collector.parts.intervalMs
   })
+
+/** Publishes what this agent has deleted, and what is waiting to be deleted, as metrics until the scope closes. */
+export const observeGarbageCollection = Effect.gen(function* () {
+  const { observe } = yield* Metrics
+  const { collected, doneAtMs } = yield* CollectorStatus
+  const { state } = yield* CommitLog
+  const clock = yield* Clock.Clock
+  yield* observe("freedSegments", () => [{ value: collected.segments }])
+  yield* observe("freedBytes", () => [{ value: collected.bytes }])
+  yield* observe("garbageCollectionBehind", () => {
+    const nowMs = monotonicMsOf(clock)
+    return [{ value: (nowMs - (doneAtMs() ?? nowMs)) / 1_000 }]
+  })
+  yield* observe("keptTopicBytes", () => [
+    { value: [...state.keptTopics.values()].reduce((bytes, { topic }) => bytes + sizeOfTopic(topic), 0) }
+  ])
+})

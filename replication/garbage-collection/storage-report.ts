@@ -2,26 +2,35 @@
  * Reports what a cluster stores, for `meridian storage status`. Sizes are those of one copy.
  *
  * Topic sizes come from the log state, and object counts from the segment lists. A segment holds records of many
- * topics, so a topic's share of the garbage is counted from its index pages (deleted-bytes.ts).
+ * topics, so a topic's share of the garbage is counted from its index pages.
  */
-import { Effect } from "effect"
+import { Array as Arr, Effect } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
-import { type TopicState } from "#core/log/state/log-state.ts"
+import { generationAt, pageKeyOf } from "#core/log/state/generations.ts"
+import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
+import { readPageRanges } from "#core/log/tail/bulk-pages.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
+import { portLimits } from "#core/ports/limits.ts"
+import {
+  type IndexPage,
+  type IndexPageRange,
+  type MetadataError,
+  type MetadataStore,
+  type SegmentList
+} from "#core/ports/metadata-store.ts"
 import { cleanBytesOf } from "#replication/compaction/progress.ts"
-import { countDeleted } from "./deleted-bytes.ts"
 import { forEachDecoded, forEachListPage, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
 import { unrewrittenBytesOf } from "../merge/merge-backlog.ts"
 import { gcLimits } from "./limits.ts"
-import { LiveMarks } from "./live-marks.ts"
+import { LiveMarks } from "./mark.ts"
+import { type IndexSource, type OffsetRange, type WalkError, walkPages } from "./page-walk.ts"
 import { dueAtMsOf, readTasks } from "./tasks.ts"
 import { joinRanges } from "./time-range.ts"
-import { countLost } from "./lost-bytes.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface Amount {
@@ -205,4 +214,124 @@ const none = (): Amount => ({ segments: 0, bytes: 0 })
 const add = (amount: Amount, { segmentBytes }: ListedSegment): void => {
   amount.segments += 1
   amount.bytes += segmentBytes
+}
+
+interface Source {
+  readonly store: Pick<MetadataStore["Service"], "readIndexPages">
+  /** All segments that have not been deleted. */
+  readonly stored: LiveMarks
+}
+
+/** The deleted offsets of a partition in one generation. `owner` is the id of the partition's topic. */
+type DeletedRange = Omit<IndexPageRange, "pagesMax"> & { readonly owner: Uuid }
+
+/**
+ * Counts the bytes of deleted records that are still in the buckets. These are the runs below the log start offsets
+ * whose segments are still in the log state, a segment list or a garbage list. The runs are found through their index
+ * pages, so runs whose pages are already deleted are not counted.
+ *
+ * Calls `add` for each page as it reads it, so that an interrupted count is still useful.
+ */
+const countDeleted = Effect.fnUntraced(function* (
+  { store, stored }: Source,
+  partitions: ReadonlyArray<PartitionState>,
+  add: (topicId: Uuid, bytes: number) => void
+): Effect.fn.Return<void, MetadataError> {
+  for (const partition of partitions) {
+    const { logStartOffset, residentOffset, topic } = partition
+    if (residentOffset >= logStartOffset) continue
+    add(topic.topicId, partition.bytePositionOf(logStartOffset) - partition.bytePositionOf(residentOffset))
+  }
+  for (const some of Arr.chunksOf(partitions.flatMap(deletedRangesOf), portLimits.indexRangesPerRead)) {
+    for (let ranges: ReadonlyArray<DeletedRange> = some; ranges.length > 0;) {
+      const pagesMax = Math.ceil(portLimits.indexPagesPerRead / ranges.length)
+      const lists = yield* readPageRanges(
+        store,
+        ranges.map(({ owner: _owner, ...range }) => ({ ...range, pagesMax }))
+      )
+      const unfinished: Array<DeletedRange> = []
+      for (const [index, rows] of lists.entries()) {
+        const range = ranges[index]!
+        for (const row of rows) add(range.owner, yield* countInPage(row, range, stored))
+        const fromOffset = rows.at(-1)?.nextOffset ?? range.toOffset
+        if (rows.length === pagesMax && fromOffset < range.toOffset) unfinished.push({ ...range, fromOffset })
+        if (rows.length > 0) yield* Effect.yieldNow
+      }
+      ranges = unfinished
+    }
+  }
+})
+
+const deletedRangesOf = (partition: PartitionState): ReadonlyArray<DeletedRange> => {
+  const { topicId } = partition.topic
+  const ranges: Array<DeletedRange> = []
+  for (let toOffset = Math.min(partition.logStartOffset, partition.residentOffset); toOffset > 0;) {
+    const { generation, baseOffset } = generationAt(partition, toOffset - 1)
+    ranges.push({
+      ...pageKeyOf(topicId, partition.partition, generation),
+      fromOffset: baseOffset,
+      toOffset,
+      owner: topicId
+    })
+    toOffset = baseOffset
+  }
+  return ranges
+}
+
+/** A damaged page counts as empty. The readers that need it report it. */
+const countInPage = (
+  row: IndexPage,
+  { fromOffset, toOffset }: DeletedRange,
+  stored: LiveMarks
+): Effect.Effect<number> =>
+  Effect.match(
+    Effect.try(() => decodeIndexPage(row)),
+    {
+      onFailure: () => 0,
+      onSuccess: ({ runs }) => {
+        let bytes = 0
+        for (let index = 0; index < runs.runCount; index += 1) {
+          const { baseOffset, nextOffset, byteLength, segment } = runs.run(index)
+          if (baseOffset >= fromOffset && nextOffset <= toOffset && stored.mayBeLive(segment.segmentId))
+            bytes += byteLength
+        }
+        return bytes
+      }
+    }
+  )
+
+/**
+ * Counts the bytes that `meridian region abandon` has given up. Their runs keep their sizes in the index until
+ * retention deletes them or a rewrite replaces them with gaps, so the size of a partition includes them.
+ *
+ * Calls `add` for each run as it finds it, so that an interrupted count is still useful.
+ */
+const countLost = Effect.fnUntraced(function* (
+  source: IndexSource,
+  add: (topicId: Uuid, bytes: number) => void
+): Effect.fn.Return<void, WalkError> {
+  const { abandoned } = source.state
+  const count = ({ segment, nextOffset, byteLength }: RunRef, { topic, logStartOffset }: PartitionState): void => {
+    if (abandoned.has(segment) && nextOffset > logStartOffset) add(topic.topicId, byteLength)
+  }
+  const paged = lostSpansOf(source).map(({ partition, baseOffset, nextOffset }) => {
+    for (let index = 0; index < partition.runCount; index++) count(partition.run(index), partition)
+    return { partition, baseOffset, nextOffset: Math.min(nextOffset, partition.residentOffset) }
+  })
+  yield* walkPages(source, paged, { take: (runs, { partition }) => runs.forEach((run) => count(run, partition)) })
+})
+
+/** Returns one range for each partition, from its first lost offset to its last. */
+const lostSpansOf = ({ state }: IndexSource): ReadonlyArray<OffsetRange> => {
+  const spans = new Map<PartitionState, OffsetRange>()
+  for (const { topicId, ranges } of state.abandoned.all.flatMap(({ topics }) => topics)) {
+    for (const range of ranges) {
+      const partition = state.storedTopicById(topicId)?.partitions[range.partition]
+      if (partition === undefined) continue
+      const known = spans.get(partition) ?? range
+      const baseOffset = Math.min(known.baseOffset, range.baseOffset)
+      spans.set(partition, { partition, baseOffset, nextOffset: Math.max(known.nextOffset, range.nextOffset) })
+    }
+  }
+  return [...spans.values()]
 }

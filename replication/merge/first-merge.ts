@@ -1,5 +1,5 @@
 /**
- * Drafts the first merge of a group of partitions (merge-groups.ts).
+ * Drafts the first merge of a group of partitions (merge-sizes.ts).
  *
  * The plan takes the group's oldest runs, in log order. It is cut into slices at log entries, so that each input segment
  * is read for only one slice, with one GET:
@@ -13,10 +13,10 @@ import { Array as Arr, Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type OutputDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"
+import { mergePiecesOf } from "../rewrite/stored-runs.ts"
 import { FIRST_GENERATION, unmergedBytesOf, waitingRangeOf } from "./merge-backlog.ts"
-import { mergePiecesOf } from "./merge-pieces.ts"
-import { type MergeSizes } from "./merge-sizes.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
+import { type MergeSizes } from "./merge-sizes.ts"
 
 export interface FirstMerge {
   readonly partitions: ReadonlyArray<PartitionState>

@@ -17,8 +17,8 @@ import { type PartitionState, type TopicState } from "#core/log/state/log-state.
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
-import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
 import {
+  PerBucketSet,
   type PlannerShare,
   type RewriteDraft,
   type RewriteFailed,
@@ -35,8 +35,7 @@ import {
   unrewrittenBytesOf,
   waitingRangeOf
 } from "./merge-backlog.ts"
-import { type Grouping, groupsOf } from "./merge-groups.ts"
-import { type MergeSettings, type MergeSizes, mergeSizesOf } from "./merge-sizes.ts"
+import { type Grouping, groupsOf, type MergeSettings, type MergeSizes, mergeSizesOf } from "./merge-sizes.ts"
 import { SecondMerge } from "./second-merge.ts"
 import { Suspects } from "./suspects.ts"
 

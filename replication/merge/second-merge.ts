@@ -21,9 +21,8 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"
-import { bytesOfRuns, pieceOf } from "../rewrite/stored-runs.ts"
+import { bytesOfRuns, mergePiecesOf, pieceOf } from "../rewrite/stored-runs.ts"
 import { FIRST_GENERATION, SECOND_GENERATION, type WaitingRange, waitingRangeOf } from "./merge-backlog.ts"
-import { mergePiecesOf } from "./merge-pieces.ts"
 import { type MergeSizes } from "./merge-sizes.ts"
 
 /** What this agent knows about the runs that are waiting for a partition's second merge. */

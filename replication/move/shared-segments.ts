@@ -20,8 +20,8 @@ import { decodeList, listReader } from "../garbage-collection/garbage-lists.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteContext, runAll, type Step } from "../rewrite/rewrite-context.ts"
 import { walkPages } from "../garbage-collection/page-walk.ts"
-import { openSearch, ownCopiedMoves, readFooters, type Search } from "./old-copy-search.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { openSearch, ownCopiedMoves, readFooters, type Search } from "./old-copies.ts"
 
 /** Segments with old copies, and the partitions of other topics that were written to them. */
 interface SharedSegments {

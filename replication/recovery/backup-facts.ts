@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
 import { findFirstLossWithGap } from "./gap-notes.ts"
 import { committableRange } from "./unknown-segments.ts"
 
@@ -28,16 +27,16 @@ export const findBackupFacts = Effect.fnUntraced(function* (
   const remember = Effect.fnUntraced(function* (fact: string, value: number) {
     const name = nameOf(fact, losses.found)
     // A progress value of 0 means that none is stored, so the stored value is one higher.
-    const stored = isOpen(losses) ? yield* readProgress(store, name) : 0
+    const stored = isOpen(losses) ? yield* store.progress(name) : 0
     if (stored > 0) return stored - 1
-    if (!isDryRun) yield* noteProgress(store, name, value + 1)
+    if (!isDryRun) yield* store.noteProgress({ name, value: value + 1 })
     return value
   })
   const backupSeq = yield* remember("seq", state.seq)
   const first = yield* findFirstLossWithGap(store, state.shard)
   return {
     backupSeq,
-    firstBackupSeq: first === undefined ? backupSeq : (yield* readProgress(store, nameOf("seq", first))) - 1,
+    firstBackupSeq: first === undefined ? backupSeq : (yield* store.progress(nameOf("seq", first))) - 1,
     committableFromMs: yield* remember("time", committableRange(state).fromMs),
     firstLostProducerId: yield* remember("producer-ids", state.nextProducerId)
   }

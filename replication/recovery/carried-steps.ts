@@ -27,6 +27,7 @@ import { filterLateBatch } from "../mirror/carry-over/late-records.ts"
 import { buildUnknownRanges, unknownRangesProblem } from "../mirror/carry-over/restored-ranges.ts"
 import { recordFingerprintOf } from "./batch-fingerprints.ts"
 import { reportDoubt } from "./doubts.ts"
+import { storedPartitionOf } from "./ended-transactions.ts"
 import { bytesOfRun, type FoundSegment, foundSegmentOf, nextOffsetOf } from "./found-segment.ts"
 import { type CopyParts } from "./mirror-copies.ts"
 import { makeDurable, readAgain } from "./segment-loader.ts"
@@ -39,11 +40,10 @@ import {
   readCopiedRecords,
   type ReaderParts
 } from "./source-records.ts"
-import { storedPartitionOf } from "./transaction-progress.ts"
-import { type Visibility } from "./visibility.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type CarriedRun, type RunSummary } from "#core/log/format/run.ts"
+import { type Visibility } from "./witnesses.ts"
 
 export interface CarryParts extends CopyParts, Omit<ReaderParts, "state">, Pick<Visibility, "lacksBucket"> {
   /** The source offsets whose records the log has from carry-overs, by `partitionKeyOf`. */

@@ -24,7 +24,6 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
 import { isMemberOf } from "../quorum/expected-buckets.ts"
 import { readExpectations } from "../scrub/expectations.ts"
 import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
@@ -52,9 +51,9 @@ export const noteGap = Effect.fnUntraced(function* (
   kind: GapKind = "gap"
 ): Effect.fn.Return<void, MetadataError> {
   const { found } = yield* readLosses(store, shard)
-  yield* noteProgress(store, endName(kind, shard, found, "untilMs"), untilMs)
+  yield* store.noteProgress({ name: endName(kind, shard, found, "untilMs"), value: untilMs })
   const fromName = endName(kind, shard, found, "fromMs")
-  if ((yield* readProgress(store, fromName)) === 0) yield* noteProgress(store, fromName, Math.max(1, fromMs))
+  if ((yield* store.progress(fromName)) === 0) yield* store.noteProgress({ name: fromName, value: Math.max(1, fromMs) })
 })
 
 export const readGaps = Effect.fnUntraced(function* (
@@ -66,9 +65,8 @@ export const readGaps = Effect.fnUntraced(function* (
   const { found } = yield* readLosses(store, shard)
   for (let loss = 1; loss <= found; loss += 1) {
     for (const kind of kinds) {
-      const fromMs = yield* readProgress(store, endName(kind, shard, loss, "fromMs"))
-      if (fromMs > 0)
-        ranges.push({ fromMs, untilMs: yield* readProgress(store, endName(kind, shard, loss, "untilMs")) })
+      const fromMs = yield* store.progress(endName(kind, shard, loss, "fromMs"))
+      if (fromMs > 0) ranges.push({ fromMs, untilMs: yield* store.progress(endName(kind, shard, loss, "untilMs")) })
     }
   }
   return ranges
@@ -81,8 +79,7 @@ export const findFirstLossWithGap = Effect.fnUntraced(function* (
 ): Effect.fn.Return<number | undefined, MetadataError> {
   const { found } = yield* readLosses(store, shard)
   for (let loss = 1; loss <= found; loss += 1) {
-    for (const kind of ALL_GAP_KINDS)
-      if ((yield* readProgress(store, endName(kind, shard, loss, "fromMs"))) > 0) return loss
+    for (const kind of ALL_GAP_KINDS) if ((yield* store.progress(endName(kind, shard, loss, "fromMs"))) > 0) return loss
   }
   return undefined
 })
@@ -91,7 +88,7 @@ export const isInGap = (gaps: ReadonlyArray<TimeRange>, { createdAtMs }: Segment
   gaps.some(({ fromMs, untilMs }) => fromMs <= createdAtMs && createdAtMs <= untilMs)
 
 export const noteSettled = (store: Store, segmentId: Uuid): Effect.Effect<void, MetadataError> =>
-  noteProgress(store, settledName(segmentId), 1)
+  store.noteProgress({ name: settledName(segmentId), value: 1 })
 
 /**
  * Returns the address for the copy of a segment that was left out. Its id is derived from the original id, so the log
@@ -128,7 +125,7 @@ export const listLeftOut = Effect.fnUntraced(function* <E>(
   const isLeftOut = Effect.fnUntraced(function* ({ address }: StoredSegment) {
     if (!isInGap(gaps, address) || isOutputId(address.segmentId) || isPackId(address.segmentId)) return false
     if (state.abandoned.has(address)) return false
-    return !(yield* isReferenced(address)) && (yield* readProgress(store, settledName(address.segmentId))) === 0
+    return !(yield* isReferenced(address)) && (yield* store.progress(settledName(address.segmentId))) === 0
   })
   yield* listSegments(buckets, { fromMs, untilMs }, (some) => Effect.flatMap(Effect.filter(some, isLeftOut), take))
 })

@@ -26,7 +26,7 @@ import { openPacks, type StoredPack } from "./pack-reader.ts"
 type State = Pick<LogState, "segments" | "abandoned">
 
 export class InlineCommits {
-  /** The creation time of the newest pack that could not be read. marker-reader.ts reports such packs. */
+  /** The creation time of the newest pack that could not be read. pack-reader.ts reports such packs. */
   unreadablePackMs = -1
   readonly #state: State
   /** Undefined after the last pack. */

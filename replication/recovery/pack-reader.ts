@@ -2,14 +2,15 @@
  * Reads the lost log's packs in the order of their creation.
  *
  * A pack is never committed again. The recovery appends its records (inline-commits.ts) and writes new markers
- * (marker-reader.ts) instead. It does not matter whether the lost log accepted a pack, because a pack contains only
+ * (transaction-replay.ts) instead. It does not matter whether the lost log accepted a pack, because a pack contains only
  * batches that committed log entries have accepted.
  */
 import { Effect } from "effect"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentSummary } from "#core/segment/segment-summary.ts"
+import { type EndedTransaction, transactionsInPack } from "./ended-transactions.ts"
 import { groupLengthOf, readValidCopy } from "./segment-loader.ts"
 import { committableRange, openListing, segmentStatusOf, type StoredSegment } from "./unknown-segments.ts"
 
@@ -46,3 +47,31 @@ export const openPacks = Effect.fnUntraced(function* (
 
 const readPack = (stored: StoredSegment): Effect.Effect<StoredPack, ObjectStoreError> =>
   Effect.map(readValidCopy(stored), (copy) => ({ stored, copy }))
+
+export interface ReadPack {
+  readonly key: string
+  /** The pack's transactions, or the reason why the pack cannot be read. */
+  readonly transactions: OrProblem<ReadonlyArray<EndedTransaction>>
+}
+
+/** Returns the next pack, or undefined after the last one. */
+export type NextPack = Effect.Effect<ReadPack | undefined, ObjectStoreError>
+
+/**
+ * Reads the markers of the lost log's packs ahead of the other segments. The replay then knows where a transaction ends
+ * before it reaches the producer's next batch. The recovery writes new markers (transaction-replay.ts).
+ */
+export const openMarkers = (
+  buckets: ReadonlyArray<Bucket>,
+  state: MutableLogState
+): Effect.Effect<NextPack, ObjectStoreError> =>
+  Effect.map(
+    openPacks(buckets, state),
+    Effect.map((pack) => pack && transactionsOf(pack))
+  )
+
+const transactionsOf = ({ stored, copy }: StoredPack): ReadPack => ({
+  key: stored.key,
+  transactions:
+    typeof copy === "string" ? copy : transactionsInPack(copy.bytes, copy.summary.runs, stored.address.createdAtMs)
+})

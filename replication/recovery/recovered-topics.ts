@@ -21,22 +21,29 @@ import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { limits } from "#core/model/limits.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
 import {
+  bucketSetOfTopic,
   INLINE_CONFIG,
   isLocalSet,
   pinnedRegionOf,
   PLACEMENT_CONFIG,
   placementText,
+  QUORUM_SET,
   regionOfLocalSet
 } from "#core/model/topic-placement.ts"
 import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { mirrorConfigs, mirrorIn, mirrorResource, pauseIn } from "../mirror/mirrors-in-log.ts"
+import { readFooter } from "./later-outputs.ts"
 import { type Pinned, type RecoveryLedger } from "./ledger.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type RunSummary } from "#core/log/format/run.ts"
+import { recoveryLimits } from "./limits.ts"
+import { type NextSegments, openListing } from "./unknown-segments.ts"
 
 export type TopicNames = ReadonlyMap<Uuid, string>
 
@@ -210,4 +217,50 @@ export const replaceTopicConfigs = (
 ): Effect.Effect<unknown, RecoveryFailed> => {
   const [before, after] = [sortedConfigs(configs), sortedConfigs(changed)]
   return recovery.submit({ kind: "configure", resource: { type: "topic", name: topicId }, before, after })
+}
+
+/** The calls must be in the order in which the segments are committed, because each set is searched only once. */
+export type WasPlacedAfter = (topic: TopicState, createdAtMs: number) => Effect.Effect<boolean, ObjectStoreError>
+
+interface SetSearch {
+  readonly listNext: NextSegments
+  /** For each topic, the creation time of the newest proof that has been read. */
+  readonly provenAtMs: Map<Uuid, number>
+}
+
+/**
+ * Finds the proof that a topic had its current placement after a given segment was written to another region. Such a
+ * segment must not pin the topic to that former region, which matters most if a second recovery restores the segment.
+ *
+ * For a pinned topic, the proof is any newer segment or output in its local set. For other topics it is only the output
+ * of a move out of a local set, because a recovery that missed a pin leaves ordinary segments in all regions.
+ */
+export const makePlacementSearch = (buckets: ReadonlyArray<Bucket>): WasPlacedAfter => {
+  const searches = new Map<string, SetSearch>()
+  return Effect.fnUntraced(function* ({ topicId, configs }, createdAtMs) {
+    const set = bucketSetOfTopic(configs)
+    const range = { fromMs: createdAtMs - limits.commandResolveMs, untilMs: Infinity }
+    if (!searches.has(set)) searches.set(set, { listNext: yield* openListing(buckets, range), provenAtMs: new Map() })
+    const { listNext, provenAtMs } = searches.get(set)!
+    while ((provenAtMs.get(topicId) ?? 0) <= createdAtMs) {
+      const proofs = (yield* listNext)?.filter(
+        ({ address }) => address.bucketSet === set && (set !== QUORUM_SET || isMovedOutId(address.segmentId))
+      )
+      if (proofs === undefined) return false
+      const footers = yield* Effect.forEach(
+        proofs,
+        ({ key, copies }) =>
+          readFooter(
+            copies.map(({ bucket }) => bucket),
+            key
+          ),
+        {
+          concurrency: recoveryLimits.recoverySegmentsAtOnce
+        }
+      )
+      for (const [index, { address }] of proofs.entries())
+        for (const run of footers[index] ?? []) provenAtMs.set(run.topicId, address.createdAtMs)
+    }
+    return true
+  })
 }

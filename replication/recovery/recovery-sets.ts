@@ -19,11 +19,9 @@ import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { deriveAllSets } from "#regions/active-bucket-sets.ts"
 import { admittedMembers, type BucketMembers, bucketMembersOf, withBucketMembers } from "#regions/bucket-members.ts"
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { noteProgress } from "../copies/progress.ts"
 import { WALK_REQUESTED } from "../scrub/background-scrub.ts"
 import { ALL_GAP_KINDS, noteGap, readGaps } from "./gap-notes.ts"
 import { committableRange, openListing } from "./unknown-segments.ts"
-import { type BlindSpot } from "./witnesses.ts"
 
 export interface SetSources {
   readonly store: MetadataStore["Service"]
@@ -116,7 +114,7 @@ export const admissionText = (admitted: Admitted): string =>
   ).join("")
 
 interface AdmissionParts extends SetSources, Pick<RecoverySets, "admitted"> {
-  readonly blindSpots: ReadonlyArray<BlindSpot>
+  readonly blindSpots: ReadonlyArray<{ readonly untilMs: number }>
   readonly state: MutableLogState
   readonly recovery: LogRecovery
   readonly isDryRun: boolean
@@ -130,7 +128,7 @@ export const admitRegions = Effect.fnUntraced(function* (
   if (admitted.size === 0) return
   if (!isDryRun) {
     // A full scrub copies the older segments to the new members.
-    yield* noteProgress(store, WALK_REQUESTED, yield* store.now)
+    yield* store.noteProgress({ name: WALK_REQUESTED, value: yield* store.now })
     // A resumed recovery sees only the new quorum, and would miss the blind spots of the old one.
     for (const { untilMs } of blindSpots) yield* noteGap(store, state.shard, { ...committableRange(state), untilMs })
   }

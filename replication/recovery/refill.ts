@@ -15,11 +15,11 @@
 import { Effect } from "effect"
 import { takeWhile } from "effect/Array"
 import { outputIdOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
-import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { type MutableLogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
-import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -37,11 +37,11 @@ import { deleteHiddenPages, pagesOfRewrite, writeVerifiedPages } from "../rewrit
 import { recordOldCopies } from "../move/old-copy-pages.ts"
 import { AbortScan, findMissingAbortPages } from "./abort-pages.ts"
 import { type IndexPart, makeIndexWalker, type OffsetRange, overlap } from "./index-walk.ts"
-import { readRunBatches, type LaterRun } from "./later-outputs.ts"
-import { isAnyCompacted, type Source, sourcesOf } from "./output-search.ts"
-import { type PinParts, restorePins } from "./restored-pins.ts"
+import { isAnyCompacted, type LaterRun, readRunBatches, type Source, sourcesOf } from "./later-outputs.ts"
+import { pinnedText, restoredText } from "./ledger.ts"
+import { regionToPinOf, restoreTopic, setPin, showsPlacement, type TopicParts } from "./recovered-topics.ts"
 import { putOrReplace } from "./segment-loader.ts"
-import { type PartitionLoss } from "./survey.ts"
+import { type PartitionLoss, type SurveyParts } from "./survey.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RefillParts extends PinParts {
@@ -354,4 +354,45 @@ const swapIn = Effect.fnUntraced(function* (refiller: Refiller, open: OpenPiece)
   for (const { name } of buckets) yield* recovery.step({ name: "written", planId, bucket: name, outputs: [written] })
   yield* recovery.step({ name: "sealed", planId })
   yield* endPlans(refiller)
+})
+
+export type PinParts = Omit<TopicParts, "ledger"> & Pick<SurveyParts, "lostSets" | "report">
+
+interface PinChange {
+  readonly topic: TopicState
+  /** The region is undefined if the topic was unpinned. */
+  readonly region: string | undefined
+}
+
+export const pinChangesOf = (
+  { state, lostSets }: Pick<PinParts, "state" | "lostSets">,
+  losses: ReadonlyArray<PartitionLoss>
+): ReadonlyArray<PinChange> =>
+  [...Map.groupBy(losses, ({ partition }) => partition.topic)].flatMap(([topic, ofTopic]) => {
+    const outputs = ofTopic.flatMap(({ later }) => later[0]?.segment ?? [])
+    const [newest] = outputs.sort((left, right) => right.createdAtMs - left.createdAtMs)
+    if (newest === undefined || !showsPlacement(state, topic.topicId, newest)) return []
+    const wasUnpinned = newest.bucketSet === QUORUM_SET && lostSets.has(bucketSetOfTopic(topic.configs))
+    const region = regionToPinOf(state, topic, newest)
+    return wasUnpinned || region !== undefined ? [{ topic, region }] : []
+  })
+
+/**
+ * Gives each topic that must be refilled the placement that its newest output shows. A topic is unpinned only if it was
+ * moved out of a region that is lost, because a rewrite can write only to the bucket set of the topic's placement.
+ */
+export const restorePins = Effect.fnUntraced(function* (
+  parts: PinParts,
+  losses: ReadonlyArray<PartitionLoss>,
+  isDryRun: boolean
+): Effect.fn.Return<void, RecoveryFailed> {
+  const { state, report } = parts
+  for (const { topic, region } of pinChangesOf(parts, losses)) {
+    const { topicId, name, partitions } = topic
+    if (state.topicById(topicId) === undefined) {
+      yield* restoreTopic(parts, topicId, partitions.length)
+      yield* report(`${restoredText(state.topicById(topicId)!, name, isDryRun)}\n`)
+    }
+    yield* report(`${pinnedText(yield* setPin(parts, state.topicById(topicId)!, region), isDryRun)}\n`)
+  }
 })

@@ -16,7 +16,6 @@ import { type Uuid, withVersion } from "#core/model/uuid.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { readProgress } from "../copies/progress.ts"
 import { MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
 import { bytesOfRun, type FoundSegment, withReplaced } from "./found-segment.ts"
 import { isInGap } from "./gap-notes.ts"
@@ -78,7 +77,7 @@ export const readReplaced = Effect.fnUntraced(function* (
     (isInGap(passedGaps, address) || new Set(copies.map(({ bucket }) => bucket.region)).size === 1)
   const lacksStandIn = Effect.fnUntraced(function* (run: RunSummary) {
     const key = partitionKeyOf(run)
-    if (!written.has(key)) written.set(key, yield* readProgress(store, standInCountNameOf(key)))
+    if (!written.has(key)) written.set(key, yield* store.progress(standInCountNameOf(key)))
     return written.get(key)! > (counts.get(key) ?? 0)
   })
   return {

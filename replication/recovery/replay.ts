@@ -45,11 +45,9 @@ import {
 } from "./gap-notes.ts"
 import { commitGroup } from "./group-commit.ts"
 import { makeIndexWalker, type OffsetRange, type PartsAt } from "./index-walk.ts"
-import { makePlacementSearch, type WasPlacedAfter } from "./later-placements.ts"
 import { RecoveryLedger, type Verdict } from "./ledger.ts"
 import { InlineCommits, openInlineCommits } from "./inline-commits.ts"
 import { recoveryLimits } from "./limits.ts"
-import { openMarkers } from "./marker-reader.ts"
 import {
   abortOpenTransactions,
   type CopyParts,
@@ -61,13 +59,20 @@ import {
   withProvenAuthor
 } from "./mirror-copies.ts"
 import { carryOvertakenCopies } from "./overtaken-copies.ts"
-import { ProducerHistory } from "./producer-history.ts"
+import { openMarkers } from "./pack-reader.ts"
 import { endWaysBack, holdCopiedTopic, promoteTopic } from "./recovered-owners.ts"
-import { ensurePartition, regionToPinOf, setPin, type TopicParts } from "./recovered-topics.ts"
+import {
+  ensurePartition,
+  makePlacementSearch,
+  regionToPinOf,
+  setPin,
+  type TopicParts,
+  type WasPlacedAfter
+} from "./recovered-topics.ts"
 import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
-import { amendSequences } from "./sequence-check.ts"
+import { amendSequences, ProducerHistory } from "./sequence-check.ts"
 import { copiedOffsetOf } from "./source-records.ts"
 import {
   abortEmptyTransactions,

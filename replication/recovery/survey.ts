@@ -11,6 +11,7 @@
  */
 import { Effect } from "effect"
 import { isPackId } from "#core/log/features/inline/format.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { limits } from "#core/model/limits.ts"
@@ -18,25 +19,29 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { type BucketSets } from "#regions/topology/topology.ts"
+import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
+import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { type BackupFacts } from "./backup-facts.ts"
 import { makeIndexWalker, readJoinedRuns, type OffsetRange, type PartsAt } from "./index-walk.ts"
-import { type LaterRun, type LocatedRun, type StoredRun } from "./later-outputs.ts"
 import {
-  readEndOffset,
   isAnyCompacted,
+  type LaterRun,
   locateAll,
+  type LocatedRun,
   type OutputSearch,
   readCoveringRuns,
+  readEndOffset,
   searchOutputs,
   sourcesOf,
+  type StoredRun,
   uncoveredRangesOf
-} from "./output-search.ts"
+} from "./later-outputs.ts"
+import { recoveryLimits } from "./limits.ts"
 import { isPurged, showsPlacement } from "./recovered-topics.ts"
-import { type IsGone, scanStoredSegments } from "./stored-segments.ts"
-import { type Visibility } from "./visibility.ts"
+import { listSegments, type StoredSegment } from "./unknown-segments.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type Visibility } from "./witnesses.ts"
 
 export interface Unreadable extends OffsetRange {
   readonly why: "segments" | "pages" | "stranded"
@@ -342,4 +347,82 @@ const splitBy = (later: ReadonlyArray<LaterRun>, range: Unreadable): ReadonlyArr
     join(ranges, { baseOffset, nextOffset, why: range.why, isRecoverable: run !== undefined })
   }
   return ranges
+}
+
+/**
+ * Returns whether the segment is in no bucket. The result is false for a segment outside the time range that is being
+ * checked. It is also false if the segment's set is not in the topology, or if no bucket of the set's `movesTo` is
+ * available.
+ */
+type IsGone = (address: SegmentAddress) => boolean
+
+/**
+ * Finds out which segments exist by listing the buckets. It keeps the ids of one time range in memory, at 16 bytes
+ * each.
+ *
+ * Calls `check` for consecutive time ranges, which together cover the time from `sinceMs` on. `buckets` are the
+ * available buckets. Returns the merged and compacted segments, newest first.
+ */
+export const scanStoredSegments = Effect.fnUntraced(function* <E>(
+  {
+    sets,
+    buckets,
+    sinceMs
+  }: { readonly sinceMs: number; readonly sets: Iterable<TopologyBucketSet>; readonly buckets: ReadonlyArray<Bucket> },
+  check: (isGone: IsGone) => Effect.Effect<void, E>
+): Effect.fn.Return<ReadonlyArray<SegmentAddress>, E | ObjectStoreError> {
+  const membersBySet = new Map<string, ReadonlyArray<Bucket>>()
+  const judged = new Set<string>()
+  for (const set of sets) {
+    const members = buckets.filter(({ name }) => allBucketsOf(set).includes(name))
+    membersBySet.set(set.name, members)
+    if (members.some(({ name }) => set.moves?.to.includes(name) ?? true)) judged.add(set.name)
+  }
+  const outputs: Array<SegmentAddress> = []
+  let numbers: Array<number> = []
+  let fromMs = sinceMs
+  let lastMs = -Infinity
+  const checkBefore = (beforeMs: number): Effect.Effect<void, E> => {
+    const sorted = Float64Array.from(numbers).sort()
+    const startMs = fromMs
+    numbers = []
+    fromMs = beforeMs
+    return check(
+      ({ segmentId, bucketSet, createdAtMs }) =>
+        startMs <= createdAtMs &&
+        createdAtMs < beforeMs &&
+        judged.has(bucketSet) &&
+        !includes(sorted, numberOf(segmentId))
+    )
+  }
+  const take = Effect.fnUntraced(function* (segments: ReadonlyArray<StoredSegment>) {
+    for (const { address, copies } of segments) {
+      const { segmentId, bucketSet, createdAtMs } = address
+      if (!copies.some(({ bucket }) => membersBySet.get(bucketSet)?.includes(bucket) === true)) continue
+      if (numbers.length >= recoveryLimits.recoverySegmentIdsAtOnce && createdAtMs > lastMs)
+        yield* checkBefore(createdAtMs)
+      numbers.push(numberOf(segmentId))
+      lastMs = createdAtMs
+      if (isOutputId(segmentId)) outputs.push(address)
+    }
+  })
+  yield* listSegments([...new Set([...membersBySet.values()].flat())], { fromMs: sinceMs, untilMs: Infinity }, take)
+  yield* checkBefore(Infinity)
+  return outputs.reverse()
+})
+
+/**
+ * Returns 48 random bits of the id. With 10 million segments, one in 28 million deleted segments is mistaken for an
+ * existing one.
+ */
+const numberOf = (segmentId: Uuid): number => Number.parseInt(segmentId.slice(-12), 16)
+
+const includes = (ascending: Float64Array, value: number): boolean => {
+  let low = 0
+  for (let high = ascending.length; low < high;) {
+    const middle = (low + high) >>> 1
+    if (ascending[middle]! < value) low = middle + 1
+    else high = middle
+  }
+  return ascending[low] === value
 }

@@ -2,7 +2,7 @@
  * Ends the transactions of a recovery.
  *
  * The replay appends transactional batches as open transactions (transactional-batches.ts), which `read_committed`
- * consumers cannot see. The lost log's markers show how each transaction ended (marker-reader.ts). The recovery ends a
+ * consumers cannot see. The lost log's markers show how each transaction ended (pack-reader.ts). The recovery ends a
  * transaction just before its producer's next batch, or when no later segment can contain any of its batches.
  *
  * Invariants:
@@ -29,28 +29,26 @@ import { type DoubtParts } from "./doubts.ts"
 import {
   type EndedTransaction,
   type EndedTransactions,
-  isAfterRange,
-  type TransactionPart
-} from "./ended-transactions.ts"
-import { recoveryLimits } from "./limits.ts"
-import { type NextPack } from "./marker-reader.ts"
-import { isPurged } from "./recovered-topics.ts"
-import { type Checking, type SequenceParts } from "./sequence-check.ts"
-import {
   hasEnded,
+  isAfterRange,
   isBegun,
   isCutShort,
   isRestored,
   isWithin,
   missingSequenceOf,
   openRangeOf,
-  storedPartitionOf
-} from "./transaction-progress.ts"
+  storedPartitionOf,
+  type TransactionPart
+} from "./ended-transactions.ts"
+import { recoveryLimits } from "./limits.ts"
+import { type NextPack } from "./pack-reader.ts"
+import { isPurged } from "./recovered-topics.ts"
+import { type Checking, type SequenceParts } from "./sequence-check.ts"
 import { abortOf, isRival } from "./transactional-batches.ts"
-import { type Visibility } from "./visibility.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type Visibility } from "./witnesses.ts"
 
 export interface TransactionParts extends SequenceParts, DoubtParts, Pick<Visibility, "lostSets" | "lacksBucket"> {
   readonly state: MutableLogState

@@ -30,10 +30,10 @@ import {
   sequenceAfter
 } from "#core/log/state/producer-states.ts"
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
+import { openRangeOf } from "./ended-transactions.ts"
 import { type FoundSegment } from "./found-segment.ts"
 import { isSameBatch, type SentBatch } from "./retries.ts"
 import { type Checking, doSequencesOverlap, findRetry, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
-import { openRangeOf } from "./transaction-progress.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 

@@ -14,10 +14,130 @@
  * later search of the bucket would usually find only failed writes (gap-notes.ts).
  */
 import { Effect } from "effect"
+import { withDefaultPlacement } from "#core/config/placement-config.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { isLocalSet, localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { utcText } from "#core/segment/utc-text.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { bucketMembersOf } from "#regions/bucket-members.ts"
+import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { inspectBucket } from "../buckets/bucket-identity.ts"
+import { localNeedOf } from "../buckets/local-needs.ts"
+import { type RecoverySets, type SetSources } from "./recovery-sets.ts"
+import { type TimeRange } from "./unknown-segments.ts"
+
+export interface Visibility {
+  /** The reason why the recovery cannot start. */
+  readonly problem: string | undefined
+  readonly blindSpots: ReadonlyArray<BlindSpot>
+  /** Describes what is missing only if a placement or a region came into use after the backup. */
+  readonly warnings: ReadonlyArray<string>
+  /** The time range that a later recovery can search again because of a warning (gap-notes.ts). */
+  readonly unsearched: TimeRange | undefined
+  /** The sets of which enough buckets are available. */
+  readonly visibleSets: BucketSets
+  /**
+   * The local sets that are unavailable, recreated or not in the topology, each with the creation time up to which its
+   * segments may be missing.
+   */
+  readonly lostSets: ReadonlyMap<string, number>
+  /** Whether a bucket that may have had the only copy of a segment is unavailable, recreated or removed. */
+  readonly lacksBucket: boolean
+  /** Whether the available buckets include a member of every quorum of the declared sets. */
+  readonly seesAllQuorums: boolean
+}
+
+interface VisibilityParts extends RecoverySets, Pick<SetSources, "declared"> {
+  readonly state: LogState
+  /** The regions that have a pin guard (pin-guards.ts). */
+  readonly guardedRegions: ReadonlySet<string>
+}
+
+const NEW_PLACEMENT = "a topic became async or pinned"
+const NEW_MEMBER = "a region joined the write quorum or was restored"
+
+/** Determines which segments of a restored log the available buckets can show. */
+export const visibilityOf = (
+  { state, declared, bucketSets, otherVersions, guardedRegions }: VisibilityParts,
+  absences: Absences,
+  times: { readonly fromMs: number; readonly nowMs: number }
+): Visibility => {
+  const [{ available }, { fromMs, nowMs }] = [absences, times]
+  const usedSets = new Set([...state.usedLocalSets, ...Array.from(guardedRegions, localSetOf)])
+  const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || usedSets.has(set.name)
+  const groupsOf = (set: TopologyBucketSet) =>
+    [set, ...otherVersions.filter(({ name }) => name === set.name)]
+      .filter(holdsSegments)
+      .flatMap((version) => witnessGroupsOf(version, nowMs - fromMs))
+  const outageOf = (set: TopologyBucketSet) =>
+    isLocal(set) ? localBlindSpotOf(groupsOf(set), available, nowMs) : undefined
+  const recreatedOf = (set: TopologyBucketSet) => recreatedBlindSpotsOf(groupsOf(set), absences)
+  const sets = [...bucketSets.values()]
+  const visible = sets.filter((set) => outageOf(set) === undefined)
+  const groups = visible.filter(isUsed).flatMap(groupsOf)
+  const quorum = bucketSets.get(QUORUM_SET)!
+  const hasAsync = hasAsyncTopics(state)
+  const asyncGroups = quorum.failureDomain === "region" ? [asyncGroupOf(quorum)] : []
+  const removed = removedRegionsOf(state, bucketSets, guardedRegions)
+  const blindSpots = [
+    ...recreatedBlindSpotsOf([...groups, ...(hasAsync ? asyncGroups : [])], absences),
+    ...sets.filter(isUsed).map(outageOf),
+    ...removed
+      .filter((region) => usedSets.has(localSetOf(region)) || isNeeded(state, region))
+      .map((region) => removedBlindSpotOf(region, nowMs)),
+    hasAsync ? asyncBlindSpotOf(quorum, available, nowMs) : undefined
+  ].filter((blindSpot) => blindSpot !== undefined)
+  const unusedGroups = sets.flatMap((set) => (isUsed(set) ? [] : groupsOf(set)))
+  const outside = declared.bucketSets.get(QUORUM_SET)!.buckets.filter((name) => !quorum.buckets.includes(name))
+  const warnings = [
+    laterChangeWarningOf(NEW_PLACEMENT, [...(hasAsync ? [] : asyncGroups), ...unusedGroups], absences),
+    laterChangeWarningOf(NEW_MEMBER, [asyncGroupOf({ ...quorum, buckets: outside })], absences)
+  ].filter((warning) => warning !== undefined)
+  const lostSets = new Map(removed.map((region) => [localSetOf(region), Infinity]))
+  for (const set of sets.filter(isLocal)) {
+    const ends = visible.includes(set) ? recreatedOf(set).map(({ untilMs }) => untilMs) : [Infinity]
+    if (ends.length > 0) lostSets.set(set.name, Math.max(...ends))
+  }
+  return {
+    problem: unavailableText(groups, available),
+    blindSpots,
+    warnings: warnings.map(({ text }) => text),
+    unsearched: warnings.some(({ canReturn }) => canReturn) ? { fromMs, untilMs: nowMs } : undefined,
+    visibleSets: new Map(visible.map((set) => [set.name, set])),
+    lostSets,
+    lacksBucket: lostSets.size + blindSpots.length + warnings.length > 0,
+    seesAllQuorums: sets.every((set) => isLocal(set) || recreatedOf(set).length === 0)
+  }
+}
+
+const isLocal = ({ name }: TopologyBucketSet): boolean => isLocalSet(name)
+
+/** Any other declared set only provides buckets for the local sets (regions/local-sets.ts). */
+const holdsSegments = (set: TopologyBucketSet): boolean => set.name === QUORUM_SET || isLocal(set)
+
+const hasAsyncTopics = (state: LogState): boolean => {
+  const ofNewTopics = withDefaultPlacement(new Map(), state.configsOf(ALL_BROKERS))
+  return [ofNewTopics, ...state.storedTopics().map(({ configs }) => configs)].some(
+    (configs) => placementOf(configs).kind === "async"
+  )
+}
+
+const isNeeded = (state: LogState, region: string): boolean => localNeedOf(state, region) !== undefined
+
+/** Returns the regions that were in use at the time of the backup or later, and that have no local set in the topology. */
+const removedRegionsOf = (
+  state: LogState,
+  bucketSets: BucketSets,
+  guardedRegions: ReadonlySet<string>
+): ReadonlyArray<string> => {
+  const isRemoved = (region: string): boolean => bucketSets.get(localSetOf(region)) === undefined
+  const members = [...bucketMembersOf(state).values()].filter((member) => member.state === "counts")
+  const used = Array.from(state.usedLocalSets, (set) => regionOfLocalSet(set)!).filter(isRemoved)
+  const needed = used.filter((region) => isNeeded(state, region))
+  const pinnedLater = [...guardedRegions].filter((region) => isRemoved(region) && !used.includes(region))
+  return [...new Set([...members.map(({ region }) => region).filter(isRemoved), ...needed, ...pinnedLater])]
+}
 
 /** A group of buckets. To find every acknowledged segment, the recovery must list the objects of at least `needed` of them. */
 export interface WitnessGroup {
@@ -27,7 +147,7 @@ export interface WitnessGroup {
 }
 
 /** `ageMs` is the age of the oldest segment that the log may lack. */
-export const witnessGroupsOf = (
+const witnessGroupsOf = (
   { name, buckets, writes, moves }: TopologyBucketSet,
   ageMs: number
 ): ReadonlyArray<WitnessGroup> => [
@@ -38,10 +158,7 @@ export const witnessGroupsOf = (
 ]
 
 /** Returns the reason why a recovery cannot start, or undefined if enough buckets are available. */
-export const unavailableText = (
-  groups: ReadonlyArray<WitnessGroup>,
-  available: ReadonlyArray<Bucket>
-): string | undefined => {
+const unavailableText = (groups: ReadonlyArray<WitnessGroup>, available: ReadonlyArray<Bucket>): string | undefined => {
   for (const { name, buckets, needed } of groups) {
     const missing = buckets.filter((bucket) => !available.some((each) => each.name === bucket))
     const count = buckets.length - missing.length
@@ -59,14 +176,14 @@ export interface BlindSpot {
 }
 
 /** Returns the blind spot of a local set that has too few available buckets, or undefined if it has enough. */
-export const localBlindSpotOf = (
+const localBlindSpotOf = (
   groups: ReadonlyArray<WitnessGroup>,
   available: ReadonlyArray<Bucket>,
   nowMs: number
 ): BlindSpot | undefined => blindSpotOf("pinned", unavailableText(groups, available), nowMs)
 
 /** Returns the blind spot of a region that may have pinned topics, and that the topology lacks. */
-export const removedBlindSpotOf = (region: string, untilMs: number): BlindSpot => ({
+const removedBlindSpotOf = (region: string, untilMs: number): BlindSpot => ({
   untilMs,
   text:
     `segments of pinned topics may be missing: topics were pinned to ${region}, but the topology file has no bucket there. ` +
@@ -74,13 +191,13 @@ export const removedBlindSpotOf = (region: string, untilMs: number): BlindSpot =
 })
 
 /** A segment of an async topic may be in any single bucket of its set, so all of them are needed. */
-export const asyncGroupOf = ({ name, buckets }: TopologyBucketSet): WitnessGroup => ({
+const asyncGroupOf = ({ name, buckets }: TopologyBucketSet): WitnessGroup => ({
   name: `set ${name}`,
   buckets,
   needed: buckets.length
 })
 
-export const asyncBlindSpotOf = (
+const asyncBlindSpotOf = (
   set: TopologyBucketSet,
   available: ReadonlyArray<Bucket>,
   nowMs: number
@@ -95,7 +212,7 @@ const blindSpotOf = (topics: "pinned" | "async", why: string | undefined, untilM
       }
 
 /** The buckets that cannot show which segments they had. */
-export interface Absences {
+interface Absences {
   readonly available: ReadonlyArray<Bucket>
   /** The available buckets that were recreated empty after the backup. */
   readonly recreated: ReadonlyArray<{ readonly name: string; readonly atMs: number }>
@@ -130,10 +247,7 @@ const shortageOf = ({ buckets, needed }: WitnessGroup, { available, recreated }:
 }
 
 /** Returns the blind spots that recreated buckets cause. */
-export const recreatedBlindSpotsOf = (
-  groups: ReadonlyArray<WitnessGroup>,
-  absences: Absences
-): ReadonlyArray<BlindSpot> =>
+const recreatedBlindSpotsOf = (groups: ReadonlyArray<WitnessGroup>, absences: Absences): ReadonlyArray<BlindSpot> =>
   groups.flatMap((group) => {
     const { empty = [], reasons = [] } = shortageOf(group, absences) ?? {}
     if (empty.length === 0) return []
@@ -146,7 +260,7 @@ export const recreatedBlindSpotsOf = (
  * Returns a warning if a group lacks buckets that are needed only if `change` happened after the backup. `canReturn`
  * means that a later recovery may be able to search those buckets.
  */
-export const laterChangeWarningOf = (
+const laterChangeWarningOf = (
   change: string,
   groups: ReadonlyArray<WitnessGroup>,
   absences: Absences

@@ -15,7 +15,7 @@ import { type AgentRecord, type MissingCopy } from "#core/ports/metadata-store.t
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
-import { type CopyPlace } from "../copies/copy-sources.ts"
+import { type CopyPlace } from "../copies/copy-engine.ts"
 import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { repairLimits } from "./limits.ts"
 

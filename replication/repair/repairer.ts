@@ -8,7 +8,7 @@
  *
  * Repair logs the start and the end of each bucket's backlog, and each segment that cannot be repaired.
  */
-import { Context, Effect, type Scope } from "effect"
+import { Context, Effect, type Scope, Layer } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
@@ -21,6 +21,9 @@ import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { paced } from "#core/runtime/limiting.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import {
   type CopyBudget,
   type CopyCounters,
@@ -30,17 +33,19 @@ import {
   acceptsCopies,
   logOnce,
   makeCopyEngine,
-  noteResult
+  noteResult,
+  type CopyPlace
 } from "../copies/copy-engine.ts"
 import { replaceCopy } from "../copies/copy-replacement.ts"
 import { type Stay } from "../quorum/expected-buckets.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
 import { type ScrubSource, lookUpSegment } from "../scrub/expectations.ts"
+import { MoveStatus } from "../tiering/tiering.ts"
 import { Backlog } from "./backlog.ts"
-import { type CopyPlace } from "../copies/copy-sources.ts"
 import { repairLimits } from "./limits.ts"
-import { type Absence } from "./orphans.ts"
+import { type Absence, judgeAbsence } from "./orphans.ts"
 import { addressOf, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
+import { startAtRiskRepair } from "./at-risk-repair.ts"
 
 export interface RepairOptions extends CopyPlace, CopyBudget {
   /** The timeout of small reads. */
@@ -79,6 +84,28 @@ export class RepairStatus extends Context.Service<
     readonly backlogs: () => ReadonlyArray<RepairBacklog>
   }
 >()("meridian/replication/repair/RepairStatus") {}
+
+/** Runs repair in an agent. The agent's log state determines which segments should exist. */
+export const layer = (
+  options: Omit<RepairOptions, "judgeAbsence" | "isAbandoned" | "source" | "stayIn"> & { readonly shard: number }
+) =>
+  Layer.effect(
+    RepairStatus,
+    Effect.gen(function* () {
+      const log = yield* CommitLog
+      const { stayIn } = yield* MoveStatus
+      const store = yield* MetadataStore
+      const source = { store, shard: options.shard, residents: listResidentSegments(log.state), nowMs: log.nowMs }
+      yield* startAtRiskRepair(log, options)
+      return yield* make({
+        ...options,
+        stayIn,
+        source,
+        isAbandoned: (address) => log.state.abandoned.has(address),
+        judgeAbsence: (address) => judgeAbsence(log, source, address)
+      })
+    }).pipe(inBackground)
+  )
 
 /** Starts repair, which runs until the scope closes. */
 export const make = Effect.fnUntraced(function* (

@@ -10,7 +10,6 @@ import { acceptedBatches, isRunValid, type RunContents } from "#core/fetch/run-b
 import type { RunRef } from "#core/log/format/run-ref.ts"
 import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import type { Job } from "#core/model/job.ts"
-import { packRows, unpackRows } from "#replication/rewrite/number-table.ts"
 import { BATCH_HEADER_BYTES, walkBatches } from "#core/records/batch-header.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { crc32c } from "#core/records/crc32c.ts"
@@ -121,4 +120,33 @@ const stampedCrcOf = (stored: Buffer, storedCrc: number, stamped: Buffer): numbe
     difference = combineCrc32c(difference, combineCrc32c(ofHeader, 0, length - BATCH_HEADER_BYTES), length)
   })
   return (storedCrc ^ difference) >>> 0
+}
+
+type Row<Field extends string> = Readonly<Record<Field, number>>
+
+/**
+ * Packs objects whose fields are numbers into one array. Sending thousands of objects to a worker thread takes
+ * milliseconds, but sending the array takes one copy.
+ */
+const packRows = <Field extends string>(
+  fields: ReadonlyArray<Field>,
+  rows: ReadonlyArray<Row<NoInfer<Field>>>
+): Float64Array => {
+  const table = new Float64Array(rows.length * fields.length)
+  let at = 0
+  for (const row of rows) for (const field of fields) table[at++] = row[field]
+  return table
+}
+
+export const unpackRows = <Field extends string>(
+  fields: ReadonlyArray<Field>,
+  table: Float64Array
+): ReadonlyArray<Row<Field>> => {
+  const rows: Array<Row<Field>> = []
+  for (let at = 0; at < table.length;) {
+    const row = {} as Record<Field, number>
+    for (const field of fields) row[field] = table[at++]!
+    rows.push(row)
+  }
+  return rows
 }

@@ -13,15 +13,14 @@
  *   run of an abandoned segment is read as a gap (core/fetch/gap-runs.ts).
  * - Clients have priority. Jobs are short, and requests wait while producers' writes are queueing.
  */
-import { Effect } from "effect"
+import { Effect, type Scope, Semaphore } from "effect"
 import { isRunValid } from "#core/fetch/run-bytes.ts"
 import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { Budget } from "#core/model/budget.ts"
-import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { unpackRows } from "#replication/rewrite/number-table.ts"
+import { bufferPool, POOLED_BYTES_MIN } from "#core/model/memory/buffer-pool.ts"
 import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { type TokenBucket } from "#core/model/token-bucket.ts"
 import { isForeignSet } from "#core/model/topic-placement.ts"
@@ -34,11 +33,10 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { getPooled } from "../quorum/pooled-get.ts"
 import { bucketsOf } from "../quorum/expected-buckets.ts"
 import { type SummarizedBatches, SUMMARY_FIELDS, summarizeBatches } from "./batch-summary.ts"
-import { copyRunsJob, describeRuns, type PlacedRun } from "./copy-runs-job.ts"
+import { copyRunsJob, describeRuns, type PlacedRun, unpackRows } from "./copy-runs-job.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import { failureOfLoss, allocateTarget, makeTurns } from "./rewrite-jobs.ts"
-import { RewriteFailed, unfit } from "./rewrite-kind.ts"
+import { failureOfLoss, RewriteFailed, unfit } from "./rewrite-kind.ts"
 
 export interface InputSource extends Pick<
   RewriteContext,
@@ -95,6 +93,22 @@ export const readInputs = Effect.fnUntraced(function* (
 })
 
 const summarized = (batches: Buffer): SummarizedBatches => ({ batches, summary: summarizeBatches(batches) })
+
+/**
+ * Allocates a pooled buffer for jobs to write to, until the scope closes. Even a tiny target is pooled, because a job
+ * with one ordinary target runs on the main thread.
+ */
+export const allocateTarget = (bytes: number): Effect.Effect<Buffer, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.sync(() => bufferPool.allocate(Math.max(bytes, POOLED_BYTES_MIN)).subarray(0, bytes)),
+    (target) => Effect.sync(() => bufferPool.release(target))
+  )
+
+/**
+ * Returns an effect that lets one fiber continue in each turn of the event loop. Concurrent fibers run it before work
+ * that may occupy the main thread, so that a client waits for only one of them.
+ */
+export const makeTurns = (): Effect.Effect<void> => Semaphore.makeUnsafe(1).withPermit(Effect.yieldNow)
 
 /**
  * Waits while producers keep the bucket busy. The wait is limited, so that a cluster that is always busy still merges.

@@ -6,6 +6,7 @@ import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"
 import { type JoinedPiece, type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { type WorkerLost } from "#core/ports/workers.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
 import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
@@ -21,6 +22,10 @@ export class RewriteFailed extends Schema.TaggedError<RewriteFailed>()("RewriteF
 
 export const unfit = (message: string): Effect.Effect<never, RewriteFailed> =>
   Effect.fail(new RewriteFailed({ reason: "unfit", message }))
+
+/** The loss of a thread is not the plan's fault, so the plan is retried. The retry allocates new targets. */
+export const failureOfLoss = ({ message }: WorkerLost): RewriteFailed =>
+  new RewriteFailed({ reason: "unavailable", message })
 
 /** An offset range below `residentOffset`. Loading ends after the run that reaches one of the optional limits. */
 export interface WantedRuns {
@@ -148,4 +153,23 @@ export interface RewriteKind {
    * plan and the records. Without a cleaner, all batches are kept.
    */
   readonly cleaner?: (plan: RewritePlan) => Effect.Effect<Cleaner, RewriteFailed, Scope.Scope>
+}
+
+/** Holds a planner's state for each bucket set that it plans for, and creates that state on first use. */
+export class PerBucketSet<State> {
+  readonly #states = new Map<string, State>()
+  readonly #create: () => State
+
+  constructor(create: () => State) {
+    this.#create = create
+  }
+
+  get(bucketSet: string): State {
+    if (!this.#states.has(bucketSet)) this.#states.set(bucketSet, this.#create())
+    return this.#states.get(bucketSet)!
+  }
+
+  all(): ReadonlyArray<State> {
+    return [...this.#states.values()]
+  }
 }

@@ -6,7 +6,9 @@
  * the log state. Each set has its own planners, pauses and open plans, so an unavailable set never delays another.
  */
 import { Effect } from "effect"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import {
+  comparePartitions,
   movedOutIdOf,
   outputIdOf,
   REWRITE_KINDS,
@@ -15,13 +17,16 @@ import {
   spansOf
 } from "#core/log/features/rewrites/format.ts"
 import { rewriteCapsOf } from "#core/log/features/rewrites/rewrites.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { bucketSetOfTopic, isLocalSet, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
 import { rewriteLimits } from "./limits.ts"
-import { layOut } from "./output-layout.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { isStalled, type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
 import { balancedPlanId, compactorAmong, plannersOf, workersByRegion } from "./work-division.ts"
@@ -161,4 +166,65 @@ const outputsFor = ({ log, kind, entropy }: Planning, pieces: ReadonlyArray<Rewr
     log.state.moves.get(topicId)?.sources.some((set) => isLocalSet(set)) === true
   const idOf = kind === "move" && pieces.some(leavesRegion) ? movedOutIdOf : outputIdOf
   return layOut(log.state, pieces).map((some) => ({ segmentId: idOf(entropy.uuid()), pieces: some }))
+}
+
+/**
+ * Assigns the pieces of a rewrite plan to its output segments. A piece is an offset range of one partition that
+ * becomes one run.
+ *
+ * A segment can only be deleted as a whole. Pieces therefore share a segment only if they are likely to expire at the
+ * same time: pieces of one topic, or of small topics with the same retention. Small pieces, which will be merged again,
+ * do not share a segment with large ones.
+ *
+ * Returns the pieces of each output, sorted by topic id and partition like the runs of a segment. The pieces of one
+ * partition keep their order across outputs.
+ */
+const layOut = (
+  state: Pick<LogState, "configsOf">,
+  pieces: ReadonlyArray<RewritePiece>
+): ReadonlyArray<ReadonlyArray<RewritePiece>> => {
+  const sorted = pieces.toSorted((left, right) => comparePartitions(left, right) || left.baseOffset - right.baseOffset)
+  const topicBytes = bytesBy(sorted, ({ topicId }) => topicId)
+  const partitionBytes = bytesBy(sorted, partitionKeyOf)
+  const topicClasses = new Map(
+    Array.from(topicBytes, ([topicId, bytes]) => [topicId, topicClassOf(state, topicId, bytes)])
+  )
+  const classOf = (piece: RewritePiece): string => {
+    const isSmall = partitionBytes.get(partitionKeyOf(piece))! < rewriteLimits.mergeSmallRunBytes
+    return `${isSmall} ${topicClasses.get(piece.topicId)}`
+  }
+  return [...Map.groupBy(sorted, classOf).values()].flatMap(cutIntoOutputs)
+}
+
+const topicClassOf = (state: Pick<LogState, "configsOf">, topicId: string, bytes: number): string => {
+  const configs = state.configsOf({ type: "topic", name: topicId })
+  const { isCompacted, isDeletedFrom, retentionMs, retentionBytes } = effectiveTopicConfig(
+    configs,
+    state.configsOf(ALL_BROKERS)
+  )
+  const isAlone = retentionBytes >= 0 || bytes >= rewriteLimits.rewriteOwnOutputBytes
+  return isAlone ? topicId : `${isCompacted} ${isDeletedFrom} ${retentionMs}`
+}
+
+const bytesBy = (
+  pieces: ReadonlyArray<RewritePiece>,
+  keyOf: (piece: RewritePiece) => string
+): ReadonlyMap<string, number> => {
+  const bytes = new Map<string, number>()
+  for (const piece of pieces) bytes.set(keyOf(piece), (bytes.get(keyOf(piece)) ?? 0) + piece.inputBytes)
+  return bytes
+}
+
+/**
+ * A segment has at most one run of each partition. The first pieces of all partitions therefore fill the first outputs,
+ * their second pieces the next outputs, and so on.
+ */
+const cutIntoOutputs = (pieces: ReadonlyArray<RewritePiece>): ReadonlyArray<ReadonlyArray<RewritePiece>> => {
+  const rounds: Array<Array<RewritePiece>> = []
+  for (const ofPartition of Map.groupBy(pieces, partitionKeyOf).values()) {
+    for (const [round, piece] of ofPartition.entries()) (rounds[round] ??= []).push(piece)
+  }
+  return rounds.flatMap((round) =>
+    groupsWithin(round, ({ inputBytes }) => inputBytes, rewriteLimits.rewriteOutputBytes)
+  )
 }

@@ -18,6 +18,7 @@ import {
   type WrittenOutput
 } from "#core/log/features/rewrites/format.ts"
 import { followsPlacement, type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
+import { type RunRef } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -32,12 +33,10 @@ import { within } from "#replication/quorum/timeouts.ts"
 import { putCopy } from "../quorum/copy-put.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
-import { waitForProducers } from "./input-reader.ts"
+import { allocateTarget, makeTurns, waitForProducers } from "./input-reader.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type BuiltOutput, OutputBuilder } from "./output-builder.ts"
-import { type PlanInputs, slicesOf } from "./plan-slices.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import { allocateTarget, makeTurns } from "./rewrite-jobs.ts"
 import { type Cleaner, isStalled, RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
 import { workerAmong, workersOf } from "./work-division.ts"
@@ -250,4 +249,40 @@ const put = Effect.fnUntraced(function* (
   )
   copies.add(name)
   worker.counters.writtenBytes[bucket.region === worker.directory.self.region ? "own" : "other"] += written.segmentBytes
+})
+
+type PlanInputs = ReadonlyMap<RewritePiece, ReadonlyArray<RunRef>>
+
+/**
+ * Divides the outputs of a merge plan into the slices whose inputs a worker reads at once.
+ *
+ * A plan does not record its slices, and a worker may have less memory than the planner assumed. The worker therefore
+ * finds its own slices. Their boundaries affect the number of GETs, but not the bytes of the outputs.
+ *
+ * Each slice has at most `memoryBytes` of input, unless it is a single output. A slice that is half full also ends
+ * where the following outputs read only later segments, because a segment that two slices share costs two GETs.
+ */
+export const slicesOf = (
+  outputs: ReadonlyArray<PlannedOutput>,
+  inputs: PlanInputs,
+  memoryBytes: number
+): ReadonlyArray<ReadonlyArray<PlannedOutput>> => {
+  const slices: Array<Array<PlannedOutput>> = []
+  let open = { bytes: Infinity, lastSeq: 0 }
+  for (const output of outputs) {
+    const { bytes, firstSeq, lastSeq } = extentOf(output, inputs)
+    if (open.bytes + bytes > memoryBytes || (2 * open.bytes >= memoryBytes && firstSeq > open.lastSeq)) {
+      slices.push([])
+      open = { bytes: 0, lastSeq: 0 }
+    }
+    slices.at(-1)!.push(output)
+    open = { bytes: open.bytes + bytes, lastSeq: Math.max(open.lastSeq, lastSeq) }
+  }
+  return slices
+}
+
+const extentOf = ({ pieces }: PlannedOutput, inputs: PlanInputs): Record<"bytes" | "firstSeq" | "lastSeq", number> => ({
+  bytes: pieces.reduce((sum, { inputBytes }) => sum + inputBytes, 0),
+  firstSeq: Math.min(...pieces.map((piece) => inputs.get(piece)![0]!.segment.seq)),
+  lastSeq: Math.max(...pieces.map((piece) => inputs.get(piece)!.at(-1)!.segment.seq))
 })

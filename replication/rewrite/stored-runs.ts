@@ -1,5 +1,6 @@
 /**
- * Loads the runs of many partitions from index pages, with a few statements in all.
+ * Loads the runs of many partitions from index pages, with a few statements in all, and combines consecutive runs into
+ * the pieces of a plan.
  *
  * A merge reads each page once, so these reads bypass the page cache, whose pages consumers may need again. Only a page
  * that is missing or damaged is read through the cache, which logs the problem, or finds that this agent was lagging
@@ -159,6 +160,31 @@ export const piecesWithin = (
     const runs = stored.filter(({ run }) => run.baseOffset >= range.baseOffset && run.nextOffset <= range.nextOffset)
     return pieceOf(partition, generation, runs)
   })
+}
+
+/** Returns the pieces of a merge, of about `mergeRunBytes` each. A short remainder is added to the previous piece. */
+export const mergePiecesOf = (
+  partition: PartitionState,
+  generation: number,
+  runs: ReadonlyArray<StoredRun>
+): ReadonlyArray<RewritePiece> => {
+  const { mergeRunBytes } = rewriteLimits
+  const pieces: Array<Array<StoredRun>> = []
+  let rest = bytesOfRuns(runs)
+  let bytes = 0
+  for (const stored of runs) {
+    const { byteLength } = stored.run
+    const isFull =
+      bytes + byteLength > 2 * mergeRunBytes || (bytes >= mergeRunBytes && bytes + rest > 2 * mergeRunBytes)
+    if (pieces.length === 0 || isFull) {
+      pieces.push([])
+      bytes = 0
+    }
+    pieces.at(-1)!.push(stored)
+    bytes += byteLength
+    rest -= byteLength
+  }
+  return pieces.map((piece) => pieceOf(partition, generation, piece))
 }
 
 /**

@@ -12,14 +12,18 @@
  * name is checked from the beginning. A bucket's name may also refer to another bucket for a while, possibly another
  * cluster's (an exchange). The writes of that time may have gone to the other bucket, so a full walk starts at once.
  */
-import { Context, Effect, type Scope } from "effect"
-import { type CommitLogError } from "#core/log/commit-log.ts"
+import { Context, Effect, Layer, type Scope } from "effect"
+import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
+import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
+import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { type MetadataError, MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -32,17 +36,14 @@ import {
   incarnationName
 } from "../buckets/incarnation.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { type CopyBudget, type CopyEngine, makeCopyEngine } from "../copies/copy-engine.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
+import { type CopyBudget, type CopyEngine, type CopyPlace, makeCopyEngine } from "../copies/copy-engine.ts"
 import { isMemberOf, withoutEvacuated } from "../quorum/expected-buckets.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
-import { type CopyPlace } from "../copies/copy-sources.ts"
 import { repairersOf } from "../repair/repair-plan.ts"
 import { RepairStatus } from "../repair/repairer.ts"
 import { type BucketScrubber, ScrubCounters, type ScrubFinding, scrubBucket } from "./bucket-scrub.ts"
 import { type ScrubSource, readClosedPastGrace, readExpectations, noteClosedThrough } from "./expectations.ts"
 import { scrubLimits } from "./limits.ts"
-import { OwnEpoch } from "./own-epoch.ts"
 import {
   type GuardWriter,
   type RestoreGuards,
@@ -69,7 +70,7 @@ export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
   readonly exchangedAtMs: ExchangedAtMs
   /**
    * If true, all orphans are deleted. Otherwise only the orphans that were created within the log's current epoch are
-   * deleted (own-epoch.ts).
+   * deleted.
    */
   readonly deletesOrphans: boolean
   /** Returns the epoch of the log state, or undefined while garbage collection is not allowed. */
@@ -101,6 +102,19 @@ export class BackgroundScrubStatus extends Context.Service<
     readonly laterLog: () => string | undefined
   }
 >()("meridian/replication/scrub/BackgroundScrubStatus") {}
+
+/** Runs the background scrub in an agent. The agent's log state determines which segments should exist. */
+export const layer = (
+  options: Omit<BackgroundScrubOptions, "residents" | "nowMs" | "seq" | "epoch"> & { readonly isGcEnabled: boolean }
+) =>
+  Layer.effect(
+    BackgroundScrubStatus,
+    Effect.gen(function* () {
+      const { state, nowMs } = yield* CommitLog
+      const epoch = () => (options.isGcEnabled && hasFeature(state, "storage") ? state.epoch : undefined)
+      return yield* make({ ...options, residents: listResidentSegments(state), nowMs, seq: () => state.seq, epoch })
+    }).pipe(inBackground)
+  )
 
 /** Works until the scope closes. */
 export const make = Effect.fnUntraced(function* (
@@ -246,8 +260,8 @@ const scrubWorkersBucket = Effect.fnUntraced(function* (
   // the grace period for orphans passes regardless.
   const closedThroughMs = Math.min(yield* noteClosedThrough(scrub), yield* readClosedPastGrace(scrub))
   if (incarnation === undefined || !scrub.quorum.mayPut(bucket.name) || !(yield* scrub.isOurs(bucket))) return
-  const exchangedAtMs = yield* readProgress(store, exchangedName(bucket.name))
-  const requestedAtMs = Math.max(exchangedAtMs, yield* readProgress(store, WALK_REQUESTED))
+  const exchangedAtMs = yield* store.progress(exchangedName(bucket.name))
+  const requestedAtMs = Math.max(exchangedAtMs, yield* store.progress(WALK_REQUESTED))
   // A full walk's start time is never earlier than the time of its request, even with clock skew. Otherwise the request
   // would never count as fulfilled.
   const beganAtMs = Math.max(1, scrub.nowMs(), requestedAtMs)
@@ -300,7 +314,7 @@ const mayLackCopies = ({ exchangedAtMs }: BackgroundScrub, { bucket, filling }: 
   filling.isFilling || exchangedAtMs(bucket.name) > filling.exchangedAtMs
 
 const checkFilling = Effect.fnUntraced(function* (scrub: BackgroundScrub, worker: Worker, incarnation: Incarnation) {
-  const exchangedAtMs = yield* readProgress(scrub.store, exchangedName(worker.bucket.name))
+  const exchangedAtMs = yield* scrub.store.progress(exchangedName(worker.bucket.name))
   const isFilling = exchangedAtMs > 0 && (yield* isFillingSince(scrub, worker, incarnation, exchangedAtMs))
   worker.filling = { isFilling, exchangedAtMs }
 })
@@ -313,8 +327,8 @@ const isFillingSince = Effect.fnUntraced(function* (
 ): Effect.fn.Return<boolean, MetadataError> {
   for (const set of sets) {
     const names = namesOf(bucket, incarnation, set)
-    if ((yield* readProgress(store, names.new)) < incarnation.emptySinceMs) return true
-    if ((yield* readProgress(store, names.whole)) < exchangedAtMs) return true
+    if ((yield* store.progress(names.new)) < incarnation.emptySinceMs) return true
+    if ((yield* store.progress(names.whole)) < exchangedAtMs) return true
   }
   // Only the agent that repairs the bucket knows how many copies remain to be repaired.
   return filling.isFilling && copiesWaiting(repair, bucket) > 0
@@ -341,7 +355,7 @@ const scrubNewPeriods = Effect.fnUntraced(function* (
   { set, names }: SetInBucket,
   toMs: number
 ): Effect.fn.Return<number, ScrubError> {
-  let doneMs = yield* readProgress(scrub.store, names.new)
+  let doneMs = yield* scrub.store.progress(names.new)
   while (doneMs < toMs && !isBehind(scrub, worker)) {
     const expected = yield* readExpectations(scrub, { bucketSet: set.name, fromMs: doneMs, beforeMs: toMs })
     const beforeMs = expected.timeRange.beforeMs ?? toMs
@@ -349,7 +363,7 @@ const scrubNewPeriods = Effect.fnUntraced(function* (
     // that is no longer closed by that time is checked later.
     if (expected.closedThroughMs < beforeMs - 1) break
     yield* scrubBucket(makeScrubber(scrub, worker, set), worker.bucket, expected)
-    yield* noteProgress(scrub.store, names.new, beforeMs)
+    yield* scrub.store.noteProgress({ name: names.new, value: beforeMs })
     doneMs = beforeMs
   }
   return doneMs
@@ -367,33 +381,33 @@ const continueWalk = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, ScrubError> {
   const { store, intervalMs } = scrub
   const { clock } = scrub.engine
-  let begunAtMs = yield* readProgress(store, names.begun)
-  let at: WalkCursor = decodeWalk(yield* readProgress(store, names.walk))
+  let begunAtMs = yield* store.progress(names.begun)
+  let at: WalkCursor = decodeWalk(yield* store.progress(names.walk))
   if (begunAtMs === 0) {
     // No full walk is needed when a bucket is first scrubbed, because all existing segments are checked as new periods.
-    yield* noteProgress(store, names.whole, beganAtMs)
-    return yield* noteProgress(store, names.begun, beganAtMs)
+    yield* store.noteProgress({ name: names.whole, value: beganAtMs })
+    return yield* store.noteProgress({ name: names.begun, value: beganAtMs })
   }
   if (at.fromMs === 0) {
     const isDue = intervalMs > 0 && beganAtMs - begunAtMs >= intervalMs
-    const wholeMs = yield* readProgress(store, names.whole)
+    const wholeMs = yield* store.progress(names.whole)
     // A walk that started but failed before it made any progress is still due.
     if (!isDue && wholeMs >= Math.max(begunAtMs, requestedAtMs)) return
     begunAtMs = beganAtMs
-    yield* noteProgress(store, names.begun, begunAtMs)
+    yield* store.noteProgress({ name: names.begun, value: begunAtMs })
   }
-  const toMs = yield* readProgress(store, names.new)
+  const toMs = yield* store.progress(names.new)
   const startedAtMs = monotonicMsOf(clock)
   while (at.fromMs < toMs && !isBehind(scrub, worker)) {
     if (monotonicMsOf(clock) - startedAtMs >= scrub.lookMs) return
     const expected = yield* readExpectations(scrub, { bucketSet: set.name, fromMs: at.fromMs, beforeMs: toMs })
     yield* scrubBucket(makeScrubber(scrub, worker, set), worker.bucket, expected)
     at = { ...at, fromMs: expected.timeRange.beforeMs ?? toMs }
-    yield* noteProgress(store, names.walk, encodeWalk(at))
+    yield* store.noteProgress({ name: names.walk, value: encodeWalk(at) })
   }
   if (at.fromMs < toMs) return
-  yield* noteProgress(store, names.whole, begunAtMs)
-  yield* noteProgress(store, names.walk, encodeWalk({ walk: at.walk + 1, fromMs: 0 }))
+  yield* store.noteProgress({ name: names.whole, value: begunAtMs })
+  yield* store.noteProgress({ name: names.walk, value: encodeWalk({ walk: at.walk + 1, fromMs: 0 }) })
 })
 
 const makeScrubber = (scrub: BackgroundScrub, worker: Worker, set: TopologyBucketSet): BucketScrubber => ({
@@ -432,3 +446,28 @@ const EVENTS = {
   orphan: "scrub.orphans_deleted",
   foreign: "scrub.foreign_objects"
 } as const
+
+/**
+ * Determines which orphans may be deleted without an operator's confirmation: those that were created more than
+ * the orphan horizon after the log's current epoch started (docs/internals/decisions/0018).
+ *
+ * A database that was restored from a backup lacks everything committed since the backup, and the restore guard may not
+ * cover the last minute. But any sequencer that continues on that database starts a new epoch. A single process appends
+ * all log entries of an epoch, each after the previous one, so no entry of the current epoch can be missing.
+ */
+export class OwnEpoch {
+  #epoch: number | undefined = undefined
+  #sinceMs = Infinity
+
+  /**
+   * Returns the creation time after which orphans may be deleted. `epoch` is undefined if no orphans may be deleted.
+   * The method must be called often, because it takes the first call with a new epoch as that epoch's start time.
+   */
+  certainAfterMs(epoch: number | undefined, nowMs: number): number {
+    if (epoch !== this.#epoch) this.#sinceMs = epoch === undefined ? Infinity : nowMs
+    this.#epoch = epoch
+    // The margin is needed if the database was restored. The agents that used the lost database may have had fast
+    // clocks, and may have continued writing until a restore guard revealed them.
+    return this.#sinceMs + limits.orphanHorizonMs
+  }
+}

@@ -20,7 +20,6 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
 import { garbageSetOf, decodeList } from "#replication/garbage-collection/garbage-lists.ts"
 import { scrubLimits } from "./limits.ts"
 import { type ExpectedSegment, type TimeRange, expectedSegments } from "./scrub-plan.ts"
@@ -174,7 +173,7 @@ const noteName = (shard: number, span: number): string => `scrub/settled/${shard
 export const noteClosedThrough = Effect.fnUntraced(function* (source: ScrubSource) {
   const { closedThroughMs } = yield* source.residents
   if (closedThroughMs < 0) return closedThroughMs
-  yield* noteProgress(source.store, noteName(source.shard, spanOf(source.nowMs())), closedThroughMs)
+  yield* source.store.noteProgress({ name: noteName(source.shard, spanOf(source.nowMs())), value: closedThroughMs })
   return closedThroughMs
 })
 
@@ -190,7 +189,7 @@ export const readClosedPastGrace = Effect.fnUntraced(function* ({
   const span = spanOf(nowMs())
   if (span < 2) return -1
   // If the key was never written, the value is 0. That is safe, because no segment was created at time 0.
-  const closedThroughMs = yield* readProgress(store, noteName(shard, span - 2))
+  const closedThroughMs = yield* store.progress(noteName(shard, span - 2))
   // The result is discarded if the span ended during the query, because the key may then have been reused for a newer
   // time.
   return spanOf(nowMs()) === span ? closedThroughMs : -1

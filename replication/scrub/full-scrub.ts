@@ -1,5 +1,6 @@
 /**
- * Scrubs every bucket set in all of its buckets once, from the first segment to the last.
+ * Scrubs every bucket set in all of its buckets once, for `meridian scrub`. It also decides when the command may delete
+ * orphans, which findings need attention, and whether the scrub has passed.
  *
  * All buckets of a set process each time range together, so that the report can state how many copies each segment has.
  * If a bucket fails, it is skipped from then on and the other buckets continue. The failed bucket's remaining copies
@@ -7,17 +8,21 @@
  */
 import { Effect, Result } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { MetadataError } from "#core/ports/metadata-store.ts"
+import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { paced } from "#core/runtime/limiting.ts"
 import { within } from "#replication/quorum/timeouts.ts"
+import { CLUSTER_KEY } from "../buckets/bucket-identity.ts"
 import { allBucketsOf, bucketsOf } from "../quorum/expected-buckets.ts"
-import { type BucketScrubber, ScrubCounters, withRetries, scrubBucket } from "./bucket-scrub.ts"
+import { WRITE_CHECK_PREFIX } from "../quorum/write-check.ts"
+import { type BucketScrubber, scrubBucket, ScrubCounters, type ScrubFinding, withRetries } from "./bucket-scrub.ts"
 import { type Expectations, type ScrubSource, readExpectations } from "./expectations.ts"
 import { scrubLimits } from "./limits.ts"
+import { laterLogText, readRestoreGuards, RESTORE_GUARD_PREFIX } from "./restore-guard.ts"
 import { afterSetOf } from "./scrub-plan.ts"
 
 export interface FullScrub extends Omit<BucketScrubber, "set" | "counters" | "listRate"> {
@@ -175,3 +180,55 @@ const findForeign = Effect.fnUntraced(function* (scrub: FullScrub, bucket: Bucke
     after = jump ?? heads.at(-1)!.key
   }
 })
+
+/** An open bucket, or the reason why it is skipped. */
+export interface FoundBucket {
+  readonly name: string
+  readonly bucket: Bucket | undefined
+  readonly problem: string | undefined
+}
+
+/** Returns whether a key belongs to one of the objects other than segments that agents store in buckets. */
+export const isOwnKey = (key: string): boolean =>
+  key === CLUSTER_KEY || key.startsWith(RESTORE_GUARD_PREFIX) || key.startsWith(WRITE_CHECK_PREFIX)
+
+/**
+ * Returns why deleting orphans is unsafe, or undefined if it is safe. Every bucket must confirm that it was not used
+ * with a later log.
+ */
+export const findOrphanDeletionRisk = (
+  store: MetadataStore["Service"],
+  found: ReadonlyArray<FoundBucket>
+): Effect.Effect<string | undefined> => {
+  const buckets = found.flatMap(({ bucket }) => bucket ?? [])
+  if (buckets.length < found.length) {
+    const skipped = found.flatMap(({ name, problem }) => (problem === undefined ? [] : [`${name}: ${problem}`]))
+    return Effect.succeed(
+      `every bucket must first confirm that it was not used with a later log. ${skipped.join("; ")}`
+    )
+  }
+  return Effect.match(readRestoreGuards(store, buckets), {
+    onFailure: ({ message }) => message,
+    onSuccess: ({ later }) => later && laterLogText(later)
+  })
+}
+
+/** Returns whether the finding still needs attention. Orphans never do. */
+export const isUnresolved = ({ kind, outcome }: ScrubFinding): boolean =>
+  kind !== "orphan" && outcome?.kind !== "copied" && outcome?.kind !== "found"
+
+/** Returns why a bucket was not scrubbed completely, or undefined if it was. */
+export const skipReasonOf = (
+  found: ReadonlyArray<FoundBucket>,
+  { bucket, failure }: BucketReport
+): string | undefined => found.find(({ name }) => name === bucket)?.problem ?? failure
+
+/** Returns why the scrub did not pass, or undefined if it did. */
+export const failureOf = ({ sets }: ScrubReport, found: ReadonlyArray<FoundBucket>): string | undefined => {
+  const lacking = sets.reduce((sum, set) => sum + set.segments - set.whole, 0)
+  if (lacking > 0) return `${plural(lacking, "segment")} ${lacking === 1 ? "does" : "do"} not have all copies`
+  // A bucket can be unavailable even though no segment lacks a copy.
+  const skipped = sets.flatMap(({ buckets }) => buckets.filter((each) => skipReasonOf(found, each) !== undefined))
+  if (skipped.length === 0) return undefined
+  return `not all buckets could be scrubbed: ${[...new Set(skipped.map(({ bucket }) => bucket))].join(", ")}`
+}

@@ -26,7 +26,6 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { within } from "#replication/quorum/timeouts.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
 import { scrubLimits } from "./limits.ts"
 
 export const RESTORE_GUARD_PREFIX = "meridian-witness/"
@@ -59,7 +58,7 @@ export const readRestoreGuards = Effect.fnUntraced(function* (
       const match = PATTERN.exec(key)
       if (match === null) continue
       const session = match[1]!
-      const ms = notedMs.get(session) ?? (yield* readProgress(store, noteName(session)))
+      const ms = notedMs.get(session) ?? (yield* store.progress(noteName(session)))
       notedMs.set(session, ms)
       const atMs = Number(match[2])
       if (ms >= atMs) ours.push(key)
@@ -91,7 +90,7 @@ export const adoptRestoreGuards = Effect.fnUntraced(function* (
   const listed = yield* Effect.forEach(buckets, listGuardKeys, { concurrency: "unbounded" })
   for (const key of new Set(listed.flat())) {
     const match = PATTERN.exec(key)
-    if (match !== null) yield* noteProgress(store, noteName(match[1]!), Number(match[2]))
+    if (match !== null) yield* store.noteProgress({ name: noteName(match[1]!), value: Number(match[2]) })
   }
 })
 
@@ -134,14 +133,14 @@ export const writeRestoreGuard = Effect.fnUntraced(function* (
   guard: { readonly writer: GuardWriter; readonly atMs: number; readonly known: RestoreGuards["known"] | undefined }
 ): Effect.fn.Return<void, MetadataError> {
   const { writer, atMs, known } = guard
-  if ((yield* readProgress(store, noteName(writer.id))) < writer.notedMs) {
+  if ((yield* store.progress(noteName(writer.id))) < writer.notedMs) {
     writer.id = nextWriterId(writer.id)
     writer.notedMs = 0
   }
   // The check above has confirmed that the database knows this writer's previous guard. That guard may therefore be
   // deleted even if `known` is undefined because a bucket is unavailable.
   const last = writer.notedMs > 0 ? [restoreGuardKey(writer.id, writer.notedMs)] : []
-  yield* noteProgress(store, noteName(writer.id), atMs)
+  yield* store.noteProgress({ name: noteName(writer.id), value: atMs })
   writer.notedMs = atMs
   const key = restoreGuardKey(writer.id, atMs)
   const write = Effect.fnUntraced(function* (bucket: Bucket) {

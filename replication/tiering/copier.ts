@@ -18,6 +18,8 @@
  */
 import { Effect } from "effect"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
+import { assert } from "#core/model/assert.ts"
+import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
@@ -34,7 +36,6 @@ import {
   noteResult
 } from "../copies/copy-engine.ts"
 import { verifyCopy } from "../copies/copy-replacement.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
 import { decodeList } from "#replication/garbage-collection/garbage-lists.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Budget } from "#core/model/budget.ts"
@@ -42,7 +43,6 @@ import { withReserved } from "#core/runtime/limiting.ts"
 import { areListsComplete } from "../scrub/expectations.ts"
 import { type ExpectedSegment } from "../scrub/scrub-plan.ts"
 import { tieringLimits } from "./limits.ts"
-import { StuckSegments } from "./stuck-segments.ts"
 import { type MovingSet, emptiedName, movedName } from "./tiering-plan.ts"
 import { findReferenced } from "./verify-copies.ts"
 import { type Tiering } from "./tiering-parts.ts"
@@ -99,7 +99,7 @@ export const copyClosed = Effect.fnUntraced(function* (
     copier.movedMs = 0
     restart(copier)
   }
-  copier.movedMs = yield* readProgress(store, name)
+  copier.movedMs = yield* store.progress(name)
   copier.walkedMs = Math.max(copier.walkedMs, copier.movedMs)
   stuck.movedBefore(copier.movedMs)
   if (!tiering.isMine(set, name)) {
@@ -294,7 +294,7 @@ const readEmptiedBefore = Effect.fnUntraced(function* (
   { segmentId }: ListedSegment
 ): Effect.fn.Return<number, MetadataError> {
   if ((incarnationOf(target.name)?.emptySinceMs ?? 0) === 0 && !stuck.has(segmentId)) return 0
-  const emptied = yield* Effect.forEach(set.buckets, (zone) => readProgress(engine.store, emptiedName(set.name, zone)))
+  const emptied = yield* Effect.forEach(set.buckets, (zone) => engine.store.progress(emptiedName(set.name, zone)))
   return Math.min(...emptied)
 })
 
@@ -302,7 +302,7 @@ const recordProgress = Effect.fnUntraced(function* (copier: Copier) {
   const { name, stuck, walkedMs } = copier
   const value = stuck.size === 0 ? walkedMs : Math.min(walkedMs, periodOf(stuck.oldestMs))
   if (name === undefined || value <= copier.movedMs) return
-  yield* noteProgress(copier.engine.store, name, value)
+  yield* copier.engine.store.noteProgress({ name, value })
   copier.movedMs = value
 })
 
@@ -314,3 +314,69 @@ const logOverdue = Effect.fnUntraced(function* (copier: Copier) {
   const fields = { bucketSet: set.name, movesTo: target.name, lagSeconds: Math.round(lagMs / 1_000), stuck: stuck.size }
   yield* isOverdue ? logEvent("tiering.overdue", fields) : logEvent("tiering.caught_up", fields)
 })
+
+const BACKOFF = { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs }
+
+/**
+ * Tracks the segments that tiering could not move and has skipped. They hold back the recorded progress, and
+ * each is retried with a growing backoff. They are tracked only in memory: after a crash, the copier restarts from the
+ * recorded progress, which is before all of them.
+ */
+export class StuckSegments {
+  readonly #byId = new Map<
+    Uuid,
+    { readonly segment: ListedSegment; readonly untilMs: number; readonly failures: number }
+  >()
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  /** True if no further segment may be skipped. */
+  get isFull(): boolean {
+    return this.#byId.size >= tieringLimits.moveStuckMax
+  }
+
+  has(segmentId: Uuid): boolean {
+    return this.#byId.has(segmentId)
+  }
+
+  /** Records a failure, and returns how often the segment has failed so far. `nowMs` is a monotonic time. */
+  failed(segment: ListedSegment, nowMs: number): number {
+    const known = this.#byId.get(segment.segmentId)
+    // Copies that were already in flight may fail after `moveStuckMax` has been reached, so the map may grow by
+    // `movesAtOnce` more.
+    const isFree = known !== undefined || this.#byId.size < tieringLimits.moveStuckMax + tieringLimits.movesAtOnce
+    assert(isFree, "nothing is added while it is full")
+    const failures = (known?.failures ?? 0) + 1
+    this.#byId.set(segment.segmentId, { segment, untilMs: nowMs + pauseAfter(failures, BACKOFF), failures })
+    return failures
+  }
+
+  moved(segmentId: Uuid): void {
+    this.#byId.delete(segmentId)
+  }
+
+  /**
+   * Forgets the segments created before `movedMs`. Another agent has recorded that they have moved or are no longer
+   * needed.
+   */
+  movedBefore(movedMs: number): void {
+    for (const [segmentId, { segment }] of this.#byId) if (segment.createdAtMs < movedMs) this.#byId.delete(segmentId)
+  }
+
+  clear(): void {
+    this.#byId.clear()
+  }
+
+  due(nowMs: number): ReadonlyArray<ListedSegment> {
+    return [...this.#byId.values()].filter(({ untilMs }) => untilMs <= nowMs).map(({ segment }) => segment)
+  }
+
+  /** The creation time of the oldest stuck segment, or Infinity if there is none. */
+  get oldestMs(): number {
+    let oldestMs = Infinity
+    for (const { segment } of this.#byId.values()) oldestMs = Math.min(oldestMs, segment.createdAtMs)
+    return oldestMs
+  }
+}

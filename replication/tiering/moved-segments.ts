@@ -9,7 +9,6 @@ import { Effect } from "effect"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { incarnationName } from "../buckets/incarnation.ts"
-import { readProgress } from "../copies/progress.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { emptiedName, movedName } from "./tiering-plan.ts"
 import { type Tiering } from "./tiering-parts.ts"
@@ -34,7 +33,7 @@ export const checkMovedSegments = Effect.fnUntraced(function* (
   // that has all moved segments cannot appear to be behind.
   const emptiedMs = Math.max(
     0,
-    ...(yield* Effect.forEach(set.buckets, (bucket) => readProgress(store, emptiedName(set.name, bucket))))
+    ...(yield* Effect.forEach(set.buckets, (bucket) => store.progress(emptiedName(set.name, bucket))))
   )
   const members = membersOf(set)
   if (emptiedMs === 0) return { completeBuckets: members, problem: undefined }
@@ -42,7 +41,7 @@ export const checkMovedSegments = Effect.fnUntraced(function* (
   for (const bucket of members) {
     const incarnation = incarnationOf(bucket)
     if (incarnation === undefined) continue
-    const movedMs = yield* readProgress(store, movedName(set.name, incarnationName(bucket, incarnation)))
+    const movedMs = yield* store.progress(movedName(set.name, incarnationName(bucket, incarnation)))
     if (movedMs >= emptiedMs) completeBuckets.push(bucket)
   }
   // A bucket whose identity is unknown may have all moved segments, so no problem is reported here. Other checks report

@@ -30,7 +30,6 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { incarnationName } from "../buckets/incarnation.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { logOnce } from "../copies/copy-engine.ts"
-import { noteProgress, readProgress } from "../copies/progress.ts"
 import { tieringLimits } from "./limits.ts"
 import { HOUR_MS, type MovingSet, emptiedName, hoursOf, leavesBefore, movedName, oldKeysOf } from "./tiering-plan.ts"
 import { listResidentSegments, filterUndamaged, verifyLeftovers, verifyTimeRange } from "./verify-copies.ts"
@@ -65,7 +64,7 @@ export const cleanSource = Effect.fnUntraced(function* (
   if (!(yield* tiering.isTopologyShared)) {
     return yield* logOnce(tiering.engine, "topologies differ", logEvent("tiering.waiting_for_topology"))
   }
-  const emptiedMs = yield* readProgress(store, name)
+  const emptiedMs = yield* store.progress(name)
   if (beforeMs > emptiedMs) yield* deleteMoved(tiering, cleaner, { name, fromMs: emptiedMs, beforeMs })
   const nowMs = monotonicMsOf(clock)
   if (cleaner.swept !== undefined && nowMs - cleaner.swept.atMs < tieringLimits.zoneLeftoversMs) return
@@ -82,7 +81,7 @@ const readMovedThrough = Effect.fnUntraced(function* (
     const incarnation = incarnationOf(bucket)
     if (incarnation === undefined) return 0
     const name = movedName(set.name, incarnationName(bucket, incarnation))
-    movedMs = Math.min(movedMs, yield* readProgress(engine.store, name))
+    movedMs = Math.min(movedMs, yield* engine.store.progress(name))
   }
   return movedMs
 })
@@ -102,7 +101,7 @@ const deleteMoved = Effect.fnUntraced(function* (
     if ((yield* remove(tiering, cleaner, verified.movedKeys, verifiedAtMs)) === undefined) return
     atMs = verified.beforeMs
     // Any segment that was not deleted now is left to the periodic sweep.
-    yield* noteProgress(store, name, atMs)
+    yield* store.noteProgress({ name, value: atMs })
   }
 })
 

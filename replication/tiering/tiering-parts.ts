@@ -3,8 +3,7 @@ import { type Effect } from "effect"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type IncarnationOf } from "../buckets/incarnation.ts"
-import { type CopyEngine } from "../copies/copy-engine.ts"
-import { type CopyPlace } from "../copies/copy-sources.ts"
+import { type CopyEngine, type CopyPlace } from "../copies/copy-engine.ts"
 import { type MovingSet } from "./tiering-plan.ts"
 
 /** The segments that may be referenced, according to one log state. */

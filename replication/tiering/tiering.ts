@@ -9,15 +9,21 @@
  * task for a while. Copying (copier.ts) and deleting (source-cleaner.ts) communicate only through the progress in the
  * database.
  */
-import { Context, Effect, type Scope } from "effect"
+import { Context, Effect, Layer, type Scope } from "effect"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
+import { PeerLinks } from "#core/peer/peer-links.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
+import { topologyAgreement } from "#regions/status/other-topologies.ts"
 import { type CopyCounters, makeCopyEngine } from "../copies/copy-engine.ts"
 import { type Stay, bucketsOf } from "../quorum/expected-buckets.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
@@ -26,7 +32,7 @@ import { tieringLimits } from "./limits.ts"
 import { type MovedSegments, checkMovedSegments } from "./moved-segments.ts"
 import { type SourceCleaner, cleanSource } from "./source-cleaner.ts"
 import { type MovingSet, movingSets, tieringAgentsOf } from "./tiering-plan.ts"
-import { type MoveOptions, type Tiering } from "./tiering-parts.ts"
+import { type MoveOptions, type ReferencedSegments, type Tiering } from "./tiering-parts.ts"
 
 /** The progress for one set and one of its targets, as far as this agent knows it. */
 export interface MoveProgress {
@@ -61,6 +67,37 @@ export class MoveStatus extends Context.Service<
     readonly problems: () => ReadonlyArray<string>
   }
 >()("meridian/replication/tiering/MoveStatus") {}
+
+/** Runs tiering in an agent. The agent's log state determines which segments are referenced. */
+export const layer = (
+  options: Omit<MoveOptions, "referenced" | "isAbandoned" | "nowMs" | "isTopologyShared"> & {
+    readonly topologyDigest?: string
+  }
+) =>
+  Layer.effect(
+    MoveStatus,
+    Effect.gen(function* () {
+      const { state, nowMs } = yield* CommitLog
+      const isTopologyShared = topologyAgreement(yield* PeerDirectory, yield* PeerLinks, options.topologyDigest)
+      return yield* make({
+        ...options,
+        nowMs,
+        isTopologyShared,
+        isAbandoned: (address) => state.abandoned.has(address),
+        referenced: referencedBy(state)
+      })
+    }).pipe(inBackground)
+  )
+
+/**
+ * Reads `forgottenMs` before it scans the runs: any segment that is committed during the scan was created after that
+ * time. A stale log state yields an earlier time, but never a wrong result.
+ */
+const referencedBy = (state: LogState): Effect.Effect<ReferencedSegments> =>
+  Effect.suspend(() => {
+    const throughMs = state.segments.forgottenMs
+    return Effect.map(listResidentSegments(state), ({ segments }) => ({ throughMs, segments: segments.values() }))
+  })
 
 /** Starts tiering, which runs until the scope closes. */
 export const make = Effect.fnUntraced(function* (

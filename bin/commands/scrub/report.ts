@@ -2,8 +2,13 @@
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type CopyResult } from "#replication/copies/copy-engine.ts"
 import { type ScrubFinding } from "#replication/scrub/bucket-scrub.ts"
-import { type BucketReport, type ScrubReport, type SetReport } from "#replication/scrub/full-scrub.ts"
-import { type FoundBucket, skipReasonOf } from "#replication/scrub/verdict.ts"
+import {
+  type BucketReport,
+  type FoundBucket,
+  type ScrubReport,
+  type SetReport,
+  skipReasonOf
+} from "#replication/scrub/full-scrub.ts"
 import { programLimits } from "../../limits.ts"
 import { textTable } from "../shared/output.ts"
 import { type TopologySource } from "../../process/topology-source.ts"

@@ -7,9 +7,15 @@ import { type Topology, type TopologyBucketSet } from "#regions/topology/topolog
 import { hasClusterIdentity } from "#replication/buckets/bucket-identity.ts"
 import { makeCopyEngine, repairBudgetOf } from "#replication/copies/copy-engine.ts"
 import { noteClosedThrough } from "#replication/scrub/expectations.ts"
-import { type FullScrub, scrubAll } from "#replication/scrub/full-scrub.ts"
+import {
+  findOrphanDeletionRisk,
+  type FoundBucket,
+  type FullScrub,
+  isOwnKey,
+  isUnresolved,
+  scrubAll
+} from "#replication/scrub/full-scrub.ts"
 import { isNewestLog } from "#replication/scrub/restore-guard.ts"
-import { findOrphanDeletionRisk, type FoundBucket, isOwnKey, isUnresolved } from "#replication/scrub/verdict.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog } from "../shared/offline-log.ts"

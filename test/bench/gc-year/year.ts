@@ -15,9 +15,10 @@ import { isOwner } from "#core/model/rendezvous.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
-import { Collector, type CollectorParts, collectOnce } from "#replication/garbage-collection/collector.ts"
+import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
 import { garbageSetOf, segmentCountOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
+import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { SUMMARIES } from "#replication/garbage-collection/summaries.ts"
 import { TASKS } from "#replication/garbage-collection/tasks.ts"
 import { changeLimits } from "../../support/limits.ts"
@@ -111,7 +112,7 @@ class Cluster {
     return rounded((world.nowMs - sinceMs) / MINUTE_MS, 0)
   }
 
-  private partsOf(agent: Process, owns: CollectorParts["owns"]): CollectorParts {
+  private partsOf(agent: Process, owns: RoundParts["owns"]): RoundParts {
     const store = this.storeOf(agent)
     const nowMs = () => Math.floor(EPOCH_MS + this.world.nowMs)
     const deleteMany = (keys: ReadonlyArray<string>) =>
@@ -151,7 +152,7 @@ class Cluster {
     this.deleted.add(segmentId)
   }
 
-  private storeOf(agent: Process): CollectorParts["store"] {
+  private storeOf(agent: Process): RoundParts["store"] {
     const pools = new Map(
       Object.entries(POOL_SIZES).map(([callClass, size]) => [callClass, Semaphore.makeUnsafe(size)])
     )

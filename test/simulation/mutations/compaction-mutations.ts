@@ -26,7 +26,7 @@ export const COMPACTION_MUTATIONS: ReadonlyArray<Mutation> = [
     replace: "partition.logStartOffset) < 0 ? last : undefined"
   }),
   of("compaction-lag-ignored", "records are compacted however young they are", {
-    file: "replication/compaction/dirty-records.ts",
+    file: "replication/compaction/planner.ts",
     find: "minLagMs === 0 ? Infinity",
     replace: "minLagMs >= 0 ? Infinity"
   })

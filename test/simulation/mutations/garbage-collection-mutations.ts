@@ -34,7 +34,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "freed-at-once",
     doc: "garbage is deleted without the delay",
-    edits: [{ file: `${FOLDER}/waits.ts`, find: "timestampMs + waitMs <=", replace: "timestampMs <=" }],
+    edits: [{ file: `${FOLDER}/round.ts`, find: "timestampMs + waitMs <=", replace: "timestampMs <=" }],
     scenario: "storage",
     firstSeed: 5,
     caughtBy: ["freed"]

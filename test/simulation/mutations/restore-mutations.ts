@@ -131,7 +131,9 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "lost-outputs-deleted",
     doc: "agents delete orphans from before their epoch unasked",
-    edits: [{ file: "replication/scrub/own-epoch.ts", find: "this.#sinceMs + limits.orphanHorizonMs", replace: "-1" }],
+    edits: [
+      { file: "replication/scrub/background-scrub.ts", find: "this.#sinceMs + limits.orphanHorizonMs", replace: "-1" }
+    ],
     ...OF_RESTORE
   }
 ]

@@ -84,8 +84,8 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: BACKGROUND_SCRUB,
-        find: "    yield* noteProgress(scrub.store, names.new, beforeMs)\n    doneMs = beforeMs\n",
-        replace: "    yield* noteProgress(scrub.store, names.new, toMs)\n    doneMs = toMs\n"
+        find: "    yield* scrub.store.noteProgress({ name: names.new, value: beforeMs })\n    doneMs = beforeMs\n",
+        replace: "    yield* scrub.store.noteProgress({ name: names.new, value: toMs })\n    doneMs = toMs\n"
       },
       {
         file: BACKGROUND_SCRUB,

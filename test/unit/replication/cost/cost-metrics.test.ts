@@ -9,8 +9,7 @@ import * as InstrumentedStore from "#backends/object/instrumented.ts"
 import * as MemoryStore from "#backends/object/memory.ts"
 import { Metrics, type ObservedName } from "#core/telemetry/metrics.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
-import { CostRate } from "#replication/cost/cost-rate.ts"
-import { observeCost } from "#replication/cost/metrics.ts"
+import { CostRate, observeCost } from "#replication/cost/metrics.ts"
 import { observedMetrics } from "../../bin/observed-metrics.ts"
 
 const GIB = 1024 ** 3

@@ -9,10 +9,11 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { ObjectStoreError } from "#core/ports/object-store.ts"
 import { activeBucketSets, declaredMembers } from "#regions/bucket-members.ts"
-import { Collector, type CollectorParts, collectOnce } from "#replication/garbage-collection/collector.ts"
+import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
 import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
-import { LiveMarks } from "#replication/garbage-collection/live-marks.ts"
+import { LiveMarks } from "#replication/garbage-collection/mark.ts"
+import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { measureSet, buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 import { readExpectations } from "#replication/scrub/expectations.ts"
@@ -244,7 +245,7 @@ describe.each([4, 5])("at format level %i, nothing is deleted", (level) => {
   type Started = Effect.Success<ReturnType<typeof start>>
   const nothing = (
     name: string,
-    spoil: (started: Started) => Effect.Effect<Partial<CollectorParts>, unknown>,
+    spoil: (started: Started) => Effect.Effect<Partial<RoundParts>, unknown>,
     at = level
   ) =>
     it.effect(name, () =>

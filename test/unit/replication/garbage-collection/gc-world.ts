@@ -7,7 +7,8 @@ import { TestClock } from "effect/testing"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { Collector, type CollectorParts, collectOnce } from "#replication/garbage-collection/collector.ts"
+import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
+import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { NOW_MS, TOPIC } from "../../log/log-builders.ts"
 import { makeWorld } from "../quorum/quorum-world.ts"
@@ -44,7 +45,7 @@ export const startWorld = Effect.fnUntraced(function* (level: number, { count = 
   const segments: Array<LaidSegment> = []
   for (; segments.length < count; log.nowMs += gapMs) segments.push(yield* log.lay())
   yield* flush
-  const parts: CollectorParts = {
+  const parts: RoundParts = {
     store,
     shard: 0,
     buckets: world.buckets.map(({ bucket }) => bucket),
@@ -61,10 +62,10 @@ export const startWorld = Effect.fnUntraced(function* (level: number, { count = 
       TestClock.adjust(ms)
     )
   /** Runs a round in a new process. */
-  const round = (change: Partial<CollectorParts> = {}) =>
+  const round = (change: Partial<RoundParts> = {}) =>
     Effect.suspend(() => collectOnce(new Collector({ ...parts, ...change })))
   /** Runs two rounds in a new process, and lets the delay pass between them. */
-  const twoRounds = (change: Partial<CollectorParts> = {}) => {
+  const twoRounds = (change: Partial<RoundParts> = {}) => {
     const once = Effect.result(collectOnce(new Collector({ ...parts, ...change })))
     return once.pipe(Effect.andThen(pass(DELAY_MS + 1)), Effect.andThen(once))
   }

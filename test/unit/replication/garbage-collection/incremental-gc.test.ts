@@ -12,11 +12,12 @@ import { pageKeyOf } from "#core/log/state/generations.ts"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
-import { Collector, type CollectorParts, collectOnce } from "#replication/garbage-collection/collector.ts"
+import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
 import { appendRuns, type Extent } from "#replication/garbage-collection/extents.ts"
 import { garbageSetOf, readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
 import { markRanges } from "#replication/garbage-collection/mark.ts"
+import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 import { readGroups, SUMMARIES } from "#replication/garbage-collection/summaries.ts"
@@ -38,7 +39,7 @@ const start = Effect.fnUntraced(function* () {
   const { store, round, segments } = started
   yield* round()
   /** Returns the base offsets of the pages that a round reads. */
-  const pagesReadBy = Effect.fnUntraced(function* (change: Partial<CollectorParts> = {}) {
+  const pagesReadBy = Effect.fnUntraced(function* (change: Partial<RoundParts> = {}) {
     const offsets: Array<number> = []
     const readIndexPages: typeof store.readIndexPages = (ranges) =>
       Effect.tap(store.readIndexPages(ranges), (lists) =>
@@ -60,7 +61,7 @@ const start = Effect.fnUntraced(function* () {
 })
 
 /** An agent that owns everything except one group of partitions. */
-const withoutGroup = (group: number): Partial<CollectorParts> => ({
+const withoutGroup = (group: number): Partial<RoundParts> => ({
   owns: (name, number) => name !== "gc-group" || number !== group
 })
 
@@ -325,7 +326,7 @@ describe("an audit", () => {
 })
 
 describe("a summary", () => {
-  const seqsOf = (parts: CollectorParts) =>
+  const seqsOf = (parts: RoundParts) =>
     Effect.map(readGroups(parts), (groups) => groups.map(({ summary }) => summary?.seq))
 
   it.effect("is not stored below format level 5", () =>

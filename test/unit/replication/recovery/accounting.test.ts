@@ -13,7 +13,7 @@ import { deleteLists, garbageSetOf, readGarbageIds } from "#replication/garbage-
 import { SUMMARIES } from "#replication/garbage-collection/summaries.ts"
 import { abortMarkers, buildCopy, buildGapFiller } from "#replication/mirror/copy/copied-batches.ts"
 import { promotedOf } from "#replication/mirror/promotion/promoted-topics.ts"
-import { scanStoredSegments } from "#replication/recovery/stored-segments.ts"
+import { scanStoredSegments } from "#replication/recovery/survey.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"

@@ -10,13 +10,13 @@ import { type ObjectStore } from "#core/ports/object-store.ts"
 import { AT_BASE_OFFSET, writeInt64 } from "#core/records/batch-header.ts"
 import { SEGMENT_TAIL_BYTES } from "#core/segment/segment-format.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { type LocatedRun } from "#replication/recovery/later-outputs.ts"
 import {
-  readEndOffset,
+  type LocatedRun,
   type OutputSearch,
   readCoveringRuns,
+  readEndOffset,
   searchOutputs
-} from "#replication/recovery/output-search.ts"
+} from "#replication/recovery/later-outputs.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"

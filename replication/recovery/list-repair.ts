@@ -1,10 +1,4 @@
-/**
- * Moves segments that are live again from the garbage lists back to the segment lists.
- *
- * If the database has lost only rows of the log, its garbage lists still reflect the deletions and merges in those rows.
- * The recovered log refers to some of the listed segments again. Garbage collection would not delete them, but the scrub
- * would never check or repair their copies, because it ignores garbage.
- */
+/** Makes the segment lists and garbage lists in the database agree with the recovered log. */
 import { Effect } from "effect"
 import { encodeSegmentList, type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -12,6 +6,7 @@ import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import {
   decodeList,
+  deleteLists,
   forEachListPage,
   foundAtMsOf,
   garbageSetOf,
@@ -22,14 +17,43 @@ import { markLive } from "../garbage-collection/mark.ts"
 import { type IndexUnreadable } from "../garbage-collection/page-walk.ts"
 import { type LoaderParts } from "./segment-loader.ts"
 
-interface GarbageParts extends Pick<LoaderParts, "bucketSets"> {
+interface ListParts extends Pick<LoaderParts, "bucketSets"> {
   readonly store: MetadataStore["Service"]
   readonly state: LogState & { readonly shard: number }
 }
 
-/** Checks the garbage that was found after `sinceMs`. The index is read only if there is such garbage. */
+/**
+ * Deletes the segment lists that belong to the lost log entries after a hole in the log.
+ *
+ * A segment list is written with put-if-absent, and its key contains the sequence number of a log entry. The recovered
+ * log uses those numbers again. If a list of the lost log stayed, it could block the write of a new list, whose
+ * segments would then look like orphans. A list that covers entries with unpacked runs belongs to the lost log too,
+ * because it names a pack whose entry is lost, instead of the pack that the recovery will write.
+ *
+ * The log state must end at the hole, so the recovery must not have appended an entry yet.
+ */
+export const deleteLostLists = Effect.fnUntraced(function* (parts: ListParts): Effect.fn.Return<void, MetadataError> {
+  const { store, state, bucketSets } = parts
+  const deleteLost = (lists: ReadonlyArray<SegmentList>) =>
+    deleteLists(
+      store,
+      lists.filter(({ throughSeq }) => throughSeq > state.seq || throughSeq >= state.unpacked.firstSeq)
+    )
+  for (const { name: bucketSet } of bucketSets.values())
+    yield* forEachListPage(store, { shard: state.shard, bucketSet }, deleteLost)
+})
+
+/**
+ * Moves segments that are live again from the garbage lists back to the segment lists.
+ *
+ * If the database has lost only rows of the log, its garbage lists still reflect the deletions and merges in those
+ * rows. The recovered log refers to some of the listed segments again. Garbage collection would not delete them, but
+ * the scrub would never check or repair their copies, because it ignores garbage.
+ *
+ * Only the garbage that was found after `sinceMs` is checked. The index is read only if there is such garbage.
+ */
 export const relistLiveGarbage = Effect.fnUntraced(function* (
-  { store, state, bucketSets }: GarbageParts,
+  { store, state, bucketSets }: ListParts,
   sinceMs: number
 ): Effect.fn.Return<void, MetadataError | IndexUnreadable> {
   const { shard } = state
