@@ -50,8 +50,8 @@ await shows(page, "#problems", `bucket ${REGION}`)
 // Soft shadows compress badly, and the picture needs no room for a scrollbar.
 await page.evaluate("document.documentElement.style.cssText = '--shadow: none; scrollbar-gutter: auto'")
 await sleep(1_000)
-// The picture ends below the topics.
-const height = Number(await page.evaluate("document.getElementById('topics').getBoundingClientRect().bottom")) + 18
+// The picture ends below the map.
+const height = Number(await page.evaluate("document.querySelector('.split').getBoundingClientRect().bottom")) + 18
 const png = await page.screenshot(height)
 mkdirSync(dirname(FILE), { recursive: true })
 writeFileSync(FILE, png)

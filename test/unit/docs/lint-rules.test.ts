@@ -4,6 +4,7 @@
  */
 import { spawnSync } from "node:child_process"
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { createRequire } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, relative } from "node:path"
 import { assert, describe, it } from "vitest"
@@ -78,7 +79,7 @@ const importedBy = (file: string): ReadonlyArray<string> =>
   Array.from(read(file).matchAll(/^(?:import|export) (?:([^"=]*) from )?"([#.][^"]+)"|\bimport\("([#.][^"]+)"\)/gm))
     .filter(([, names = ""]) => !/^type |^\{(\s*type [^,}]+,?)+\s*\}$/.test(names))
     .map(([, , path, lazyPath]) => (path ?? lazyPath)!)
-    .map((path) => (path.startsWith("#") ? path.slice(1) : join(dirname(file), path)))
+    .map((path) => relative(repository, createRequire(join(repository, file)).resolve(path)))
 
 it("bans the real clock, timers and randomness from every file of the product that the simulation imports", () => {
   // The loop also visits the files that it adds.
