@@ -45,7 +45,7 @@ const isInstalled = (root) => {
 /** Returns false after an installation without devDependencies. */
 export const hasTools = (root) => existsSync(join(root, "node_modules/esbuild"))
 
-/** A checkout updates the time of package-lock.json even if the file lists exactly the installed packages. */
+/** Compares the contents, because a Git checkout can touch package-lock.json without changing its packages. */
 const hasSamePackages = (wantedFile, installedFile) => {
   const [wanted, installed] = [wantedFile, installedFile].map(readPackages)
   if (wanted === undefined || installed === undefined) return false
@@ -107,7 +107,7 @@ const runQuietly = (program, args, cwd) =>
     child.once("close", (code, signal) => settle(() => resolve({ code: code ?? signal, output, stoppedBy })))
   })
 
-/** Removes the variables that an outer npm or npx set for its own invocation, but keeps the registry settings. */
+/** Returns the environment without the variables that an outer npm or npx set for itself. Registry settings stay. */
 const cleanEnvironment = () =>
   Object.fromEntries(
     Object.entries(process.env).filter(
@@ -136,7 +136,7 @@ const lock = async (directory) => {
     }
   }
   const touching = setInterval(() => {
-    // A process that was paused for a long time, as on a suspended machine, may have lost the lock.
+    // The lock may be gone if this process was paused for a long time, for example on a suspended machine.
     if (modifiedAtMs(path) !== undefined) touch(path)
   }, SILENT_MS / 5)
   return () => {

@@ -1,6 +1,6 @@
 /**
- * The real planners and leaders of merging and moves, on one log state and an in-memory database. Segments exist only
- * as commits, and workers only report sizes. The caller runs each step, so no test waits for anything.
+ * Runs the real planners and leaders of merges and moves on one log state and an in-memory database. Segments exist
+ * only as commits, and workers only report sizes. The caller runs each step, so no test waits for anything.
  */
 import { Effect } from "effect"
 import { make as makeMemoryMetadata } from "#backends/metadata/memory.ts"
@@ -62,7 +62,7 @@ export class MergingCluster {
   readonly agents
   /** Every plan that the log has accepted, with the agent that made it. */
   readonly planned: Array<{ readonly planId: string; readonly plan: RewritePlan; readonly by: AgentRecord }> = []
-  /** The bucket set of the following writes. By default, each topic is written to the set of its placement. */
+  /** The bucket set for subsequent writes. By default, each topic is written to the set of its placement. */
   bucketSet: string | undefined = undefined
   /** The regions whose bucket accepts neither reads nor writes. */
   readonly down = new Set<string>()
@@ -154,7 +154,7 @@ export class MergingCluster {
       { discard: true }
     )
 
-  /** Reports the outputs of these plans from all regions, and lets the leaders swap what they can. */
+  /** Reports the outputs of these plans from all regions, and lets the leaders swap in every finished plan. */
   readonly finish = Effect.fnUntraced(function* (this: MergingCluster, open = this.state.rewrites.open) {
     for (const rewrite of open) this.report(rewrite)
     for (let count = -1; count !== this.state.rewrites.open.length;) {
@@ -163,7 +163,7 @@ export class MergingCluster {
     }
   })
 
-  /** Plans and finishes until nothing is due. */
+  /** Plans and finishes rewrites until no more are due. */
   readonly mergeAll = Effect.fnUntraced(function* (this: MergingCluster) {
     for (yield* this.plan(); this.state.rewrites.open.length > 0; yield* this.plan()) yield* this.finish()
   })

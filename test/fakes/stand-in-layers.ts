@@ -7,7 +7,7 @@ import { WriteCheck } from "#core/ports/write-check.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { HISTOGRAMS, type Histograms, makeCounters, Metrics } from "#core/telemetry/metrics.ts"
 
-/** The layer for an agent that has no peers and reads everything from buckets. */
+/** Provides `BlockPeers` for an agent that has no peers and reads everything from buckets. */
 export const noBlockPeers: Layer.Layer<BlockPeers> = Layer.succeed(BlockPeers, {
   ownerOf: () => undefined,
   ownerCount: () => 1,
@@ -34,14 +34,14 @@ export const closedBlockServer: Layer.Layer<BlockServer> = Layer.succeed(BlockSe
   bytesInFlight: () => 0
 })
 
-/** The layer for agents without buckets. */
+/** A write check that always passes, for agents without buckets. */
 export const passingWriteCheck: Layer.Layer<WriteCheck> = Layer.succeed(WriteCheck, {
   isWriting: () => true,
   isWritable: () => true,
   ask: Effect.succeed(true)
 })
 
-/** Counts in plain numbers, and publishes nothing. */
+/** Metrics that are counted in plain numbers and never published. */
 export const unpublishedMetrics: Layer.Layer<Metrics> = Layer.sync(Metrics, () => ({
   counters: makeCounters(),
   record: Object.fromEntries(Object.keys(HISTOGRAMS).map((name) => [name, (_value: number) => {}])) as Histograms,

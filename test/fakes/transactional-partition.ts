@@ -259,7 +259,7 @@ export class TransactionalPartition {
     const outputs = built.map(({ written }) => written)
     for (const bucket of BUCKETS) this.submit({ kind: "rewrite", step: { name: "written", planId, bucket, outputs } })
     yield* makeLeader(context as never).advance
-    // The leader would wait in real time before it deletes the superseded pages.
+    // Delete the superseded pages at once. The leader would first wait in real time.
     yield* deleteHiddenPages(this.store, this.state.rewrites.swapped[0]!.hidden)
     assert.equal(this.submit({ kind: "rewrite", step: { name: "ended", planId } }).result, "done")
     return true

@@ -59,16 +59,13 @@ export interface GroupContents {
   readonly type: string
   readonly described: unknown
   readonly configs: Configs
-  /** By topic and partition. */
+  /** The committed offsets, by topic and partition. */
   readonly offsets: Readonly<Record<string, readonly [offset: number, leaderEpoch: number, metadata: string | null]>>
 }
 
 const EARLIEST = -2
 const MAX_TIMESTAMP = -3
-/**
- * The DYNAMIC_*_CONFIG sources for a topic, a broker, all brokers and a group. Defaults and static settings are
- * omitted.
- */
+/** The DYNAMIC_*_CONFIG sources of topics, brokers and groups. Defaults and static settings are omitted. */
 const SET_SOURCES: ReadonlySet<number> = new Set([1, 2, 3, 8])
 
 export async function readContents(
@@ -85,7 +82,7 @@ export async function readContents(
     ])
     topics[name!] = { topicId, configs, partitions: contents }
   }
-  // Only the local region's agent, to which clients are directed. The response also lists agents of other regions.
+  // Read only the configs of the local region's agent. The response also lists the agents of other regions.
   const brokers = [metadata.controllerId]
   const brokerConfigs: Record<string, Configs> = {}
   for (const name of ["", ...brokers.map(String)]) {

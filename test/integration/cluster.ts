@@ -69,7 +69,7 @@ export interface TestCluster {
   readonly asked: (from: string, bucket: string) => ObjectStoreCounters
 }
 
-/** Relayed PUTs are disabled because measured latencies select them, and those depend on the machine's load. */
+/** Relayed PUTs are disabled, because agents choose them by measured latencies, which depend on the load. */
 const SETTINGS = { "flush.interval.ms": 0, "log.poll.interval.ms": 5, "put.forwarding.enable": false }
 
 export const settingsOf = (overrides: Readonly<Record<string, unknown>>): Settings => {

@@ -1,4 +1,4 @@
-/** Requests that must succeed at the first attempt. Each concerns partition 0 of its topic. */
+/** Helpers for requests that must succeed at the first attempt. Each uses partition 0 of its topic. */
 import { strict as assert } from "node:assert"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
@@ -34,7 +34,7 @@ export async function configureTopic(
   succeeded((await client.request(IncrementalAlterConfigs, 1, { resources, validateOnly: false })).responses[0]!)
 }
 
-/** Returns the batch's offset. A transaction's batch uses the version of its protocol. */
+/** Produces a batch and returns its offset. A transactional batch uses the Produce version of its protocol. */
 export async function produce(
   client: KafkaClient,
   name: string,
@@ -67,7 +67,7 @@ export async function beginTransaction(
   const init = { transactionalId, transactionTimeoutMs: 900_000 }
   const { producerId, producerEpoch } = succeeded(await client.request(InitProducerId, 4, init))
   if (protocol === 1) {
-    // If this request fails, so do the transaction's writes.
+    // The response is not checked, because the transaction's writes fail if this request has failed.
     await client.request(AddPartitionsToTxn, 3, {
       v3AndBelowTransactionalId: transactionalId,
       v3AndBelowProducerId: producerId,

@@ -15,7 +15,7 @@ export interface User {
 /** The location of a server that does not run on this process's loopback. */
 export interface Host {
   readonly address: string
-  /** Name of a network namespace. */
+  /** The name of the server's network namespace. */
   readonly network: string
 }
 
@@ -59,7 +59,7 @@ export interface StartOptions extends Surroundings {
   readonly logFile: string
   /** Receives each chunk of standard output as text. */
   readonly onStdout?: (text: string) => void
-  /** "pipe" gives `child.stdin`; by default standard input is empty. */
+  /** With "pipe", the caller can write to `child.stdin`. By default, standard input is empty. */
   readonly stdin?: "pipe" | "ignore"
 }
 
@@ -155,7 +155,7 @@ export function start(command: string, args: readonly string[], options: StartOp
       log.end()
       ended(error.message)
     })
-    // "exit", not "close": grandchildren may hold the pipes long after the child that we wait for is gone.
+    // Wait for "exit" instead of "close", because grandchildren may keep the pipes open long after the child exits.
     child.on("exit", (code, signal) => afterNextPoll(() => ended(code ?? signal ?? "unknown")))
     // The log stays open until "close", to capture what the grandchildren still print.
     child.on("close", () => log.end())

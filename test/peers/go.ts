@@ -22,7 +22,7 @@ const builds = new Map<string, Promise<string>>()
 export const buildGoProgram = (name: string, folder: string): Promise<string> =>
   builds.get(name) ?? builds.set(name, build(name, folder)).get(name)!
 
-/** The Go tool renames a finished program into place itself, so a half-built one is never run. */
+/** The Go tool moves the finished program into place atomically, so a partial build is never run. */
 async function build(name: string, folder: string): Promise<string> {
   const digest = createHash("sha256")
   for (const file of readdirSync(folder).filter((each) => !each.endsWith(".ts")))

@@ -1,4 +1,4 @@
-/** Other versions of Node, from npm's packages of its Linux binaries. */
+/** Installs other versions of Node from the npm packages of its Linux binaries. */
 import { rmSync } from "node:fs"
 import { join } from "node:path"
 import { cached } from "./apache-kafka/installation.ts"

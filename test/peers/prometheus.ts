@@ -25,7 +25,7 @@ export function prometheusMissing(): string | undefined {
 
 export async function installPrometheus(): Promise<{ readonly prometheus: string; readonly promtool: string }> {
   const folder = await cached("prometheus-of-debian", async (target) => {
-    // From Debian 13 on promtool is a package of its own.
+    // From Debian 13 on, promtool is a separate package.
     const packages = ["prometheus", ...["promtool"].filter(isOffered)]
     await run("apt-get", ["download", ...packages], { cwd: target, deadlineMs: installDeadlineMs })
     for (const file of readdirSync(target)) {

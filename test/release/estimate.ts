@@ -1,4 +1,4 @@
-/** Estimates how long steps will take, from the passes of any commit in this checkout [pure]. */
+/** Estimates how long steps will take, from the durations of passed steps of any commit in this checkout [pure]. */
 import { type Result } from "./journal.ts"
 import { type Kind, concurrencyOf, type Step } from "./step.ts"
 
@@ -14,7 +14,7 @@ const GUESSES_MS: Readonly<Record<Kind, number>> = {
 const sizeOf = ({ seeds }: Step | Result): number => seeds?.count ?? 1
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
-/** A step that has never passed gets the average of its kind. The guess counts as one sample of that average. */
+/** A step that has never passed gets the average duration of its kind, in which the guess counts as one sample. */
 export function estimateMs(steps: readonly Step[], results: readonly Result[], cores = 1): number {
   const passes = results.filter(({ outcome }) => outcome === "passed")
   const unitMs = ({ name, kind }: Step): number => {

@@ -19,7 +19,7 @@ export function readResults(file: string): Result[] {
     try {
       return [JSON.parse(line) as Result]
     } catch {
-      // The step of an incomplete line runs again.
+      // Ignore an incomplete line. Its step runs again.
       return []
     }
   })

@@ -1,4 +1,4 @@
-/** The sizes and deadlines of the release test. The deadlines only stop steps that hang. */
+/** The seed counts and deadlines of the release test. The deadlines only stop steps that hang. */
 const MINUTE_MS = 60_000
 
 export const releaseLimits = {

@@ -12,7 +12,7 @@ export const USAGE = `usage: npm run test:release -- [--list] [--shard I/N] [--s
 
 Run the same command again to resume.`
 
-/** These variables reduce what the tests check, so a pass would not prove what its name says. */
+/** These variables reduce what the tests check, so a pass with one of them set would be misleading. */
 const NARROWING_VARIABLES = [
   "MERIDIAN_TEST_CLIENTS",
   "MERIDIAN_TEST_FAULTS",

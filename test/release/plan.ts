@@ -100,7 +100,7 @@ export function consecutiveSeeds(plan: Plan, results: readonly Result[], series:
   return { from, count }
 }
 
-/** Returns the pairs, commands and effects that no batch since the last failure has exercised. There must be such a batch. */
+/** Returns the pairs, commands and effects that no batch since the last failure has exercised. Needs one pass. */
 export function findUncovered(plan: Plan, results: readonly Result[], series: Series): string[] {
   const attempts = attemptsOf(plan, results, series.name)
   const passes = attempts.slice(attempts.findLastIndex(({ outcome }) => outcome !== "passed") + 1)

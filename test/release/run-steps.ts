@@ -26,7 +26,7 @@ export async function runSteps(plan: Plan, checkout: Checkout, print: (line: str
   const total = remainingSteps(plan, []).length
   const failedNames = new Set<string>()
   const runStep = async (step: Step): Promise<void> => {
-    // The later batches of a series would not be consecutive.
+    // After a batch has failed, skip the rest of its series, because those seeds would not be consecutive.
     if (failedNames.has(step.name)) return
     const index = steps.indexOf(step)
     const results = checkout.readResults()

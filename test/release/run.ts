@@ -65,7 +65,7 @@ async function main(): Promise<number> {
     )
     return 0
   }
-  // nft is in /usr/sbin.
+  // The outage tests need nft, which is in /usr/sbin.
   process.env["PATH"] += ":/usr/sbin"
   mkdirSync(DIRECTORY, { recursive: true })
   console.log(`testing commit ${commit}; results and logs are in ${DIRECTORY}`)

@@ -1,7 +1,7 @@
 /** Starts the longest test files first, so that no core is idle while the last of them runs. */
 import { BaseSequencer, type TestSpecification } from "vitest/node"
 
-/** Without timings from an earlier run, vitest starts with the largest files, and these files are small. */
+/** Without earlier timings, vitest starts with the largest files. These files are small, but slow. */
 const LONGEST = [
   "test/simulation/seeds.slow.test.ts",
   "test/simulation/swarm/seeds.slow.test.ts",

@@ -11,12 +11,12 @@ process.env["MERIDIAN_POISON_BUFFERS"] = "1"
 
 const defaultRandom = Effect.runSync(Random.Random)
 
-// The jitter of the product's retries and takeovers follows the seed of the tests.
+// Seed the jitter of the product's retries and takeovers, so that tests are reproducible.
 beforeEach(() => {
   defaultRandom.nextDoubleUnsafe = seededRandom(testSeed())
 })
 
-// Commands write their results to standard output. What goes through the console is shown only if the test fails.
+// Redirect the standard output of commands to the console, which vitest shows only if the test fails.
 process.stdout.write = (text: string | Uint8Array, ...rest: Array<unknown>): boolean => {
   console.log(Buffer.from(text).toString().trimEnd())
   const onWritten = rest.find((argument) => typeof argument === "function")

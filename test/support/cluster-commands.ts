@@ -1,4 +1,4 @@
-/** Runs a cluster command in an agent's table, without a connection, an authorization or a timeout. */
+/** Runs a cluster command directly through an agent's command table, with no connection, authorization or timeout. */
 import { Effect } from "effect"
 import { type CommandArguments, CommandRefused, type Handler, makeHandlerLookup } from "#core/agent/cluster-commands.ts"
 

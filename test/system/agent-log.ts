@@ -1,5 +1,5 @@
 /**
- * Checks that the agents' logs during a fault would not annoy an operator.
+ * Checks that the agents log no errors and no floods of warnings during a fault.
  *
  * An error means that an operator has to act, so a fault that heals by itself must log none. A warning must be logged
  * once, not at every retry. The same warning about a different agent, server or bucket is counted separately.

@@ -4,9 +4,7 @@ import { join } from "node:path"
 import { execute } from "../release/execute.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/**
- * Starts a test of the CI selection, and returns a test that waits for its result. It must not use ports or real time.
- */
+/** Starts a CI test, and returns a test that waits for its result. The test must use no ports or real time. */
 export function startInBackground(test: SystemTest, logFile: string): SystemTest {
   const runner = [process.execPath, ...process.execArgv, join(import.meta.dirname, "run.ts")]
   const execution = execute(["nice", ...runner, "--ci", "--exact", test.name], logFile, test.deadlineMs)

@@ -13,7 +13,7 @@ const DAMAGE = /\b(peer\.block_corrupt|segment\.source_damaged|scrub\.copies_dam
 const LEAK = /\bagent\.buffer_leaked\b.*?(leasedBy.*)/
 const LINES_SHOWN = 8
 
-/** Throws after a use after release or damage. Returns a line for each place that has leaked pooled buffers. */
+/** Throws if a log shows a use after release or damaged records. Returns one line for each source of leaks. */
 export function checkBufferUse(dir: string): string[] {
   const leaks: string[] = []
   for (const file of logFilesIn(dir)) {

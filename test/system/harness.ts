@@ -65,7 +65,7 @@ export interface Cluster {
   readonly httpPort: number
   /** The list is empty for Apache Kafka. */
   readonly agents: readonly Agent[]
-  /** Time from the start to the line that says "ready". */
+  /** The time from the start until the cluster prints "ready". */
   readonly readyMs: number
   /** Returns the index of the region of a broker's address ("host:port"). */
   readonly regionOf: (address: string) => number
@@ -86,7 +86,7 @@ const regions = PLAYGROUND_REGIONS.length
 const buildDeadlineMs = 120_000
 const readyDeadlineMs = 60_000
 const deathDeadlineMs = 10_000
-/** Kafka ports of region r start at base + 100 r (as 9092, 9192, 9292). */
+/** The Kafka ports of region r start at base + 100 * r, for example 9092, 9192 and 9292. */
 const portStride = 100
 /** An agent's peer port is its Kafka port plus this offset. */
 const peerPortOffset = 50
@@ -234,7 +234,7 @@ async function launch(
   return { running, readyMs: performance.now() - startedAtMs }
 }
 
-/** The entry point that runs from the sources. Only this one is affected by `limitsEnv`. */
+/** The entry point that runs from the sources. `limitsEnv` has no effect on the bundle. */
 export const sources = join(repository, "bin", "meridian.ts")
 
 export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOptions = ""): Record<string, string> {
@@ -363,7 +363,7 @@ export async function freePorts(): Promise<number> {
   throw new Error("no free ports for a playground: is a test of an earlier run still there?")
 }
 
-/** More ranges than any one test needs. The oldest is released, because all tests together need more than exist. */
+/** No test needs this many port ranges. Beyond it the oldest is released, or the whole run would exhaust them. */
 const rangesHeldMax = 8
 const rangesHeld: PortRange[] = []
 

@@ -255,7 +255,7 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   tutorialPage
 ])
 
-/** In CI, the simulations run beside this test and the later ones, which spend most of their time waiting. */
+/** In CI, the simulations run in parallel with this test and the later ones, which mostly wait. */
 const firstBesideSimulations = backupPage
 
 const logLinesShown = 15
@@ -320,9 +320,7 @@ async function main(): Promise<number> {
   return count.failed === 0 ? 0 : 1
 }
 
-/**
- * Outside CI each run explores other cases. Tests and the processes that they start read the seed from the environment.
- */
+/** Outside CI, each run draws a new seed. Tests and their child processes read it from the environment. */
 function drawSeed(): void {
   const seed = (process.env["MERIDIAN_TEST_SEED"] ??= String(randomInt(1, 2 ** 30)))
   console.log(`MERIDIAN_TEST_SEED=${seed} repeats the random choices of this run`)

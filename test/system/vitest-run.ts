@@ -53,7 +53,7 @@ export async function runVitest(context: Context, options: VitestRun): Promise<v
   context.say(`${numPassedTests} passed, ${numFailedTests} failed, ${numPendingTests} skipped`)
   for (const skip of findSkips(stdout.toString())) context.say(`SKIP ${skip}`)
   const failures = testResults.flatMap((file) => {
-    // A file that could not be loaded has no tests that could fail.
+    // Report a file that failed to load, because it has no failed tests.
     if (file.status === "failed" && file.assertionResults.length === 0) return [`${file.name}: ${file.message}`]
     return file.assertionResults
       .filter(({ status }) => status === "failed")

@@ -1,4 +1,4 @@
-/** Three agents in one process on a stepped clock, with the tools to lose the region us-west-2 and to abandon it. */
+/** Three agents in one process on a stepped clock, with helpers that take us-west-2 down and abandon it. */
 import { Effect } from "effect"
 import * as entropies from "#backends/entropy.ts"
 import { Entropy } from "#core/ports/entropy.ts"

@@ -85,7 +85,7 @@ export async function installWithPom(name: string, pom: string, source: string):
 /** The JVM's JIT mode. `quick` halves the startup time, and suits tests. `fast` is for measurements. */
 export type Compiled = "quick" | "fast"
 
-/** Arguments of `java` for a main class; `heapMiB` bounds the process. */
+/** Returns the JVM's arguments, without the main class. `heapMiB` limits the heap. */
 export function javaArguments(classPath: string, heapMiB: number, compiled: Compiled = "quick"): string[] {
   const log = `-Dlog4j2.configurationFile=file:${join(kit, "log4j2.xml")}`
   // A JVM that runs out of heap must exit. If it stayed up without serving, the other side would appear to hang.
@@ -98,7 +98,7 @@ export function kafkaVersion(): string {
   return /<kafka.version>([^<]*)</.exec(readFileSync(join(kit, "pom.xml"), "utf8"))?.[1] ?? ""
 }
 
-/** Unpacks one of Kafka's own jars: `kafka-clients` holds the message schemas. */
+/** Unpacks one of Kafka's own jars. For example, `kafka-clients` contains the message schemas. */
 export async function unpackKafkaJar(artifact: string, target: string): Promise<void> {
   const jars = await installKafka()
   const jar = join(jars, `${artifact}-${kafkaVersion()}.jar`)

@@ -16,7 +16,7 @@ import { type Compiled, installKafka, javaArguments, runJava } from "./installat
 export interface KafkaOptions {
   /** Data, logs and configuration of the cluster. */
   readonly dir: string
-  /** Clients on `port`, `port + 1`, … (one per node); controllers on the ports after those. */
+  /** The nodes serve clients on `port`, `port + 1` and so on. The controllers use the ports after those. */
   readonly port: number
   readonly nodes?: number
   /** The host of each node. The default is loopback. */
@@ -34,7 +34,7 @@ export interface KafkaCluster {
   readonly bootstrap: readonly string[]
   readonly pids: readonly number[]
   readonly kill: (node: number, signal: NodeJS.Signals) => void
-  /** Starts a killed node on its data. */
+  /** Restarts a killed node with its existing data. */
   readonly startAgain: (node: number) => Promise<void>
   readonly stop: () => Promise<void>
 }
@@ -189,7 +189,7 @@ function controllerOf(options: KafkaOptions, node: number): string {
   return `${addressOf(options, node)}:${options.port + (options.nodes ?? 1) + node}`
 }
 
-/** Kafka's own form of a UUID; the letter in front keeps it from looking like an option. */
+/** Returns a UUID in Kafka's format. It starts with a letter, so that tools do not mistake it for an option. */
 function uuid(): string {
   return `M${randomBytes(15).toString("base64url")}A`
 }

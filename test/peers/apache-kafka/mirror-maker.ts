@@ -40,7 +40,7 @@ const propertiesOf = ({ source, target, topics, properties }: MirrorMakerOptions
   "target->source.enabled": "false",
   "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
   "tasks.max": "4",
-  // The clusters of a test may have one node.
+  // A test's clusters may have only one node, which limits the replication factor.
   ...Object.fromEntries(
     [
       "replication",

@@ -1,4 +1,4 @@
-/** CockroachDB's own SQL parser, through the small Go program beside this file, built once into the peer cache. */
+/** Runs CockroachDB's own SQL parser through the Go program in this folder, which is built once and cached. */
 import { dirname } from "node:path"
 import { fileURLToPath } from "node:url"
 import { run } from "../child-process.ts"

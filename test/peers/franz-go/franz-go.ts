@@ -1,4 +1,4 @@
-/** franz-go, through the small program beside this file, built once into the peer cache. */
+/** Runs franz-go through the Go program in this folder, which is built once into the peer cache. */
 import { run } from "../child-process.ts"
 import { buildGoProgram, goMissing } from "../go.ts"
 import { type ConsumedRecord, decodeFrames, encodeFrames, type InputRecord, type TopicTask } from "../record-frames.ts"

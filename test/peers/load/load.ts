@@ -23,7 +23,7 @@ type Duration = `${number}${"ms" | "s" | "m"}`
 export interface LoadTarget {
   readonly brokers: string
   readonly topic: string
-  /** With this PEM file, the client uses TLS. */
+  /** The PEM file of a certificate authority. If it is set, the client uses TLS. */
   readonly caFile?: string | undefined
   readonly stall?: Duration
 }

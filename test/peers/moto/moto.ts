@@ -51,7 +51,7 @@ export async function startMoto(packages: string, logFile: string): Promise<Acco
     const [, region] = /Credential=[^/]*\/\d+\/([^/]+)\//.exec(asked.headers.authorization ?? "") ?? []
     if (region === undefined || region !== dead) return forward(asked, answer, asked.url!, asked.headers.host!)
     refused++
-    // Clients would retry a 503 for an hour.
+    // The status is 403, because clients would retry a 503 for an hour.
     answer.writeHead(403).end()
   }).listen(proxyPort, "127.0.0.1")
   return {

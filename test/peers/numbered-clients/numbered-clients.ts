@@ -117,8 +117,8 @@ export const kafkajs: NumberedClient = {
   name: "kafkajs 2.2.4",
   // kafkajs does not fail over as long as the agent accepts connections.
   timeoutsWhenFrozen: Infinity,
-  // This exceeds the session timeout. After a join times out, kafkajs joins as a new member, which has to wait until
-  // the old member's session expires.
+  // The timeout exceeds the session timeout. After a join times out, kafkajs joins as a new member, which has to wait
+  // until the old member's session expires.
   advisedTimeoutMs: 8_000,
   forgetsAgents: true,
   missing: () => undefined,

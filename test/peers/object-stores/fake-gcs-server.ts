@@ -59,7 +59,7 @@ export async function startFakeGcsServer(options: {
   return { endpoint, running, stop: () => stop(running) }
 }
 
-/** The Go tool renames a finished program into place itself, so a half-built one is never run. */
+/** The Go tool moves the finished program into place atomically, so a partial build is never run. */
 async function install(): Promise<void> {
   if (existsSync(program())) return
   await run("go", ["install", `${MODULE}@v${VERSION}`], {

@@ -68,7 +68,7 @@ export interface S3Fake {
   readonly secretAccessKey: string
   /** Mutable settings. A change applies to all later requests. */
   readonly settings: S3FakeSettings
-  /** Objects of a bucket. */
+  /** Returns the objects of a bucket. */
   readonly objects: (bucket: string) => Map<string, StoredObject>
   /** Invalidates all S3 Express sessions. */
   readonly forgetSessions: () => void

@@ -9,7 +9,7 @@ import { createHash, createHmac } from "node:crypto"
 import { type FakeHead } from "./http-fake.ts"
 
 export interface SignatureRules {
-  /** Secrets by access key. */
+  /** Returns the secret of an access key, or undefined if the key is unknown. */
   readonly secretOf: (accessKeyId: string) => string | undefined
   readonly region: string
   readonly service: "s3" | "s3express"

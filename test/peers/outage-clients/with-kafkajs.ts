@@ -40,7 +40,7 @@ function createActor(name: string): Actor {
     write: async (topic, value, partitions) => {
       const messages = partitions.split(",").map((partition) => ({ partition: Number(partition), value }))
       const results = await (transaction ?? producer!).send({ topic, messages })
-      // A retry skips the brokers that have already responded, even if the failed partitions have moved to them.
+      // A kafkajs retry skips the brokers that have responded, even if the failed partitions have moved to them.
       const omitted = messages.filter(({ partition }) => !results.some((result) => result.partition === partition))
       if (omitted.length > 0) throw new Error(`send() silently dropped ${omitted.length} records`)
     },

@@ -109,7 +109,7 @@ export class PatroniCluster {
     })
   }
 
-  /** Returns undefined if the request fails. */
+  /** Sends a request to Patroni's REST API. Returns undefined if the request fails. */
   async #request(path: string, options: RequestInit = {}): Promise<string | undefined> {
     const url = `http://${this.#hosts[0]!.address}:${PORTS.patroni}/${path}`
     return await fetch(url, { ...options, signal: AbortSignal.timeout(REQUEST_DEADLINE_MS) })
@@ -126,7 +126,7 @@ export class PatroniCluster {
       "data-dir": join(this.#dir, `etcd-${network}`),
       "heartbeat-interval": 200,
       "election-timeout": 2_000,
-      // Without it, a member that returns from a partition forces an election. It is the default from etcd 3.5 on.
+      // Without pre-vote, a member that returns from a partition forces an election. etcd 3.5 enables it by default.
       "pre-vote": true,
       "listen-client-urls": clientUrl,
       "advertise-client-urls": clientUrl,

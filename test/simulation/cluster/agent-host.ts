@@ -23,7 +23,7 @@ import { type BucketPlan, topologyOf } from "./bucket-plan.ts"
 import { runAgent, type RunningAgent, type ScrubPace } from "./agent.ts"
 import { type WorkerFault, workersOf } from "./workers.ts"
 
-/** A supervisor's pause before it starts an agent again. */
+/** The supervisor's pause before it restarts an agent. */
 const RESTART_MS = 200
 
 export interface AgentHostOptions extends Place {
@@ -37,7 +37,7 @@ export interface AgentHostOptions extends Place {
   readonly roles: ReadonlyArray<Role>
   readonly agentGroup?: AgentGroup | undefined
   readonly scrub: ScrubPace
-  /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
+  /** Overrides the simulation's small flush windows. Omitted options get the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
   readonly clock: ClockError
   /** Whether the agent is expected to exit by itself and to log errors. */
@@ -229,7 +229,7 @@ const endText = (exit: Exit.Exit<string, unknown>): string =>
  */
 const STRANGE_BUCKET_EVENTS = ["bucket.rejected", "database.later_log_found"]
 
-/** The database denies access. Only an injected fault leads to that. */
+/** Matches an error in which the database denies access. Only an injected fault causes it. */
 const ACCESS_DENIED = /: Misconfigured \(/
 
 const loggerOf = (world: World, host: AgentHost) =>

@@ -47,7 +47,7 @@ export interface AgentParts {
   readonly roles: ReadonlyArray<Role>
   readonly agentGroup?: AgentGroup | undefined
   readonly scrub: ScrubPace
-  /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
+  /** Overrides the simulation's small flush windows. Omitted options get the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
 }
 
@@ -128,7 +128,7 @@ const partsOf = ({
     scrubIntervalMs: scrub.intervalMs,
     scrubDeletesOrphans: scrub.isByDefault !== true,
     retentionCheckMs: RETENTION_CHECK_MS,
-    // Scenarios change the limit. With 0, the cluster is new, and otherwise it is being upgraded.
+    // Scenarios override this limit. With 0, the cluster behaves as a new one, and otherwise as an upgraded one.
     formatUpgradeDelayMs: Math.min(limits.formatUpgradeDelayMs, UPGRADE_DELAY_MS_MAX)
   }
   return {
@@ -146,7 +146,7 @@ const partsOf = ({
   }
 }
 
-/** Even a short scenario reaches the newest format level. */
+/** With this cap on the delay, even a short scenario reaches the newest format level. */
 const UPGRADE_DELAY_MS_MAX = 5_000
 
 /**

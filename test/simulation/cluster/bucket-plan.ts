@@ -6,7 +6,7 @@ import { REGIONS } from "./regions.ts"
 export interface BucketPlan {
   readonly buckets: ReadonlyArray<{ readonly name: string; readonly region: string; readonly zone: string }>
   readonly set: TopologyBucketSet
-  /** A second set, of zonal buckets. Only the topics that are pinned to their region use those. */
+  /** A second bucket set, of zonal buckets. Only topics that are pinned to the zones' region use it. */
   readonly localZones?: TopologyBucketSet
 }
 

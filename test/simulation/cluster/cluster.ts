@@ -23,7 +23,7 @@ import { hostName, REGIONS } from "./regions.ts"
 
 /** The properties of a cluster that the seed determines. */
 export interface ClusterPlan {
-  /** By region, in the order of REGIONS. */
+  /** The number of agents in each region, in the order of REGIONS. */
   readonly agentsPerRegion: ReadonlyArray<number>
   /** The roles of each agent, by host name. An agent that is not listed has all roles. */
   readonly roles?: ReadonlyMap<string, ReadonlyArray<Role>> | undefined
@@ -31,7 +31,7 @@ export interface ClusterPlan {
   readonly agentGroups?: ReadonlyMap<string, AgentGroup> | undefined
   readonly settings: Partial<Settings>
   readonly scrub: ScrubPace
-  /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
+  /** Overrides the simulation's small flush windows. Omitted options get the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
   readonly buckets: BucketPlan
   /** The buckets that are added to the topology during the run. */
@@ -48,7 +48,7 @@ export class Cluster {
   readonly network: SimNetwork
   readonly database: SimDatabase
   readonly buckets: ReadonlyArray<SimBucket>
-  /** The agents of a lost region are not listed. */
+  /** All agents except those of a lost region. */
   agents: ReadonlyArray<AgentHost>
   lostRegion: string | undefined = undefined
   readonly settings: Settings
@@ -64,7 +64,7 @@ export class Cluster {
     this.buckets = [...plan.buckets.buckets, ...plan.laterBuckets].map(
       (bucket) => new SimBucket(world, this.links, bucket)
     )
-    // The run's knobs may have lowered the limit since the default was read from it.
+    // Read the limit again, because the run's knobs may have lowered it since the defaults were computed.
     this.settings = { ...defaultSettings, lateCopyBytes: limits.lateCopyBytes, ...plan.settings }
     this.agents = REGIONS.flatMap((region, index) =>
       Array.from({ length: plan.agentsPerRegion[index]! }, (_, number) => {

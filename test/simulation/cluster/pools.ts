@@ -12,9 +12,7 @@ export const POOL_LAYOUTS = [
   [2, 2, 1]
 ]
 
-/**
- * Most agents get one or two roles, so most regions lack some. In some clusters, no agent at all has a certain role.
- */
+/** Most agents get one or two roles, so most regions lack some role. Some clusters lack a role entirely. */
 export const drawRoles = (random: Prng, hosts: ReadonlyArray<string>): ReadonlyMap<string, ReadonlyArray<Role>> => {
   const absent = random.chance(0.3) ? random.pick(ROLES) : undefined
   const present = ROLES.filter((role) => role !== absent)

@@ -7,7 +7,7 @@
 
 const TWO_TO_32 = 2 ** 32
 
-/** sfc32: fast, and good enough for schedules. */
+/** The sfc32 generator, which is fast and good enough for schedules. */
 export class Prng {
   #a: number
   #b: number
@@ -75,7 +75,7 @@ export class Prng {
 
 export const streamOf = (seed: number, name: string): Prng => new Prng(`${seed}/${name}`)
 
-/** cyrb128, shortened. */
+/** A shortened form of the cyrb128 hash. */
 const hashOf = (text: string): readonly [number, number, number] => {
   let a = 1_779_033_703
   let b = 3_144_134_277

@@ -96,7 +96,7 @@ export class Process implements Place {
     this.#deferred.push(run)
   }
 
-  /** Registers a listener of the environment, which is called synchronously when the process is killed. */
+  /** Registers a listener that the simulation calls synchronously when the process is killed. */
   onDeath(listener: () => void): void {
     this.#onDeath.push(listener)
   }

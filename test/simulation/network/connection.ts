@@ -54,11 +54,11 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
   #sink: ByteSink | undefined
   readonly #onClose: Array<() => void> = []
   readonly #onDrain: Array<() => void> = []
-  // Receiving.
+  // The state of the receiving side.
   #arrived: Array<Buffer | "end"> = []
   #isPaused = false
   #isReading = false
-  // Sending.
+  // The state of the sending side.
   #unsent: Array<Unsent> = []
   #unsentBytes = 0
   #underWayBytes = 0

@@ -17,7 +17,7 @@ export interface Way {
   readonly to: Group
 }
 
-/** Round trips between regions. */
+/** The round-trip times between regions. */
 const ROUND_TRIPS_MS: ReadonlyArray<readonly [string, string, number]> = [
   ["us-east-1", "us-west-2", 65],
   ["us-east-1", "eu-west-1", 80],
@@ -52,7 +52,7 @@ export class Links {
   #stalled: Array<Stalled> = []
   readonly #onChange: Array<() => void> = []
   readonly #oneWayMs = new Map<string, number>()
-  /** Is called with the bytes of every message, every PUT and GET, and every statement's parameters. */
+  /** A listener that gets the bytes of every message, every PUT and GET, and every statement's parameters. */
   onTransfer: ((from: Place, to: Place, bytes: Uint8Array) => void) | undefined = undefined
 
   constructor(world: World) {

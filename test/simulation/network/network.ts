@@ -28,7 +28,7 @@ interface Listener {
 
 interface Machine extends Place {
   isUp: boolean
-  /** By port. */
+  /** The machine's listeners, by port. */
   readonly listeners: Map<number, Listener>
 }
 

@@ -42,11 +42,11 @@ export const failureText = ({ seed, scenario, failure, swarm }: SeedReport, comm
         ""
       ].join("\n")
 
-/** Sums over many runs, by scenario. */
+/** Sums the results of many runs, by scenario. */
 export class Totals {
   readonly #byScenario = new Map<ScenarioName, ScenarioTotals>()
   seeds = 0
-  /** Records that were acknowledged as old duplicates. */
+  /** The records that were acknowledged as duplicates, but were too old for their offsets to be known. */
   withoutOffset = 0
   workerDeaths = 0
   /** How often each path of transactions, placements and migrations has been exercised. */

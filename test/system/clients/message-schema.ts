@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url"
 import { unpackKafkaJar } from "../../peers/apache-kafka/installation.ts"
 import { type SystemTest } from "../system-test.ts"
 
-/** The intended differences come from Kafka 4.4 (KIP-1242), in which a client states which cluster it expects. */
+/** These differences are intended. They come from Kafka 4.4 (KIP-1242), whose clients state the expected cluster. */
 const newer = [
   "ApiVersions versionMax: ours 5, Kafka's 4",
   "ApiVersions versionLatest: ours 5, Kafka's 4",

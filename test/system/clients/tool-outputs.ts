@@ -274,7 +274,7 @@ export async function differingOutputs(
     const [first, ours] = await Promise.all([said(0), said(1)])
     let theirs = first
     assert.doesNotMatch(theirs, /^usage:/m, `not a command of the tool: ${shown}`)
-    // Kafka's brokers apply a change shortly after confirming it, so Kafka is retried. Meridian must be right at once.
+    // Kafka's brokers apply a change shortly after confirming it, so only Kafka's commands are retried.
     const endMs = performance.now() + learnedMs
     while (rest(theirs) !== rest(ours) && /--describe|--list/.test(args) && performance.now() < endMs)
       theirs = await said(0)

@@ -20,8 +20,8 @@ import { type SystemTest } from "../system-test.ts"
 const deadlineMs = 120_000
 const compactedTopic = "compacted"
 /**
- * Three buckets with three days of data. Each day has four orphans: three batches that were sent twice, and one from a
- * topic that was deleted before it had index pages.
+ * The data covers three buckets and three days. Each day has four orphans: three batches that were sent twice, and one
+ * from a topic that was deleted before it had index pages.
  */
 const ORPHANS = 3 * 3 * 4
 

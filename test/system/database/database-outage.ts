@@ -64,7 +64,7 @@ async function showToOperator(context: Context, { dir }: Cluster): Promise<void>
   const config = ["--config", join(dir, "topology.yaml")]
   const status = await metadata(["status", ...config])
   for (const line of status.text.trimEnd().split("\n")) context.say(line)
-  // The output lists the shards first, and they name an agent too.
+  // Skip the list of shards at the start of the output, because it also contains an agent's name.
   const agents = status.text.slice(status.text.indexOf("clients"))
   assert.equal((agents.match(/^\d+ +\S+-1 +/gm) ?? []).length, 3, "three agents are alive")
   assert.match((await metadata(["check", ...config])).text, /can be used/)

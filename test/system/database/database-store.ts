@@ -44,7 +44,7 @@ export const cockroachdbStore: SystemTest = {
   needs: ["cockroachdb-url"],
   runsTestFiles: true,
   deadlineMs: testsDeadlineMs + 60_000,
-  // The variable is in the environment, which the tests inherit.
+  // The tests inherit the server's URL from the environment.
   run: async (context) =>
     await runVitest(context, {
       files: ["test/postgres/contract.test.ts"],

@@ -1,4 +1,4 @@
-/** `meridian metadata …`, as an operator runs it. */
+/** Runs `meridian metadata …` as an operator would. */
 import { strict as assert } from "node:assert"
 import { run } from "../../peers/child-process.ts"
 import { POSTGRES_PASSWORD } from "../../peers/postgres/postgres.ts"

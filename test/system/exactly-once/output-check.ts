@@ -15,7 +15,7 @@ export interface OutputRecord {
 }
 
 export class OutputCheck {
-  /** The number of records that each partition has had so far. */
+  /** The number of records that have been read from each partition. */
   readonly counts: number[] = Array.from({ length: PARTITIONS }, () => 0)
   /** A description of the first wrong record. */
   problem: string | undefined

@@ -19,7 +19,7 @@ import { type Context, type SystemTest } from "../system-test.ts"
 
 const killRounds = 4
 
-/** Where the cluster keeps its metadata: the playground's own file, or a server that outlives every agent. */
+/** The metadata database: the playground's SQLite file, or a server that outlives every agent. */
 type Metadata = "file" | "PostgreSQL"
 
 const outageOn = (metadata: Metadata, what: string): Pick<SystemTest, "name" | "needs"> =>
@@ -59,7 +59,7 @@ const bucketFaults = {
   "renamed away": (bucket: string) => {
     renameSync(bucket, `${bucket}.away`)
     return () => {
-      // The agents may have made an empty folder in its place.
+      // The agents may have created an empty folder in the bucket's place.
       rmSync(bucket, { recursive: true, force: true })
       renameSync(`${bucket}.away`, bucket)
     }

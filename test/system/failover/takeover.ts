@@ -26,8 +26,8 @@ export const recordsPerSecond = 500
 export const enough = 750
 const rounds = 5
 /**
- * `extraMs` is how long the sequencer stays frozen after the takeover. The longer freezes also outlast its membership.
- * With `isHeld`, its in-flight appends reach the database only after it has resumed.
+ * `extraMs` is how long the sequencer stays frozen after the takeover. During the longer freezes, its membership
+ * expires. With `isHeld`, its in-flight appends reach the database only after it has resumed.
  */
 const freezes = [
   { isHeld: true, extraMs: 0 },
@@ -140,7 +140,7 @@ export async function loseSequencer(
   const pid = lost.pid()
   const atMs = Date.now()
   await lose(lost)
-  // A killed agent may restart before another one takes over, and then succeed its own earlier process.
+  // A killed agent may restart before another one takes over, and then become the sequencer again.
   const { agent: next } = await sequencer(epoch, (agent) => agent !== lost || !isAgent(pid))
   const takeoverMs = Date.now() - atMs
   for (const agent of agents) {

@@ -200,7 +200,7 @@ export async function installApplications(dir: string) {
     librdkafka: pairOf("librdkafka", librdkafka),
     franzGo: pairOf("franz-go", franzGo),
     transactional: new Producer("transactional", dir, java, "transact"),
-    /** The producer that someone has forgotten, which writes to the source after the promotion. */
+    /** A forgotten producer, which still writes to the source after the promotion. */
     late: new Producer("late", dir, librdkafka),
     atLeastOnce: new StreamsApplication("at_least_once", dir, classPath),
     exactlyOnce: new StreamsApplication("exactly_once_v2", dir, classPath)

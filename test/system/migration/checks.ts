@@ -84,7 +84,7 @@ async function readBoth({ kafka, meridian }: Sides, topic: string): Promise<Logs
   return { Kafka: await read(kafka), Meridian: await read(meridian) }
 }
 
-/** Each acknowledged record is in both clusters once and in order, and has the offset that its producer was given. */
+/** Checks that each acknowledged record is in both clusters once, in order, and at its acknowledged offset. */
 function checkProducer(producer: Producer, logs: Logs): void {
   const acknowledged = acknowledgedBy(producer).toSorted((left, right) => left.number - right.number)
   const own = new Set(acknowledged.map(({ number }) => number))
@@ -101,7 +101,7 @@ function checkProducer(producer: Producer, logs: Logs): void {
   }
 }
 
-/** Exactly the late records are marked in Meridian, with the offsets that they have at the source. */
+/** Checks that exactly the late records have origin headers in Meridian, and that these give the source's offsets. */
 async function checkCarriedHeaders({ bootstrap }: Side, source: Log, lateNumbers: ReadonlySet<number>): Promise<void> {
   const args = ["-C", "-q", "-e", "-b", bootstrap, "-t", ORDERS, "-o", "beginning", "-f", "%s %h\\n"]
   const lines = String((await run("kcat", args, { deadlineMs: stepDeadlineMs })).stdout).split("\n")
@@ -112,13 +112,13 @@ async function checkCarriedHeaders({ bootstrap }: Side, source: Log, lateNumbers
   assert.deepEqual(lines.filter((line) => line.includes("=")).toSorted(), expected.toSorted())
 }
 
-/** Each run of the group continues exactly where the previous run stopped, in whichever cluster that was. */
+/** Checks that each run of the group continues exactly where the previous run stopped, in either cluster. */
 function checkGroup({ name, runs }: Group, log: Log): void {
   const read = byPartition(runs.flatMap((each) => each.read))
   requireSame(numbersIn(read), numbersIn(log), `the records that the ${name} group has read`)
 }
 
-/** The output has each input number in order, together with the number of records that its partition has had. */
+/** Checks that the output has each input number in order, together with its partition's record count. */
 function checkCounts(topic: string, output: Log, input: Log, allowsRepeats: boolean): void {
   if (!allowsRepeats) {
     const expected = numbersIn(input).map((numbers) => numbers.map((number, index) => `${number} ${index + 1}`))

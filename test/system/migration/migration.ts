@@ -165,7 +165,7 @@ async function promote(migration: Migration): Promise<void> {
   assert(pauseMs <= migration.pauseMsMax, `a producer paused for ${pauseMs} ms`)
   transactional.start(meridian)
   operator.startConsumer(exactlyOnce, meridian)
-  // The group then has to move from a position at which the offsets of the two clusters differ.
+  // After this wait, the group moves from a position at which the offsets of the two clusters differ.
   await operator.untilProgress("the transactional producer has moved", [franzGo.group])
   await operator.moveConsumer(franzGo.group, meridian)
   await operator.untilProgress("Streams and the franz-go group have moved")

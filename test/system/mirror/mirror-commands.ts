@@ -1,4 +1,4 @@
-/** `meridian mirror` for system tests and benchmarks. Their mirror is called `old`. */
+/** Runs `meridian mirror` for system tests and benchmarks. Their mirror is called `old`. */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as pause } from "node:timers/promises"

@@ -1,7 +1,7 @@
 /**
- * A mirror takes over from Kafka 0.11, 2.8 and 3.9: records of each format and codec that the version has, the broker's
- * retention, a group and an ACL. The mirror detects a topic that was recreated during a pause, even if topics have no
- * ids.
+ * Mirrors Kafka 0.11, 2.8 and 3.9, with records of each format and codec that the version supports, the broker's
+ * retention, a group and an ACL. The mirror must detect a topic that was recreated during a pause, even if topics have
+ * no ids.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -18,7 +18,7 @@ import { checkGroups, topicsOf } from "./source-client.ts"
 import { checkRecords, clusterAt, codecsOf, readBatches, run, stepDeadlineMs, writeBatches } from "./source-reader.ts"
 import { type SystemTest } from "../system-test.ts"
 
-/** In Kafka's numeric codes: allows the user to write to the topic with this literal name. */
+/** An ACL in Kafka's numeric codes. It allows the user to write to the topic with this literal name. */
 const ACL = {
   resourceType: 2,
   resourceName: "format-2",

@@ -141,8 +141,8 @@ export const secureSource: SystemTest = {
           checkRecords(yield* readBatches(cluster, topic, count, (error) => failures.push(error)), count)
           say(`${name}: read`)
           if (name !== "SCRAM-SHA-512") return
-          // This outlasts a SASL session. The broker closes any connection that does not re-authenticate, including the
-          // reader's.
+          // This check outlasts a SASL session. The broker closes any connection that does not re-authenticate,
+          // including the reader's.
           const connection = yield* Effect.result(staysOpen(cluster))
           assert.deepEqual([connection._tag, failures], ["Success", []], String(connection))
         })

@@ -97,7 +97,7 @@ export const statusPageStates: SystemTest = {
   }
 }
 
-/** Lists the page, tables, names and forecasts that would have to scroll sideways, or are shortened. */
+/** An expression that lists the elements whose content is too wide, so that it scrolls or is cut off. */
 const OVERFLOWING = `[...document.querySelectorAll("html, .table, .name, .select, .details")]
   .filter((each) => each.scrollWidth > each.clientWidth + 1)
   .map((each) => each.textContent.slice(0, 80))`

@@ -88,9 +88,7 @@ const watchShifts = `window.shifted = 0; window.shifts = []; new PerformanceObse
   }
 }).observe({ type: "layout-shift", buffered: true })`
 
-/**
- * Inserts long texts and measures the shift. A real long headline, such as for a silent agent, appears only by chance.
- */
+/** Inserts long texts and measures the layout shift, because real long headlines appear only by chance. */
 const movedByLongTexts = `(() => {
   const top = () => document.getElementById("figures").getBoundingClientRect().top
   const texts = ["problem", "lead"].map((id) => document.getElementById(id).firstChild)

@@ -41,10 +41,10 @@ const FAULT_MS_MIN = 3_000
  * Clients return 10 s after their region has recovered, and agents close the remaining connections a few seconds later.
  */
 const RETURN_MS = 14_000
-/** At this point of a round, the writes are in flight. */
+/** This long after the start of a round, its writes are in flight. */
 const INTO_ROUND_MS = 120
 const HOLD_PATIENCE_MS = 6_000
-/** Well below the transaction timeout of 60 s. */
+/** This wait must stay well below the transaction timeout of 60 s. */
 const RETRANSMISSION_PATIENCE_MS = 30_000
 const RECOVERY_PATIENCE_MS = 60_000
 

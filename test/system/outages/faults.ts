@@ -9,7 +9,7 @@ import { agentHostsOf, allHostsOf, filterPackets, healNetwork, type Region, sign
 type Repair = () => Promise<void>
 
 export interface Fault {
-  /** Returns the repair, if the fault needs one. Clients must continue before the repair. */
+  /** Injects the fault, and returns a function that repairs it, if needed. Clients must resume before the repair. */
   readonly inject: (deployment: Deployment) => Promise<Repair | void>
   /**
    * The fault hits while every transaction is about to end, and heals while a later one is half written. The clients'
@@ -36,7 +36,7 @@ const partition = (...rule: Parameters<typeof filterPackets>): Fault => ({
   }
 })
 
-/** In the order in which they run. A batch with `upgrade` starts with the previous release. */
+/** The faults, in the order in which they run. A batch with `upgrade` starts with the previous release. */
 export const FAULTS = {
   upgrade: { inject: (deployment) => deployment.upgrade() },
   "scale-in": { inject: (deployment) => deployment.scaleIn() },
@@ -77,7 +77,7 @@ export const FAULTS = {
   "cut-inbound": partition(HOME, "drop", "accept"),
   "cut-outbound": partition(HOME, "accept", "drop"),
   drain: { inject: (deployment) => deployment.drain() },
-  /** Runs before any other fault if the primary has left `home`. */
+  /** This switchover runs before any other fault if the primary has left `home`. */
   switchover: { inject: (deployment) => deployment.switchOverToHome() }
 } satisfies Record<string, Fault>
 

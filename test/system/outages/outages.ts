@@ -21,7 +21,7 @@ interface Selection {
   readonly clients: RegExp
   readonly faults: readonly FaultName[]
   readonly patroni?: PatroniSettings
-  /** Without this, the test requires only safety and eventual progress, and passes on a machine of any speed. */
+  /** Whether to limit pauses. Otherwise the test requires only safety and eventual progress, on any machine. */
   readonly isTimed: boolean
   /** Each library also runs in `eu`, which has neither the primary nor the sequencer. */
   readonly isAlsoInEu?: true
@@ -90,7 +90,7 @@ function readOverrides(): Partial<Selection> {
 
 async function runSelection(context: Context, selection: Selection): Promise<void> {
   const { faults, isTimed, batchClientsMax = BATCH_CLIENTS_MAX } = selection
-  // The batches cannot download anything in their own network.
+  // Install everything first, because the batches cannot download anything in their isolated network.
   context.say("installing the servers and clients")
   const [system, all] = await Promise.all([installSystem(context, selection), installClients(selection)])
   const patienceMs = isTimed ? PATIENCE_MS.timed : PATIENCE_MS.untimed

@@ -1,4 +1,4 @@
-/** The test's own observations, which depend on none of the client libraries. */
+/** Probes with which the test observes the cluster itself, without any of the client libraries. */
 import { setTimeout as sleep } from "node:timers/promises"
 import pg from "pg"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"

@@ -99,8 +99,8 @@ export class Workload {
   }
 
   /**
-   * Returns the activities without progress since then. A round adds two times to each series, and may have been under
-   * way.
+   * Returns the activities without progress since `timeMs`. The last two times of each series do not count, because
+   * they may come from a round that had already started.
    */
   stalledSince(timeMs: number): Activity[] {
     const stalled = this.progress.filter(({ timesMs }) => (timesMs.at(-3) ?? 0) <= timeMs)
@@ -141,8 +141,8 @@ export class Workload {
   }
 
   /**
-   * Transaction N commits the offset N. The partitions take turns, which leaves time to read each offset before it is
-   * replaced.
+   * Transaction N commits the offset N. The partitions are used in turn, which leaves time to read each offset before
+   * it is replaced.
    */
   async #transact({ name, ledger: { outcomes, hasOffset } }: Topic): Promise<void> {
     const call = this.#process.call.bind(this.#process, "transactions")
@@ -212,7 +212,7 @@ export class Workload {
     }
   }
 
-  /** The time for which the test holds a transaction counts as progress. */
+  /** Holds a transaction open while the test requests it. That time counts as progress. */
   async #hold(point: HoldPoint, timesMs: number[]): Promise<void> {
     while ((this.#isHeld = this.holdPoint === point)) {
       timesMs.push(Date.now())

@@ -64,7 +64,7 @@ async function render(helm: Program, values: Values): Promise<ReadonlyArray<Kube
   return parseAllDocuments(stdout.toString()).flatMap((document) => document.toJS() ?? [])
 }
 
-/** An agent group leaves all other objects unchanged, and each bootstrap Service selects only its own pods. */
+/** Checks that an agent group changes no other object, and that each bootstrap Service selects only its own pods. */
 async function checkAgentGroups(helm: Program): Promise<void> {
   const objects = await render(helm, accepted.grouped)
   const isOfGroup = ({ metadata }: KubernetesObject): boolean => metadata.name.startsWith("meridian-group-analytics")
@@ -86,7 +86,7 @@ async function checkAgentGroups(helm: Program): Promise<void> {
   assert.deepEqual([metadata.annotations, spec.type], [undefined, "ClusterIP"])
 }
 
-/** Each pool has its own roles, size and count, and each selector matches the pods that it should. */
+/** Checks that each pool has its own roles, size and count, and that each selector matches the right pods. */
 async function checkPools(helm: Program): Promise<void> {
   const objects = await render(helm, accepted.pools)
   const specsOf = (kind: string) => objects.filter((object) => object["kind"] === kind).map((object) => object["spec"])

@@ -154,7 +154,7 @@ async function startKafkajs({ onEnd }: Context, bootstrap: string): Promise<Read
   const values: Array<string> = []
   onEnd(async () => await consumer.disconnect())
   await consumer.subscribe({ topics: [topic], fromBeginning: true })
-  // Without a threshold, kafkajs passes a control record, but commits its offset only together with a later record.
+  // Without a threshold, kafkajs commits the offset of a control record only together with a later record.
   await consumer.run({
     autoCommitThreshold: 1,
     eachMessage: async ({ message }) => void values.push(String(message.value))

@@ -33,7 +33,7 @@ export interface DistantRegions {
   readonly agents: Readonly<Record<RegionName, Agent>>
   readonly bootstrap: Readonly<Record<RegionName, string>>
   readonly guestAddress: (guest: { readonly at: RegionName; readonly of: RegionName }) => string
-  /** Waits until the agents have measured that the order of the distances differs from the topology's order. */
+  /** Waits until the agents have measured the distances, whose order differs from the topology's order. */
   readonly distancesMeasured: () => Promise<void>
   /** Wraps a command so that it runs in the network namespace of the region's clients. */
   readonly atClientsOf: (region: RegionName, command: Command) => Command

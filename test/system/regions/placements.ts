@@ -137,8 +137,8 @@ async function writeKeys({ bootstrapOfAll: bootstrap }: Cluster): Promise<void> 
 
 async function loseForAWhile(cluster: Cluster, streams: readonly Stream[], region: number): Promise<void> {
   const restore = await cluster.takeRegionDown(region)
-  // An async retry waits for the region if only that region has the original. `loseForGood` shows that new writes
-  // continue.
+  // The async stream is omitted, because a retry waits for the region if only that region has the original batch.
+  // `loseForGood` shows that new writes continue.
   const others = streams.filter(({ topic, pinnedTo }) => pinnedTo !== region && topic !== "async")
   const { acknowledged } = streams.find(({ pinnedTo }) => pinnedTo === region)!.producer
   await flowing(others)
@@ -161,7 +161,7 @@ async function untilRewritten(cluster: Cluster, streams: readonly Stream[]): Pro
   }
 }
 
-/** The searches that must succeed show that the markers are stored as plain text. */
+/** Checks that pinned records are only in their region. The expected matches prove that markers are searchable. */
 function checkResidency({ dir }: Cluster, streams: readonly Stream[]): void {
   const database = Buffer.concat(["metadata.db", "metadata.db-wal"].map((file) => readFileSync(join(dir, file))))
   assert(

@@ -64,7 +64,7 @@ const endDeadlineMs = 60_000
 const homeDeadlineMs = 60_000
 const sampleMs = 1_000
 const samplesAtHome = 2
-/** The share of its bytes that a client must get from home. A group may keep a coordinator in another region. */
+/** The share of its bytes that a client must get from the home region. Its coordinator may stay elsewhere. */
 const homeShareMin = 0.5
 
 const everyClient: readonly Plan[] = [

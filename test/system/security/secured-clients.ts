@@ -1,5 +1,5 @@
 /**
- * Java, librdkafka, franz-go, kafkajs and @platformatic/kafka against three secured regions.
+ * Runs Java, librdkafka, franz-go, kafkajs and @platformatic/kafka against three secured regions.
  *
  * Each application knows the address of one region, and has only the permissions that it needs to produce and to
  * consume in a group. It runs continuously. Whatever happens to the cluster, it must see no error, and must read the
@@ -42,7 +42,7 @@ const PREFIX = "shop"
 const needs = ["kafka", "newest-confluent-kafka", "franz-go", "meridian"] as const
 const stepDeadlineMs = 120_000
 const sessionMs = 10_000
-/** At five records a second, this many take longer than one SASL session. */
+/** At five records a second, writing this many takes longer than one SASL session. */
 const recordsOfSession = 55
 const recordsEnough = 10
 

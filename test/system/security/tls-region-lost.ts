@@ -1,4 +1,4 @@
-/** A playground with only mutual TLS. A consumer bootstraps from one region, and must continue when it is killed. */
+/** On a playground with only mutual TLS, a consumer must continue when its only bootstrap region is killed. */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"

@@ -63,7 +63,7 @@ const count = Effect.fnUntraced(function* (config: string) {
   return { segments: keys.size, buckets }
 })
 
-/** Returns the keys of all segments ever committed. Nothing has been deleted yet, and so short a log is not trimmed. */
+/** Returns the keys of all segments ever committed. The test's log is too short to have been trimmed. */
 const committedKeys = Effect.fnUntraced(function* (store: MetadataStore["Service"]) {
   const keys = new Set<string>()
   const { seq: last } = yield* store.tail(0)

@@ -1,7 +1,7 @@
 /**
  * Spark reads a snapshot through a read-only agent group, while plain and transactional producers of both transaction
- * protocols continue. It reads the snapshot again after retention and compaction have been at work, and must get the
- * same records, and only whole transactions.
+ * protocols continue. It reads the snapshot again after retention and compaction have run, and must get the same
+ * records, and only whole transactions.
  *
  * Each of the snapshot's two topics has a twin that gets the same records and configs, but is in no snapshot. The twins
  * show that retention and compaction would have removed the records.
@@ -24,7 +24,7 @@ import { type Context, type SystemTest } from "../system-test.ts"
 import { startAgentProcess } from "../../support/agent-process.ts"
 
 const deadlineMs = 120_000
-/** Kafka's number for topics among the resources that have configs. */
+/** Kafka's config resource type for topics. */
 const TOPIC_RESOURCE = 2
 const TOPICS = ["orders", "orders-twin", "balances", "balances-twin"]
 const WRITERS = { "protocol-1": javaVersionOldest, "protocol-2": javaVersionNewest }

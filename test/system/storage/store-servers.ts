@@ -81,7 +81,7 @@ export async function startAzure(context: Context, name: string): Promise<Pick<S
   }
 }
 
-/** A directory bucket in this zone. */
+/** Starts a server with a directory bucket in this zone. */
 export async function startExpress(context: Context, zoneId: string, region: string): Promise<StoreServer> {
   const folder = join(context.dir, zoneId)
   mkdirSync(folder)

@@ -13,7 +13,7 @@ export const REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 export const DATABASE_PORT = 5432
 export const DATABASE_URL = `postgres://${POSTGRES_USER}@${HERE}:${DATABASE_PORT}/postgres`
 
-/** An apply mostly waits, because the provider polls as it would on real AWS. */
+/** An apply mostly waits for the provider's polls, as on real AWS, so high parallelism shortens it. */
 const parallelism = "-parallelism=50"
 const ownDatabase: Readonly<Record<string, string>> = {
   existing_database_url: DATABASE_URL,

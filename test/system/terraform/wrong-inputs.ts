@@ -63,7 +63,7 @@ const accepted: readonly object[] = [
   }
 ]
 
-/** Inputs that are accepted, with all of their warnings. */
+/** Inputs that are accepted, each with all the warnings that it must cause. */
 const warned: ReadonlyArray<readonly [readonly string[], object]> = [
   [["need 6 ports, but ECS allows 5", "turns ACLs off on all listeners"], { login_methods: ["scram", "plaintext"] }],
   [["No client can administer this cluster", "would then reject every OAuth token"], { ...mtls, settings: jwks }]

@@ -80,7 +80,7 @@ export const upgradeUnderLoad: SystemTest = {
     await requireRolesActive(sequencing, background)
     await upgrade.requireProgress("with roles, at format level 4", [background])
 
-    // The old version must continue from everything that a cluster without old agents has written.
+    // The old version must be able to continue from whatever a fully upgraded cluster has written.
     await upgrade.step(sequencing, { version: "released" })
     await requireRolesWaiting(serving, background)
     assert.doesNotMatch(cluster.log(), /eventName=log\.format_raised/)
@@ -128,10 +128,7 @@ class Upgrade {
     await this.requireProgress(`${agent.name} runs the ${how.version} version`)
   }
 
-  /**
-   * Waits until the producers have made progress, and until each kind of background work has done so on one of
-   * `leaders`.
-   */
+  /** Waits until the producers have made progress, and each kind of background work has too on one of `leaders`. */
   async requireProgress(phase: string, leaders = this.#cluster.agents): Promise<void> {
     const before = await Promise.all(leaders.map(readMetrics))
     await this.#overwriteKeys()
@@ -250,7 +247,7 @@ async function fetchNewest(agent: VersionedAgent, streams: readonly Stream[]): P
   for (const { partitions } of responses) assert.equal(errorName(partitions[0]!.errorCode), "NONE", agent.name)
 }
 
-/** While an old agent is a member, an agent without the role `serve` is a broker like any other. */
+/** Checks that an agent without the role `serve` is still listed as a broker while an old agent is a member. */
 async function requireRolesWaiting(upgraded: VersionedAgent, background: VersionedAgent): Promise<void> {
   await untilStatus(upgraded, "roles are waiting", ({ roles }) => roles?.state === "waiting")
   await until(`clients see ${background.name}`, async () => await isListed(upgraded, background))

@@ -138,7 +138,7 @@ interface Members {
   readonly requireSteady: () => void
 }
 
-/** A stable group of each protocol, with a member for each region. */
+/** Creates a stable group of each protocol, with a member in each region. */
 async function joinGroups(context: Context, cluster: VersionCluster, topic: string): Promise<Members> {
   const { bootstrap, bootstrapOfAll } = cluster
   const classic = bootstrap.map(

@@ -46,9 +46,7 @@ export const lostThreads: SystemTest = {
   }
 }
 
-/**
- * Returns the threads that were lost. A thread that gets the work after a fault shows that the lost one was replaced.
- */
+/** Injects every fault into this work, checks that each lost thread is replaced, and returns the lost threads. */
 async function injectAll(faults: ThreadFaults, work: Work): Promise<string[]> {
   const lost: string[] = []
   for (const fault of ALL_FAULTS) lost.push(await faults.inject(work, fault))

@@ -38,7 +38,7 @@ function changeLimits() {
 function reportLostThreads() {
   const terminate = Reflect.get(Worker.prototype, "terminate")
   const names = new WeakMap()
-  // A worker forgets its id when it exits.
+  // Record each worker's id now, because it is no longer available after the worker exits.
   process.on("worker", (worker) => names.set(worker, `${process.pid}.${worker.threadId}`))
   Worker.prototype.terminate = function () {
     writeFileSync(join(dir, `lost.${names.get(this)}`), "")
@@ -57,8 +57,8 @@ function collectOnSignal() {
 }
 
 /**
- * The first messages of a connection are spared, so that faults hit records instead of the handshakes of clients that
- * reconnect.
+ * The first messages of a connection get no faults, so that faults hit records instead of the handshakes of clients
+ * that reconnect.
  */
 const SETUP_MESSAGES = 12
 
@@ -71,8 +71,8 @@ const FAULTS = {
     throw new Error("injected fault")
   },
   hang: () => sleep(Infinity),
-  // A thread cannot be terminated in a system call. The call later writes garbage to the buffer that the work was to
-  // fill.
+  // Blocks in a system call, in which a thread cannot be terminated. The call later writes garbage to the buffer that
+  // the work was meant to fill.
   block: (id, body) => {
     const target = body?.target ?? body?.request?.into ?? Buffer.alloc(1)
     readSync(openSync(join(dir, `fifo.${id}`), "r"), target)
@@ -112,7 +112,7 @@ function claim(file, moment) {
     symlinkSync(`${process.pid}.${threadId}`, join(dir, `hit.${fault.id}`))
     return fault
   } catch (error) {
-    // Another thread was faster.
+    // Another thread has claimed the fault first.
     if (error.code === "ENOENT" || error.code === "EEXIST") return undefined
     throw error
   }

@@ -36,7 +36,7 @@ export class RotatingClient {
     }
   }
 
-  /** The next request goes to the next address. */
+  /** Makes the next request go to the next address. */
   elsewhere(): void {
     this.close()
     this.#attempts++

@@ -11,7 +11,7 @@ import { RotatingClient, lookAgain } from "./rotating-client.ts"
 const pauseMs = 250
 
 export interface SteadyConsumerOptions {
-  /** `host:port`, one or more. */
+  /** One or more `host:port` addresses. */
   readonly bootstrap: string
   readonly groupId: string
   readonly memberId: string

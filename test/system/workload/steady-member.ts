@@ -17,7 +17,7 @@ const pauseMs = 250
 const joinDeadlineMs = 60_000
 
 export interface SteadyMemberOptions {
-  /** `host:port`, one or more. */
+  /** One or more `host:port` addresses. */
   readonly bootstrap: string
   readonly groupId: string
   readonly topic: string

@@ -15,7 +15,7 @@ export const HOLDS_UNTIL_DURABLE = 3
 export const IN_FLIGHT_MAX = 64
 export const UNORDERED_MAX = 3
 
-/** Small requests, which include all those of the default size, get a quarter of `budgetBytes`. */
+/** Small requests, including all of the default size, get a quarter of `budgetBytes`. */
 export const setUp = (budgetBytes = 1_000_000, frameBytesMax = 1_000) => {
   const transport = new MemoryTransport()
   const budget = new RequestBudget(budgetBytes)

@@ -97,7 +97,7 @@ export const oldestTrimmable = (store: Store) =>
 
 let nonces = 5_000_000
 
-/** Decides the commands as one entry, and appends and applies it. */
+/** Decides the commands as one entry, then appends and applies that entry. */
 export const appendDecided = Effect.fnUntraced(function* (
   store: Store,
   logState: MutableLogState,

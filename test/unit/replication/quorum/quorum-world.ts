@@ -115,7 +115,7 @@ export const peersOf = (self: AgentRecord, members: ReadonlyArray<AgentRecord> =
 
 let lastSegment = 0
 
-/** A fresh address, created now. */
+/** Returns a new segment address with the current time. */
 export const makeAddress = Effect.map(Clock.currentTimeMillis, (createdAtMs): SegmentAddress => {
   lastSegment++
   return { segmentId: lastSegment.toString(16).padStart(32, "0"), createdAtMs, bucketSet: QUORUM_SET }

@@ -1,6 +1,6 @@
 /**
- * A restored database and buckets in memory. A test puts the segments that the lost log had, and runs the real recovery
- * on them.
+ * A restored database and buckets in memory. A test writes the segments of the lost log, and runs the real recovery on
+ * them.
  */
 import { Effect, Logger, Result } from "effect"
 import * as Entropy from "#backends/entropy.ts"
@@ -31,9 +31,9 @@ export type BatchOptions = Partial<NewBatch> & { readonly topicId?: string; read
 
 interface RecoverOptions extends Partial<RecoverFlags> {
   readonly unavailable?: ReadonlyArray<string>
-  /** The buckets that the topology file lacks. */
+  /** The buckets that are missing from the topology file. */
   readonly removed?: ReadonlyArray<string>
-  /** The sets that the topology file declares beside `quorum`. */
+  /** The bucket sets that the topology file declares in addition to `quorum`. */
   readonly otherSets?: ReadonlyArray<TopologyBucketSet>
   readonly freeDelayMs?: number
   readonly heapBytes?: number
@@ -113,7 +113,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
   const open = Effect.provide(openLog(store), Logger.layer([]))
   const state = Effect.map(open, ({ tail }) => tail.state)
 
-  /** Returns all that the command prints, including the reason for a failure. */
+  /** Runs the recovery, and returns its whole output, including the reason for a failure. */
   const recover = Effect.fnUntraced(function* ({
     unavailable = [],
     removed = [],

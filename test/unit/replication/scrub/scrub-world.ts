@@ -98,7 +98,7 @@ export class ScrubLog {
     return lists === "with-lists" ? Effect.andThen(write, said) : said
   }
 
-  /** Gives up the segments of the region's local set that were created up to this time. */
+  /** Abandons the segments of the region's local bucket set that were created up to `localThroughMs`. */
   abandonLocal(region: string, localThroughMs: number): Laying<void> {
     const abandonment = {
       region,

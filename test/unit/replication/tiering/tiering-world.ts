@@ -37,7 +37,7 @@ export const SET: TopologyBucketSet = {
 
 export interface Bench {
   readonly world: World
-  /** No further segment that was created up to this time can be committed, according to the log state. */
+  /** The log state accepts no further commits of segments that were created up to this time. */
   throughMs: number
   /** The segments that the log state's resident runs refer to. */
   resident: Array<ListedSegment & { readonly bucketSet: string }>
@@ -172,7 +172,7 @@ export const pass = Effect.fnUntraced(function* (ms: number, steps = Math.max(10
   for (let passedMs = 0; passedMs < ms; passedMs += stepMs) yield* TestClock.adjust(Math.min(stepMs, ms - passedMs))
 })
 
-/** Makes the log state report that no further segment created up to now can be committed. */
+/** Makes the log state report that it accepts no further commits of segments created up to now. */
 export const confirmNow = Effect.fnUntraced(function* (bench: Bench) {
   bench.throughMs = (yield* Clock.currentTimeMillis) + PERIOD_MS
 })

@@ -177,7 +177,7 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
   const [source, mirror] = [new FakeSource(), new MirrorLog()]
   const { state } = mirror
   const database = { isDown: false }
-  /** A test sets `offsetMs` to move the wall clock alone. */
+  /** A test sets `offsetMs` to move the wall clock without the monotonic clock. */
   const wallClock = { offsetMs: 0 }
   const lease = new Lease({
     monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
@@ -225,7 +225,7 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
     })
     for (const { batch } of batches) bufferPool.release(batch)
   }
-  /** Lets everything run that can run without time passing. */
+  /** Runs all fibers that are ready, without advancing the clock. */
   const runReady = Effect.gen(function* () {
     for (let turn = 0; turn < 20; turn++) {
       yield* Effect.yieldNow

@@ -1,6 +1,6 @@
 /**
- * A mirror whose topic "orders" is promoted and fed back. The log state, the sequencer's rules and the pages are real.
- * The test plays the reverse feed, the clients and the source.
+ * A mirror whose topic "orders" is promoted and has a reverse feed. The log state, the sequencer's rules and the pages
+ * are real. The test plays the reverse feed, the clients and the source.
  */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
@@ -180,9 +180,7 @@ export class World {
     return feedProgressOf(this.state, this.partition)!
   }
 
-  /**
-   * Stores that the feed has passed these points, the last of which is its position. Returns whether that was stored.
-   */
+  /** Records that the feed has passed these offset pairs and is at the last one. Returns whether the log stored it. */
   feed(points: ReadonlyArray<readonly [number, number]>, more: Partial<FeedProgress> = {}): boolean {
     const jumps = points.map(([offset, sourceOffset]) => ({ offset, sourceOffset }))
     const missing = jumps.at(-1)!.offset - this.partition.highWatermark
