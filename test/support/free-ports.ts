@@ -18,7 +18,7 @@ export const PORTS_PER_RANGE = 320
 const FIRST = 11_000
 const RANGES = 65
 
-/** Starting from the pid avoids the range of a process that has just exited, whose agents may still be running. */
+/** The search starts at the pid, to avoid the range of a just-exited process whose agents may still be running. */
 let nextRange = process.pid
 
 /** Claims a different range at each call. */

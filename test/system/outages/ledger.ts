@@ -15,7 +15,7 @@ export type Outcome = "acknowledged" | "aborted" | "unknown"
 
 export interface Ledger {
   readonly guarantee: "at least once" | "idempotent" | "transactional"
-  /** The outcome of each number. */
+  /** The outcome of each write, indexed by the number that was written. */
   readonly outcomes: Outcome[]
   /** For each finished transaction, whether the group had the transaction's offset afterwards. */
   readonly hasOffset: Map<number, boolean>

@@ -24,7 +24,7 @@ export interface StoreCluster extends ClientCluster {
   readonly config: string
   /** The environment variables with the credentials that commands need for the buckets. */
   readonly env: Readonly<Record<string, string>>
-  /** One agent for each place, in the same order. Each runs in the region and zone of its bucket. */
+  /** One agent for each entry of `places`, in the same order. Each runs in the region and zone of its bucket. */
   readonly agents: readonly Agent[]
   /** Counts the rows of the `missing_copies` table, which list the copies that are still to be made. */
   readonly missingCopies: () => number

@@ -116,7 +116,7 @@ describe("the pause after a refusal", () => {
   const pausesOf = (timesMs: ReadonlyArray<number>): ReadonlyArray<number> =>
     timesMs.slice(1).map((timeMs, index) => timeMs - timesMs[index]!)
 
-  it.effect("stays short while a sequencer with a full queue decides one command of each stream", () =>
+  it.effect("stays short if a sequencer with a full queue still decides one command per attempt", () =>
     Effect.gen(function* () {
       const { submit, openedAtMs } = yield* startSubmitter((_, command) => (command === 0 ? DECIDED : QUEUE_FULL))
       yield* inTime(

@@ -170,7 +170,7 @@ describe("a database that rejects the appends of all agents", () => {
     })
   )
 
-  it.effect("causes takeovers at a falling rate if it still accepts the entries that start an epoch", () =>
+  it.effect("causes fewer and fewer takeovers if it makes an exception for entries that start an epoch", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld

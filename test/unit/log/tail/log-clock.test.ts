@@ -32,7 +32,7 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("LogClock", () => {
-  it.effect("measures ages at once without a warm-up, and still ignores a jump ahead", () =>
+  it.effect("has a steady time at once if its warm-up is disabled, and still ignores a forward jump", () =>
     Effect.gen(function* () {
       const { database, state } = yield* setUp
       const store = { ...(yield* MemoryStore.make), now: Effect.sync(() => database.nowMs) }

@@ -69,7 +69,7 @@ describe("retention with 100,000 partitions over a distant database", () => {
     size: { "retention.ms": "-1", "retention.bytes": String((PAGES - PAGES_EXPIRED) * 100) }
   }
   for (const [limit, configs] of Object.entries(cases)) {
-    it.effect(`applies a limit on ${limit} within a third of its interval`, () =>
+    it.effect(`enforces a limit on ${limit} within a third of the check interval`, () =>
       Effect.gen(function* () {
         const partitions = PARTITIONS * SAMPLE
         const store = yield* memoryStore

@@ -149,7 +149,7 @@ describe("a carry-over", () => {
     }
   )
 
-  it("lets the feed resume, and makes no group skip a record in either direction", async () => {
+  it("lets the feed resume, and no group skips a record when it moves to either cluster", async () => {
     const world = stoppedFeed()
     world.commit(10)
     assert.deepEqual([await world.feedOffsets(), world.source.committed?.offset], ["waiting", 10])
