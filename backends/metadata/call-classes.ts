@@ -2,7 +2,7 @@
  * Assigns each call to the metadata store to a class, so that one kind of work cannot queue behind another [pure].
  *
  * With PostgreSQL, each class has its own connection pool (postgres/connection-pool.ts). SQLite has only one
- * connection, and limits the calls of the bulk classes instead (sqlite/bulk-turns.ts).
+ * connection, and limits the calls of the bulk classes instead (sqlite/store.ts).
  */
 import { type ReadPurpose } from "#core/ports/metadata-store.ts"
 import { type Operation } from "./store-calls.ts"

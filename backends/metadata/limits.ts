@@ -26,7 +26,7 @@ export const metadataStoreLimits = {
   sqliteDeletePauseMs: 2,
   /**
    * The duration that a statement on the index pages of many partitions should have, and the lowest number of
-   * partitions that such a statement may be limited to (postgres/range-pace.ts).
+   * partitions that such a statement may be limited to (postgres/bulk-pages.ts).
    */
   postgresBulkStatementMs: 1_000,
   postgresRangesMin: 16,

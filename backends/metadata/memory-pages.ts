@@ -14,8 +14,7 @@ import {
   type IndexPageRange,
   type PartitionOffset
 } from "#core/ports/metadata-store.ts"
-import { BEFORE_FIRST_PAGE } from "./page-cursor.ts"
-import { collectPages, deleteInOrder } from "./page-ranges.ts"
+import { BEFORE_FIRST_PAGE, collectPages, deleteInOrder } from "./page-ranges.ts"
 
 type PageKey = Pick<IndexPage, "topicId" | "partition">
 

@@ -10,9 +10,8 @@ import type { AcceptedTransport, TlsIdentity } from "#core/ports/network.ts"
 import type { ChannelHandler, ServedChannel, ThreadService } from "../threads/serve.ts"
 import { reopen, SinkReads } from "./accepted-socket.ts"
 import type { ConnectionRequest, FromConnection, ToConnection } from "./connection-messages.ts"
-import { HandshakeTurns } from "./handshake-turns.ts"
+import { HandshakeTurns, makeHandshake } from "./tls-server.ts"
 import { ReadAhead, type ReadAheadOptions } from "./read-ahead.ts"
-import { makeHandshake } from "./tls-server.ts"
 
 export const makeConnectionService = (): ThreadService<ConnectionRequest, ToConnection, FromConnection> => {
   const turns = new HandshakeTurns()

@@ -5,11 +5,10 @@ import { type AcceptedTransport, type ListenError, Network, type ServerTls } fro
 import type { ThreadPool } from "../threads/thread-pool.ts"
 import { Threads } from "../threads/threads.ts"
 import { makeAcceptedTransport, reopen, SinkReads } from "./accepted-socket.ts"
-import { HandshakeTurns } from "./handshake-turns.ts"
+import { HandshakeTurns, makeHandshake } from "./tls-server.ts"
 import { networkLimits } from "./limits.ts"
 import { listenErrorOf } from "./listen-error.ts"
 import { withThreadHandshake } from "./thread-transport.ts"
-import { makeHandshake } from "./tls-server.ts"
 
 /** Returns the transport for a new connection, or undefined if the connection must be dropped. */
 const accept = (

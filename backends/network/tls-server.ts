@@ -12,8 +12,8 @@ import type { Handshake, ServerTls, TlsIdentity, TlsSession } from "#core/ports/
 import { certificateNames } from "#core/security/certificate-names.ts"
 import { distinguishedName, subjectOf } from "#core/security/distinguished-name.ts"
 import { makeAcceptedTransport, readInPlace, SinkReads } from "./accepted-socket.ts"
-import type { HandshakeTurns } from "./handshake-turns.ts"
 import { makeTlsTransport } from "./tls-writes.ts"
+import { networkLimits } from "./limits.ts"
 
 /**
  * Only ciphers with forward secrecy and authenticated encryption are allowed. AES-128 comes first, because it is the
@@ -148,4 +148,30 @@ const handshakeProblem = (code = "closed"): string => {
     return `the client aborted the handshake (${code}): check that it trusts this agent's CA, and that the certificate matches the host name`
   }
   return `the client sent invalid TLS data (${code})`
+}
+
+/**
+ * Spreads TLS handshakes over iterations of the event loop.
+ *
+ * Each handshake costs a key exchange and a signature, on the thread that serves all clients. The agent therefore
+ * normally runs one handshake per iteration, and serves its other clients in between. If the iterations are already
+ * slow, the agent runs several handshakes in each iteration, because new clients would otherwise time out.
+ */
+export class HandshakeTurns {
+  /** The handshakes that are waiting to run. The owner of the listener limits their rate and number. */
+  readonly #waiting: Array<() => void> = []
+
+  add(handshake: () => void): void {
+    if (this.#waiting.push(handshake) === 1) this.#awaitTurn()
+  }
+
+  #awaitTurn(): void {
+    const sinceMs = performance.now()
+    setImmediate(() => {
+      const due = Math.ceil((performance.now() - sinceMs) / networkLimits.handshakeEachMs)
+      const handshakes = this.#waiting.splice(0, Math.min(due, networkLimits.handshakesInTurnMax))
+      if (this.#waiting.length > 0) this.#awaitTurn()
+      for (const handshake of handshakes) handshake()
+    })
+  }
 }

@@ -5,8 +5,13 @@
  * success nor an error, because its outcome is unknown.
  */
 import { Effect, Exit } from "effect"
-import { type ObjectStoreCounters, type OperationCounters } from "#core/ports/object-store-counters.ts"
-import { type ObjectStore, type ObjectStoreError, ObjectStoreReason } from "#core/ports/object-store.ts"
+import {
+  type ObjectStore,
+  type ObjectStoreCounters,
+  type ObjectStoreError,
+  ObjectStoreReason,
+  type OperationCounters
+} from "#core/ports/object-store.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 
 interface InstrumentedObjectStore {

@@ -19,8 +19,9 @@
  * All routes except /status respond from memory, so probes are fast even while the database or a bucket hangs.
  * bin/limits.ts limits connections, header sizes and request times. The server never reads a request body.
  */
-import { type IncomingMessage, type RequestListener, type Server, type ServerResponse, createServer } from "node:http"
-import { type AddressInfo } from "node:net"
+import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
+import { type AddressInfo, type Socket } from "node:net"
+import { hash, timingSafeEqual } from "node:crypto"
 import { Cause, Effect, FiberSet, type Scope } from "effect"
 import { listenErrorOf } from "#backends/network/listen-error.ts"
 import { type ListenError } from "#core/ports/network.ts"
@@ -28,8 +29,6 @@ import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { programLimits } from "../limits.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { statusPage } from "../status/status-page.ts"
-import { limitConnections } from "./http-connections.ts"
-import { CHALLENGES, hasToken } from "./http-token.ts"
 
 interface HttpOptions {
   readonly host: string
@@ -178,4 +177,58 @@ const NO_KEEP_ALIVE = { connection: "close" }
 const sendJson = (response: ServerResponse, status: number, body: unknown, headers = {}): void => {
   response.writeHead(status, { "content-type": "application/json", "cache-control": "no-store", ...headers })
   response.end(`${escapeInvisible(JSON.stringify(body))}\n`)
+}
+
+/**
+ * Limits the number of connections to the HTTP port. At the limit, the server closes an old connection for each new
+ * one. If it refused new connections instead, anybody could block the health probes by opening connections that send
+ * nothing.
+ *
+ * A connection is busy from the end of a request's headers to the end of the response, and idle otherwise. The server
+ * closes the oldest idle connection, or the oldest busy one if more connections are busy than idle. So a flood of idle
+ * connections does not interrupt a slow metrics scrape. And clients that never read their responses do not displace a
+ * probe that has just connected.
+ */
+const limitConnections = (server: Server, connectionsMax: number): void => {
+  // Both sets keep the order of insertion.
+  const idle = new Set<Socket>()
+  const busy = new Set<Socket>()
+  const forget = (socket: Socket): boolean => idle.delete(socket) || busy.delete(socket)
+  const move = (socket: Socket, to: Set<Socket>): void => {
+    if (forget(socket)) to.add(socket)
+  }
+  server.on("connection", (socket) => {
+    if (idle.size + busy.size >= connectionsMax) {
+      const oldest = (idle.size >= busy.size ? idle : busy).values().next().value!
+      forget(oldest)
+      oldest.destroy()
+    }
+    idle.add(socket)
+    socket.once("close", () => forget(socket))
+  })
+  server.prependListener("request", ({ socket }, response) => {
+    move(socket, busy)
+    response.once("close", () => move(socket, idle))
+  })
+}
+
+const CHALLENGES = ['Basic realm="Meridian"', 'Bearer realm="Meridian"']
+
+/**
+ * Checks the token of an HTTP request. The token may be sent as a bearer token, or as the Basic password with
+ * any user name, so that a browser can prompt for it.
+ * `authorization` is the value of the Authorization header.
+ */
+const hasToken = (authorization: string | undefined, tokens: ReadonlyArray<string>): boolean => {
+  const [, scheme, value] = /^(bearer|basic) +(\S+)$/i.exec(authorization ?? "") ?? []
+  if (scheme === undefined || value === undefined) return false
+  const given =
+    scheme.toLowerCase() === "bearer"
+      ? value
+      : Buffer.from(value, "base64")
+          .toString()
+          .replace(/^[^:]*:/, "")
+  // Hashes are compared instead of the tokens themselves. All hashes have the same length, so the timing does not
+  // reveal the token's length.
+  return tokens.some((token) => timingSafeEqual(hash("sha256", given, "buffer"), hash("sha256", token, "buffer")))
 }

@@ -21,9 +21,8 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
 import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
-import { ignoredAcls, openHttpPort } from "#regions/topology/security-warnings.ts"
+import { ignoredAcls, openHttpPort, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
-import { topologyWarnings } from "#regions/topology/warnings.ts"
 import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
 import { openBuckets } from "../stores/buckets.ts"
@@ -35,7 +34,6 @@ import { type CertificateWatch, watchListenerCertificate } from "../security/cer
 import * as Composition from "./composition.ts"
 import { type Credentials, watchCredentials } from "../security/credentials-watch.ts"
 import { DatabaseSpace } from "#regions/status/database-space.ts"
-import { type EndDeadline } from "./end-deadline.ts"
 import { type HttpState } from "./http-state.ts"
 import { instrument } from "./instrumented-metadata.ts"
 import { logLifecycle } from "./lifecycle-log.ts"
@@ -56,6 +54,9 @@ import * as Telemetry from "./telemetry.ts"
 import { configureBufferPool, observeBufferPool, observeThreads, threadsLayer } from "./threads.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type AgentGroupTooEarly } from "#regions/agent-group-join.ts"
+import { programLimits } from "../limits.ts"
+import { writeErrorLine } from "../process/error-line.ts"
+import { endProcess } from "../process/process-end.ts"
 
 /** The parts of the process that survive a restart of the agent. */
 export interface AgentProcess {
@@ -241,5 +242,33 @@ const explain = (
       return explainMetadata(error)
     case "CommitLogError":
       return failed(`the commit log cannot be read: ${causeText(error.cause)}`)
+  }
+}
+
+/**
+ * Exits the process if the agent does not stop in time, whatever hangs. The supervisor can then restart it without
+ * having to kill it.
+ */
+export class EndDeadline {
+  readonly #http: HttpState
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(http: HttpState) {
+    this.#http = http
+  }
+
+  /** Starts the timer that exits the process, unless `clear` is called first. */
+  readonly begin: Effect.Effect<void> = Effect.sync(() => {
+    this.#http.waiting("the agent is stopping")
+    const end = (): void => {
+      writeErrorLine("the agent did not stop in time and exits now", "agent.stop_timed_out")
+      endProcess(1)
+    }
+    this.#timer = setTimeout(end, programLimits.agentEndMs).unref()
+  })
+
+  /** Cancels the timer, because the agent has stopped and the process continues. */
+  clear(): void {
+    clearTimeout(this.#timer)
   }
 }

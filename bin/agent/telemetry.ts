@@ -1,6 +1,6 @@
 /**
- * The OpenTelemetry SDK of one agent: a MeterProvider with the Prometheus exporter, and the metrics of the process. The
- * exporter opens no port, because http-server.ts serves /metrics.
+ * The OpenTelemetry SDK of one agent: a MeterProvider with the Prometheus exporter, the metrics of the process, and
+ * tracing. The exporter opens no port, because http-server.ts serves /metrics.
  *
  * Only bin imports the SDK. All other code uses core/telemetry/metrics.ts. The standard variables
  * OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME can add resource attributes.
@@ -12,16 +12,26 @@ import { PrometheusExporter } from "@opentelemetry/exporter-prometheus"
 import {
   defaultResource,
   detectResources,
+  emptyResource,
   envDetector,
   type Resource,
   resourceFromAttributes
 } from "@opentelemetry/resources"
-import { MeterProvider } from "@opentelemetry/sdk-metrics"
+import {
+  AggregationTemporality,
+  DataPointType,
+  MeterProvider,
+  type MetricData,
+  type MetricProducer
+} from "@opentelemetry/sdk-metrics"
 import { Effect, type Scope } from "effect"
+import { ValueType } from "@opentelemetry/api"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { Series } from "#core/telemetry/series.ts"
-import { producerOf } from "./series-producer.ts"
+import { Series, type SeriesRead } from "#core/telemetry/metrics/metric-spec.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { traceSettingsOf } from "./trace-settings.ts"
 
 export interface AgentIdentity {
   readonly agent: string
@@ -147,4 +157,60 @@ export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> =
   yield* metrics.observe("eventLoopDelaySeconds", () =>
     read().map(({ statistic, ms }) => ({ value: ms / 1_000, attributes: { statistic } }))
   )
+})
+
+/**
+ * Converts metrics whose series can appear and disappear (`Series`) into the form that OpenTelemetry's
+ * readers accept.
+ */
+export const producerOf = (series: Series): MetricProducer => {
+  const startedAtMs = Date.now()
+  return {
+    collect: () => {
+      const times = { startTime: timeOf(startedAtMs), endTime: timeOf(Date.now()) }
+      const metrics = series.collect().map((read) => metricData(read, times))
+      const scopeMetrics = [{ scope: { name: "meridian" }, metrics }]
+      return Promise.resolve({ resourceMetrics: { resource: emptyResource(), scopeMetrics }, errors: [] })
+    }
+  }
+}
+
+type Time = [seconds: number, nanoseconds: number]
+
+const timeOf = (ms: number): Time => [Math.floor(ms / 1_000), (ms % 1_000) * 1e6]
+
+const metricData = (
+  { spec, observations }: SeriesRead,
+  times: { readonly startTime: Time; readonly endTime: Time }
+): MetricData => {
+  const { name, unit, doc, kind } = spec
+  const common = {
+    descriptor: { name, unit, description: doc, valueType: ValueType.DOUBLE },
+    aggregationTemporality: AggregationTemporality.CUMULATIVE,
+    dataPoints: observations.map(({ value, attributes = {} }) => ({ ...times, value, attributes }))
+  }
+  return kind === "counter"
+    ? { ...common, dataPointType: DataPointType.SUM, isMonotonic: true }
+    : { ...common, dataPointType: DataPointType.GAUGE }
+}
+
+/**
+ * Enables tracing if the environment names a collector. Otherwise the export code is not even loaded.
+ *
+ * An invalid `OTEL_…` variable disables tracing but does not stop the agent, because platforms set the same variables
+ * for all programs.
+ */
+export const openTracing = Effect.fnUntraced(function* (
+  identity: AgentIdentity,
+  environment: NodeJS.ProcessEnv = process.env
+): Effect.fn.Return<Tracing, never, Scope.Scope> {
+  const settings = traceSettingsOf(environment)
+  if (settings === undefined) return noTracing
+  if (typeof settings === "string") {
+    yield* logEvent("tracing.misconfigured", { why: settings })
+    return noTracing
+  }
+  const { exportTraces } = yield* Effect.promise(() => import("./trace-export.ts"))
+  yield* logEvent("tracing.enabled", { collector: new URL(settings.url).host, ratio: settings.ratio })
+  return yield* exportTraces(settings, resourceOf(identity).attributes)
 })

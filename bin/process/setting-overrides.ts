@@ -1,8 +1,7 @@
 /** Reads the settings of this process: its environment and flags, which override the topology, and its resources. */
 import { availableParallelism, totalmem } from "node:os"
 import { Effect } from "effect"
-import { memoryOfProcess } from "#core/config/memory-budgets.ts"
-import { MEMORY_SETTINGS } from "#core/config/memory-settings.ts"
+import { MEMORY_SETTINGS, memoryOfProcess } from "#core/config/memory-budgets.ts"
 import { type Problem, problemText } from "#core/config/problem.ts"
 import { overridesOf, type SettingOverride } from "#core/config/setting-sources.ts"
 import { THREAD_SETTINGS, threadsOfCores } from "#core/config/thread-settings.ts"

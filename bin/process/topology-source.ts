@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { type CommandFailed, invalid } from "./command-failed.ts"
-import { readTextFile } from "./read-text-file.ts"
+import { readTextFile } from "./files.ts"
 
 export const TOPOLOGY_VARIABLE = "MERIDIAN_TOPOLOGY"
 

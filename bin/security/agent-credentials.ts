@@ -1,14 +1,16 @@
 /**
- * Validates the credentials that an agent presents to other agents and requires over HTTP, before the agent uses them.
+ * Reads and validates the credentials that an agent presents to other agents and requires over HTTP, before the agent
+ * uses them.
  */
 import { Effect } from "effect"
 import { certificateNames, hasMatchingName } from "#core/security/certificate-names.ts"
-import { type TopologySecurity } from "#regions/topology/security.ts"
+import { type SecretReference, type TopologySecurity } from "#regions/topology/security.ts"
 import { type CommandFailed, invalid } from "../process/command-failed.ts"
 import { type CheckedCertificate } from "./certificate-check.ts"
 import { loadCertificate } from "./certificate-files.ts"
 import { allowsUsage, CLIENT_AUTH, isSignedBy, SERVER_AUTH } from "./certificate-issuer.ts"
-import { readSecrets } from "./shared-secrets.ts"
+import { programLimits } from "../limits.ts"
+import { resolveText } from "../stores/resolve-text.ts"
 
 export const checkCredentials = Effect.fnUntraced(function* ({
   peers,
@@ -37,3 +39,23 @@ export const memberProblem = (checked: CheckedCertificate, patterns: ReadonlyArr
     ? undefined
     : `${files.certificate.name} is not signed by a CA in security.peers.tls.ca: add its CA there first, on all agents`
 }
+
+/**
+ * Reads a secret that all agents share. During a rotation there are several, separated by white space.
+ *
+ * Returns at least one secret.
+ */
+export const readSecrets = (reference: SecretReference): Effect.Effect<ReadonlyArray<string>, CommandFailed> =>
+  Effect.flatMap(Effect.mapError(resolveText(reference), invalid), (text) => {
+    const { sharedSecretLengthMin: lengthMin, sharedSecretsMax } = programLimits
+    const secrets = text.trim().split(/\s+/)
+    const where = `${reference.field}: ${reference.written}`
+    if (secrets.some((secret) => secret.length < lengthMin || !/^[!-~]+$/.test(secret))) {
+      return invalid(
+        `${where} must have secrets of at least ${lengthMin} ASCII characters without spaces, one per line: generate one with \`openssl rand -hex 32\``
+      )
+    }
+    return secrets.length > sharedSecretsMax
+      ? invalid(`${where} has ${secrets.length} secrets: keep at most ${sharedSecretsMax}`)
+      : Effect.succeed(secrets)
+  })

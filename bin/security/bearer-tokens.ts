@@ -6,13 +6,12 @@
  */
 import { Effect, type Scope } from "effect"
 import { listItems } from "#core/config/config-definition.ts"
-import { type SaslSettings } from "#core/config/sasl-settings.ts"
+import { SASL_SETTINGS, type SaslSettings } from "#core/config/security-settings.ts"
 import { type VerifyToken } from "#core/ports/token-verifier.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { type CommandFailed } from "../process/command-failed.ts"
-import { openKeySet } from "./key-set.ts"
+import { type CommandFailed, invalid } from "../process/command-failed.ts"
 
 export interface BearerTokens {
   readonly verify: VerifyToken
@@ -46,4 +45,22 @@ export const watchBearerTokens = Effect.fnUntraced(function* (
     }),
     observe: Effect.flatMap(Metrics, (metrics) => metrics.observe("jwksAge", () => [{ value: keySet.ageMs / 1_000 }]))
   }
+})
+
+/**
+ * Opens the identity provider's key set that the settings name. A file is read at once, but a provider is not queried
+ * yet.
+ *
+ * Fails if an agent could not start with these settings.
+ */
+export const openKeySet = Effect.fnUntraced(function* ({ saslMechanisms, jwksUrl }: SaslSettings) {
+  if (!saslMechanisms.includes("OAUTHBEARER")) return undefined
+  const { KeySet } = yield* Effect.promise(() => import("#backends/logins/key-set.ts"))
+  const url = new URL(jwksUrl)
+  const keySet = new KeySet(url, yield* Effect.abortSignal)
+  const problem = url.protocol === "file:" ? yield* Effect.promise(() => keySet.reload()) : undefined
+  if (problem === undefined) return keySet
+  return yield* invalid(
+    `settings.${SASL_SETTINGS.jwksUrl.name}: ${jwksUrl} cannot be used: ${problem}; put the identity provider's key set there, readable by the agent`
+  )
 })

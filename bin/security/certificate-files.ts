@@ -11,7 +11,7 @@ import { hasReferences } from "#regions/topology/references.ts"
 import { hostNameProblem, type TlsFiles } from "#regions/topology/security.ts"
 import { programLimits } from "../limits.ts"
 import { type CommandFailed, invalid } from "../process/command-failed.ts"
-import { explainFileError } from "../process/file-error.ts"
+import { explainFileError } from "../process/files.ts"
 import { resolveText } from "../stores/resolve-text.ts"
 import {
   checkCertificate,

@@ -9,11 +9,12 @@ import { Effect, type Scope } from "effect"
 import { type BucketOpening } from "#backends/object/directory/bucket.ts"
 import * as FileStore from "#backends/object/directory/store.ts"
 import * as MemoryStore from "#backends/object/memory.ts"
-import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
+import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
 import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
-import { resolveStoreAccess } from "./store-access.ts"
+import { type BucketAccess } from "#regions/topology/bucket-access.ts"
 import { threadProgram } from "./thread-program.ts"
+import { resolveText } from "./resolve-text.ts"
 
 export interface OpenedStore {
   readonly store: ObjectStore
@@ -119,4 +120,35 @@ const requireDirectory = (bucket: string, directory: string): Effect.Effect<void
     }),
     (found) => (found.isDirectory() ? Effect.void : Effect.fail(noDirectory))
   )
+}
+
+/**
+ * Resolves the secrets in a bucket's access settings, into the form that the store adapters accept.
+ *
+ * Each call reads the files again, so a caller can detect a changed secret by comparing two results.
+ *
+ * Fails with a message that starts with the field's name.
+ */
+export const resolveStoreAccess = (access: BucketAccess): Effect.Effect<StoreAccess, string> =>
+  Effect.gen(function* () {
+    const { directory } = access
+    const credentials: Record<string, string> = {}
+    for (const [field, text] of Object.entries(access.credentials)) {
+      credentials[field] = yield* resolveText({ field: `credentials.${field}`, written: text, directory })
+    }
+    const proxy =
+      access.proxy === undefined
+        ? undefined
+        : yield* resolveText({ field: "proxy", written: access.proxy, directory, form: "url" })
+    const { encryptionKey, requesterPays } = access
+    return { credentials, encryptionKey, requesterPays, proxy: yield* proxyVariables(proxy) }
+  })
+
+const proxyVariables = (proxy: string | undefined): Effect.Effect<ProxyVariables | undefined, string> => {
+  if (proxy === undefined) return Effect.succeed(undefined)
+  if (proxy === "environment") return Effect.succeed(process.env)
+  const url = URL.parse(proxy)
+  return url !== null && /^https?:$/.test(url.protocol)
+    ? Effect.succeed({ HTTPS_PROXY: proxy, HTTP_PROXY: proxy })
+    : Effect.fail("proxy: its reference does not resolve to a URL such as http://proxy:3128")
 }

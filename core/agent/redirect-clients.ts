@@ -8,6 +8,10 @@
  */
 import { Effect } from "effect"
 import { type ClusterView } from "#core/ports/cluster-view.ts"
+import { type CommitLog, unavailable } from "#core/log/commit-log.ts"
+import { type DatabaseOutage } from "#core/ports/database-outage.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { agentLimits } from "./limits.ts"
 
 /** What the agent serves at a listener. Clients are redirected whenever the number falls. */
@@ -28,3 +32,50 @@ export const redirectClientsWhenUnadvertised = Effect.fnUntraced(function* (
     before = now
   }
 })
+
+type Barrier = CommitLog["Service"]["barrier"]
+
+/**
+ * The log barrier that client requests wait for.
+ *
+ * An agent that is redirecting its clients to other agents may be unable to reach the log, and the responses that
+ * redirect the clients must not wait for the log. So while the agent is redirecting, the barrier fails after a short
+ * timeout. The client then gets either a response based on the agent's local state, or an error that makes it retry on
+ * another agent.
+ *
+ * The same timeout applies during a database outage, because a waiting request delays the heartbeats on its connection.
+ */
+export const clientBarrier = (
+  barrier: Barrier,
+  { isAdvertised }: Pick<ClusterView["Service"], "isAdvertised">,
+  outage: Pick<DatabaseOutage, "isConfirmed">
+): Barrier =>
+  Effect.suspend(() =>
+    isAdvertised("") && !outage.isConfirmed()
+      ? barrier
+      : Effect.timeoutOrElse(barrier, {
+          duration: agentLimits.barrierWhileRedirectingMs,
+          orElse: () =>
+            Effect.fail(unavailable("definite", `no response within ${agentLimits.barrierWhileRedirectingMs} ms`))
+        })
+  )
+
+/**
+ * Tracks the group members that a fenced or leaving agent has redirected to another coordinator.
+ *
+ * A member's first heartbeat gets NOT_COORDINATOR. Most clients then rediscover the coordinator, without affecting
+ * their group. Some clients (kafkajs) instead retry the same agent until they give up, because they rediscover the
+ * coordinator only when they join. So a member's second heartbeat gets REBALANCE_IN_PROGRESS, which makes the member
+ * rejoin.
+ */
+export class RedirectedMembers {
+  readonly #notified = new BoundedMap<string, true>(agentLimits.redirectedMembersMax)
+
+  /** Returns the error code for a member's heartbeat. */
+  errorFor(groupId: string, memberId: string): number {
+    const key = `${groupId.length} ${groupId} ${memberId}`
+    if (this.#notified.delete(key)) return errorCodes.REBALANCE_IN_PROGRESS
+    this.#notified.set(key, true)
+    return errorCodes.NOT_COORDINATOR
+  }
+}

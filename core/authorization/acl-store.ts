@@ -6,7 +6,7 @@ import { type Effect } from "effect"
 import { changeSecurityRows, rowProblem } from "#core/agent/security/security-tables.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
-import { type Outcome } from "#core/protocol/outcome.ts"
+import { type Outcome } from "#core/protocol/error-codes.ts"
 import { aclKey } from "#core/security/acl-codes.ts"
 import { type Acl, CLUSTER } from "#core/security/acl.ts"
 

@@ -6,19 +6,19 @@
  * state.
  */
 import { Clock, Effect, FiberSet } from "effect"
-import { superUsersOf } from "#core/config/acl-settings.ts"
+import { superUsersOf } from "#core/config/security-settings.ts"
 import { type Settings } from "#core/config/settings.ts"
-import { type TopicFilter } from "#core/groups/consumer/topics.ts"
+import { type TopicFilter } from "#core/groups/consumer/consumer-types.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { AclIndex, type Client } from "#core/security/acl-index.ts"
-import { type AclPolicy, hasSubstitute, permits } from "#core/security/acl-policy.ts"
+import { type AclPolicy, allowedOperations, hasSubstitute, permits } from "#core/security/acl-policy.ts"
 import { type Operation, type Resource, topicResource } from "#core/security/acl.ts"
 import { hasOperation, type OperationSet, SUPPORTED_OPERATIONS } from "#core/security/operation-set.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { hostOfPeer } from "#core/model/host.ts"
 import { type Access, FULL_ACCESS } from "./access.ts"
-import { type Caller, DecisionCache } from "./decision-cache.ts"
 import { DenialAudit } from "./denial-audit.ts"
 import { authorizationLimits } from "./limits.ts"
 
@@ -170,5 +170,62 @@ class RequestAccess implements Access, Caller {
     const { audit, decisions } = this.#authorizer
     const { principal, host } = decisions.clientOf(this)
     audit.record({ principal, host, clientId: this.#clientId, api: this.#api, operation, resourceType, resourceName })
+  }
+}
+
+interface Caller {
+  readonly principal: string
+  /** The client's address and port. */
+  readonly peer: string
+}
+
+interface CachedClient extends Client {
+  readonly topics: Map<string, OperationSet>
+}
+
+/**
+ * Caches each connection's allowed operations on topics, because a producer needs the same check for every
+ * request.
+ *
+ * Invariant: a cached decision is never used after the ACLs or the connection's principal have changed.
+ */
+class DecisionCache {
+  readonly #policy: AclPolicy
+  readonly #byPeer = new Map<string, CachedClient>()
+  #version = -1
+  /** The number of cached clients and decisions. */
+  #count = 0
+
+  constructor(policy: AclPolicy) {
+    this.#policy = policy
+  }
+
+  operationsOn(caller: Caller, resource: Resource): OperationSet {
+    const client = this.clientOf(caller)
+    const { resourceType, resourceName } = resource
+    if (resourceType !== "Topic" || resourceName.length > authorizationLimits.cachedNameLengthMax) {
+      return allowedOperations(this.#policy, client, resource)
+    }
+    let operations = client.topics.get(resourceName)
+    if (operations === undefined) {
+      client.topics.set(resourceName, (operations = allowedOperations(this.#policy, client, resource)))
+      this.#count += 1
+    }
+    return operations
+  }
+
+  clientOf({ principal, peer }: Caller): CachedClient {
+    const { version } = this.#policy.index
+    if (version !== this.#version || this.#count >= authorizationLimits.cachedDecisionsMax) {
+      this.#byPeer.clear()
+      this.#count = 0
+      this.#version = version
+    }
+    let client = this.#byPeer.get(peer)
+    if (client?.principal !== principal) {
+      this.#byPeer.set(peer, (client = { principal, host: hostOfPeer(peer), topics: new Map() }))
+      this.#count += 1
+    }
+    return client
   }
 }

@@ -15,9 +15,8 @@ import { type Api, type RequestInput, type ResponseOf, type VersionRange } from 
 import { ClientError } from "./client-error.ts"
 import { clientLimits } from "./limits.ts"
 import { awsExchange } from "./sasl/aws-msk-iam.ts"
-import { type SaslExchange, SaslRefused } from "./sasl/exchange.ts"
+import { plainExchange, type SaslExchange, SaslRefused } from "./sasl/exchange.ts"
 import { bearerExchange } from "./sasl/oauth-bearer.ts"
-import { plainExchange } from "./sasl/plain.ts"
 import { scramExchange } from "./sasl/scram.ts"
 import { type SaslLogin } from "./security.ts"
 

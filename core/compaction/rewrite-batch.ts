@@ -13,7 +13,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { writeVarlong } from "#core/records/varlong.ts"
+import { writeVarlong } from "#core/records/build-batch.ts"
 
 export interface KeptRecords {
   /** The batch's records, uncompressed. */

@@ -1,5 +1,5 @@
 /**
- * Derives the defaults of an agent's budgets from its memory (decision 37) [pure].
+ * The setting for an agent's memory, and the defaults of the budgets that are derived from it (decision 37) [pure].
  *
  *     memory    requests   fetches   cache     rewrites
  *     1 GiB     48 MiB     32 MiB    32 MiB    64 MiB
@@ -12,6 +12,7 @@ import { GiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { configLimits } from "./limits.ts"
 import { threadBytesOf } from "./thread-settings.ts"
+import { integer } from "./setting.ts"
 
 /** The memory of the smallest supported agent. An agent with less memory has the same budgets. */
 export const BASE_MEMORY_BYTES = GiB
@@ -91,3 +92,18 @@ export const memoryOfProcess = (limitBytes: number, machineBytes: number): numbe
   const share = Math.min(Math.max(machineBytes / 4, BASE_MEMORY_BYTES), 2 * GiB, machineBytes)
   return Math.max(wholeMiB(isLimited ? limitBytes : share), configLimits.memoryBytesMin)
 }
+
+export const MEMORY_SETTINGS = {
+  memoryBytes: integer({
+    name: "memory.bytes",
+    unit: "bytes",
+    defaultValue: BASE_MEMORY_BYTES,
+    isDetected: true,
+    min: configLimits.memoryBytesMin,
+    max: 65_536 * GiB,
+    doc:
+      "The memory that the agent's process may use. The defaults of the budgets and caches are derived from it. The " +
+      "default is the memory limit of the process's cgroup (its container). Without a limit, the default is a " +
+      "quarter of the machine's memory, but at least 1 GiB and at most 2 GiB."
+  })
+} as const

@@ -27,7 +27,6 @@ import { fetchLimits } from "./limits.ts"
 import { type ResponseShare } from "./response-budget.ts"
 import { type IndexPages } from "./index-pages.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { mayFit } from "./batch-sizes.ts"
 import { isLongRun } from "./cache/blocks.ts"
 import { type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
 import { gapRunOf } from "./gap-runs.ts"
@@ -343,3 +342,23 @@ const runsFrom = ({ pages, read, missing }: PageSource, state: PartitionState, o
   if (!read.failed.has(state)) missing.push({ state, offset })
   return undefined
 }
+
+/**
+ * The size of the batch that each partition served last.
+ *
+ * The log knows the sizes of runs, but not of their batches. If batches have 950 KiB and the consumer's limit is 1 MiB,
+ * a fetch would therefore read two runs and serve one. The size of the last batch predicts that the second run is
+ * useless.
+ */
+const lastBatchBytes = new WeakMap<PartitionState, number>()
+
+export const noteBatchServed = (state: PartitionState, batchBytes: number): void => {
+  lastBatchBytes.set(state, batchBytes)
+}
+
+/**
+ * Returns whether the run's first batch probably fits into a limit of `bytesMax`, of which `usedBytes` are taken. It is
+ * always true while at most half of the limit is taken, so a wrong prediction still leaves a response half full.
+ */
+const mayFit = (state: PartitionState, run: RunRef, usedBytes: number, bytesMax: number): boolean =>
+  bytesMax - usedBytes >= Math.min(run.byteLength, lastBatchBytes.get(state) ?? 0, bytesMax / 2)

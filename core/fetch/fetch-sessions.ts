@@ -1,6 +1,6 @@
 /**
  * Fetch sessions (KIP-227). The agent remembers which partitions a consumer reads, and responds only with the
- * partitions that changed.
+ * partitions that changed. A fetch also waits for records on its session.
  *
  * Invariants:
  * - A partition that is not "due" has nothing to report: the consumer is at its end and knows its high watermark and
@@ -15,11 +15,12 @@
  *
  * A request without a session gets a temporary session. Epochs and errors are the same as in Kafka's FetchSession.
  */
+import { Effect } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type Fetch } from "#core/protocol/api/01-fetch.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { type WantedPartition, wantedOf } from "./fetch-plan.ts"
+import { hasEnough, wantedOf, type WantedPartition } from "./fetch-plan.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { fetchLimits } from "./limits.ts"
 import { type PartitionWatcher, type PartitionWatches, type Waiter } from "./partition-watches.ts"
@@ -329,4 +330,31 @@ export class FetchSessions {
     this.partitionCount -= session.partitions.size
     session.close(this.watches)
   }
+}
+
+/**
+ * The long poll of a fetch: it sleeps until one of its partitions changes (partition-watches.ts).
+ * It waits until at least `minBytes` can be read, one of the session's topics is deleted or moved, or `waitMs` has passed.
+ */
+export const waitForBytes = (
+  session: FetchSession,
+  { minBytes, waitMs }: { readonly minBytes: number; readonly waitMs: number }
+): Effect.Effect<void> => {
+  const woken = Effect.callback<void>((resume) => {
+    const waiter: Waiter = {
+      check: () => {
+        if (!session.isWaitOver && !hasEnough(session.wanted(), minBytes)) return
+        stop()
+        resume(Effect.void)
+      }
+    }
+    const stop = (): void => {
+      if (session.waiter === waiter) session.waiter = undefined
+    }
+    session.waiter = waiter
+    // Entries may have been applied since the request was last checked.
+    waiter.check()
+    return Effect.sync(stop)
+  })
+  return Effect.asVoid(Effect.timeoutOption(woken, waitMs))
 }

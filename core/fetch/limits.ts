@@ -4,7 +4,7 @@ import { KiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 
 export const fetchLimits = {
-  /** A block is stalled if its load fails after this long (stalled-blocks.ts). This many such blocks are remembered. */
+  /** A block is stalled if its load fails after this long (run-loads.ts). This many such blocks are remembered. */
   stalledLoadMs: 1_000,
   stalledBlocksMax: 16_384,
   /** The memory that a decoded page of 256 runs takes. */

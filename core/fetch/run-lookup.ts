@@ -1,8 +1,9 @@
-/** Finds runs by offset, whether they are in memory or in index pages. It reads no bucket. */
+/** Finds runs and byte positions by offset, whether they are in memory or in index pages. It reads no bucket. */
 import { Effect } from "effect"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type IndexPages, type IndexPageUnreadable } from "./index-pages.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
+import { bytePositionInPage } from "#core/log/checkpoint/index-page.ts"
 
 /** The offset must be between the partition's log start and its high watermark. */
 export const loadRunAt = Effect.fnUntraced(function* (
@@ -29,3 +30,17 @@ export const visitRuns = Effect.fnUntraced(function* (
     offset = Math.max(run.nextOffset, partition.logStartOffset)
   }
 })
+
+/** Returns the total size of all runs before the run that contains the offset, using the log state or an index page. */
+export const readBytePosition = (
+  pages: IndexPages["Service"],
+  state: PartitionState,
+  offset: number
+): Effect.Effect<number, IndexPageUnreadable> => {
+  if (offset >= state.residentOffset) return Effect.succeed(state.bytePositionOf(offset))
+  const known = pages.cached(state, offset)
+  return Effect.map(
+    known === undefined ? pages.load(state, offset) : Effect.succeed(known),
+    (page) => bytePositionInPage(page, offset) ?? state.logStartPosition
+  )
+}

@@ -28,7 +28,7 @@ import {
   type RequestToken
 } from "./group-types.ts"
 import { groupLimits } from "./limits.ts"
-import { decodeSubscribedTopics } from "./subscription.ts"
+import { decodeSubscribedTopics } from "#core/protocol/consumer-protocol.ts"
 
 /** The protocol type whose metadata lists the subscribed topics. */
 export const CONSUMER_PROTOCOL_TYPE = "consumer"

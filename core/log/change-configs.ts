@@ -7,8 +7,7 @@
  */
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type CommitLog, type CommitLogError } from "./commit-log.ts"
 import { type ResultOf } from "./format/command.ts"
 import { errorOfCommand } from "./kafka-error.ts"

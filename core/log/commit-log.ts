@@ -2,7 +2,7 @@
  * The interface through which the rest of an agent uses the commit log: submit commands, read the log state, and wait
  * for it to catch up.
  */
-import { Context, type Effect, Schema } from "effect"
+import { Context, Effect, Latch, Schema } from "effect"
 import { type ResultOf, type SubmittableCommand } from "./format/command.ts"
 import { type LogState, type AppliedEntry } from "./state/log-state.ts"
 
@@ -82,3 +82,19 @@ export class CommitLog extends Context.Service<
 
 export const unavailable = (outcome: "definite" | "indefinite", cause: unknown): CommitLogError =>
   new CommitLogError({ reason: "Unavailable", outcome, cause })
+
+/**
+ * Waits until the log state meets a condition, which is checked now and after every entry. The wait also ends after
+ * `timeoutMs`, so the caller must check the log state again.
+ */
+export const awaitState = (
+  log: Pick<CommitLog["Service"], "onApplied">,
+  isMet: () => boolean,
+  timeoutMs: number
+): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    if (isMet()) return Effect.void
+    const met = Latch.makeUnsafe()
+    const stop = log.onApplied(() => void (isMet() && met.openUnsafe()))
+    return Effect.ensuring(Effect.asVoid(Effect.timeoutOption(met.await, timeoutMs)), Effect.sync(stop))
+  })

@@ -248,7 +248,7 @@ export const logLimits = {
    */
   indexFlushMaxMs: 300_000,
   /**
-   * The minimum time between early flushes for compaction (early-flushes.ts), and their budget. A flush is charged for
+   * The minimum time between early flushes for compaction (window-flusher.ts), and their budget. A flush is charged for
    * all runs in memory, because each may need its own page. Once the burst is used up, the minimum charge allows one
    * early flush in 30 seconds.
    */
@@ -399,7 +399,7 @@ export const logLimits = {
   /** The maximum memory for all transactional ids. Each counts 300 bytes plus its length. */
   transactionalIdBytesMax: 256 * MiB,
   /**
-   * The usage of a limit above which superseded ids, and idle ids, are evicted (transactional-id-eviction.ts). An
+   * The usage of a limit above which superseded ids, and idle ids, are evicted (transaction-expiry.ts). An
    * eviction lowers the usage by a further margin. The first value is below the usage at which the status warns.
    */
   supersededIdsUsageMax: 0.7,

@@ -15,8 +15,11 @@
  * work, such as moving old runs out of memory. `LogServer` handles requests from other agents.
  */
 import { Clock, Context, Effect, FiberSet, Layer, type Scope } from "effect"
-import { abortTimedOutTransactions, expireTransactionalIds } from "./upkeep/transaction-expiry.ts"
-import { evictTransactionalIds } from "./upkeep/transactional-id-eviction.ts"
+import {
+  abortTimedOutTransactions,
+  evictTransactionalIds,
+  expireTransactionalIds
+} from "./upkeep/transaction-expiry.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
@@ -32,7 +35,7 @@ import {
 import { logLimits } from "./limits.ts"
 import { withPinDelay } from "./pin-delay.ts"
 import { makeStateLease } from "./state-lease.ts"
-import { CommandQueue, type Outcome } from "./sequencer/command-queue.ts"
+import { CommandQueue, type Outcome, SegmentBackPressure } from "./sequencer/command-queue.ts"
 import { CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
 import { FollowedLog, guardedLoop } from "./tail/followed-log.ts"
 import { raiseFormat } from "./upkeep/format-raiser.ts"
@@ -60,7 +63,6 @@ import { makeSegmentCommits, SegmentCommits } from "./segment-commits.ts"
 import { HeldCommands } from "./sequencer/held-commands.ts"
 import { receiveCommand } from "./sequencer/incoming-commands.ts"
 import { type LogTail } from "./tail/log-tail.ts"
-import { SegmentBackPressure } from "./sequencer/segment-back-pressure.ts"
 import { Sequencer } from "./sequencer/sequencer.ts"
 import { backoff, untilSuccess } from "./retry.ts"
 import { effectOf, type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"

@@ -101,3 +101,24 @@ const hasProfile = (agent: OwnerCandidate): boolean =>
   versionOf(agent.session) === PRODUCTION_VERSION || !isProduction(agent)
 
 const bitOf = (role: Role): number => 1 << ROLES.indexOf(role)
+
+export interface PlacedAgent extends OwnerCandidate {
+  readonly region: string
+}
+
+/**
+ * Chooses the agents that lead background work. Leaders of merging, compaction and garbage collection exchange
+ * many statements with the database, so they run in the sequencer's region, which follows the database's leaders.
+ *
+ * Returns the agents that do the background work of the sequencer's region, or of all regions if that region has no
+ * members. The sequencer itself is included only if it is the only such agent, because producers wait for its thread.
+ * While agents of an older version are members, the result is all members, among which those agents choose leaders too.
+ */
+export const agentsNearDatabase = <Agent extends PlacedAgent>(
+  members: ReadonlyArray<Agent>,
+  sequencer: PlacedAgent | undefined
+): ReadonlyArray<Agent> => {
+  if (!areRolesInEffect(members)) return members
+  const near = preferring(members.filter(isProduction), ({ region }) => region === sequencer?.region)
+  return preferring(agentsForRole("background", members, near), ({ session }) => session !== sequencer?.session)
+}

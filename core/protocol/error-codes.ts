@@ -1,10 +1,11 @@
 /**
- * Kafka's error codes by name [pure].
+ * Kafka's error codes by name, and the outcomes with which responses report them [pure].
  *
  * Only this file and core/log/kafka-error.ts define error codes. The numbers are part of the protocol and must never
  * change.
  */
 import { assert } from "#core/model/assert.ts"
+import { limits } from "#core/model/limits.ts"
 
 /** The numeric codes, for example `errorCodes.NONE`. */
 export const errorCodes = {
@@ -196,3 +197,20 @@ const RETRIABLE: ReadonlySet<ErrorName> = new Set([
   "INVALID_SHARE_SESSION_EPOCH",
   "SHARE_SESSION_LIMIT_REACHED"
 ])
+
+/** The error code and message with which a response reports the result of one change. */
+export interface Outcome {
+  readonly errorCode: number
+  readonly errorMessage: string | null
+}
+
+export const DONE: Outcome = { errorCode: errorCodes.NONE, errorMessage: null }
+
+export const refusal = (errorCode: number, text: string): Outcome => ({ errorCode, errorMessage: errorMessageOf(text) })
+
+/**
+ * Truncates error messages for clients. A message may quote a client's string that already has the maximum
+ * length. Without truncation, the response could not be encoded.
+ */
+export const errorMessageOf = (text: string): string =>
+  text.length <= limits.errorMessageLengthMax ? text : `${text.slice(0, limits.errorMessageLengthMax)} …`

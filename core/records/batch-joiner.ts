@@ -8,7 +8,7 @@ import * as batchHeader from "./batch-header.ts"
 import { compress } from "./compression.ts"
 import { type RecordCursor } from "./record-cursor.ts"
 import { type ProducerFields } from "./stamp-batch.ts"
-import { writeVarlong } from "./varlong.ts"
+import { writeVarlong } from "./build-batch.ts"
 
 /** The maximum size of a record's length, attributes, timestamp delta and offset delta. */
 const PREFIX_BYTES_MAX = 5 + 1 + 10 + 5

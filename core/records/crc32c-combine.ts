@@ -5,6 +5,8 @@
  * by x^(8n), so crc(a + b) = crc(a) * x^(8 * |b|) + crc(b), modulo the generator. As in the CRC itself, bit 31 is the
  * coefficient of x^0.
  */
+import * as batchHeader from "./batch-header.ts"
+import { crc32c } from "./crc32c.ts"
 
 const REVERSED_POLYNOMIAL = 0x82f63b78
 const ONE = 1 << 31
@@ -40,3 +42,16 @@ const buildPowers = (): Int32Array => {
 }
 
 const POWERS = buildPowers()
+
+/**
+ * Returns the CRC-32C of all bytes of consecutive batches, whose own CRCs must have been verified. It reads only the
+ * first 21 bytes of each batch, which the batch's CRC does not cover.
+ */
+export const deriveCrcOfBatches = (batches: Buffer): number => {
+  let crc = 0
+  batchHeader.walkBatches(batches, (at, length) => {
+    const uncovered = crc32c(batches.subarray(at, at + batchHeader.AT_ATTRIBUTES), crc)
+    crc = combineCrc32c(uncovered, batchHeader.crc(batches, at), length - batchHeader.AT_ATTRIBUTES)
+  })
+  return crc
+}

@@ -19,8 +19,7 @@
  */
 import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { RecordError } from "./record-error.ts"
-import { type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
-import { copyLiterals, copyMatch } from "./word-copy.ts"
+import { copyLiterals, copyMatch, type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
 import { xxhash32 } from "./xxhash32.ts"
 
 const MAGIC = 0x184d2204

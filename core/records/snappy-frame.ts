@@ -14,8 +14,7 @@
  * garbage collections for those buffers cost more than the native code saves.
  */
 import { RecordError } from "./record-error.ts"
-import { type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
-import { copyLiterals, copyMatch } from "./word-copy.ts"
+import { copyLiterals, copyMatch, type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
 
 const XERIAL_MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const XERIAL_HEADER_BYTES = 16

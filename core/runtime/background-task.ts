@@ -11,7 +11,7 @@
 import { Cause, Effect, Result, type Scope } from "effect"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { isOwner, type OwnerCandidate } from "#core/model/rendezvous.ts"
-import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { monotonicMs } from "./monotonic.ts"
 

@@ -6,11 +6,21 @@
  *     decoy           a random secret, from which all agents derive the same salt for a user that does not exist
  *     direct-change   the author of the last change made without an agent, as JSON (core/agent/security/direct-change-audit.ts)
  */
+import { randomBytes } from "node:crypto"
 import { logLimits } from "#core/log/limits.ts"
 import { rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { saslLimits } from "./sasl/limits.ts"
-import { SCRAM, type ScramCredential, type ScramMechanism, scramMechanismOf } from "./scram.ts"
+import {
+  credentialOf,
+  deriveSaltedPassword,
+  SCRAM,
+  SCRAM_MECHANISMS,
+  type ScramCredential,
+  type ScramMechanism,
+  scramMechanismOf,
+  textSaltOf
+} from "./scram.ts"
 
 type Rows = ReadonlyMap<string, string>
 
@@ -98,3 +108,18 @@ export const withDecoySecret = (
   random: () => string
 ): ReadonlyArray<SecurityRow> =>
   changes.length === 0 || rows.has(DECOY_KEY) ? changes : [[DECOY_KEY, random()], ...changes]
+
+/** Derives a password's credential for each SCRAM mechanism. The hashing blocks the event loop for some milliseconds. */
+export const credentialsOf = ({
+  user,
+  password,
+  iterations
+}: {
+  readonly user: string
+  readonly password: string
+  readonly iterations: number
+}): ReadonlyArray<UserCredential> =>
+  SCRAM_MECHANISMS.map((mechanism) => {
+    const parameters = { mechanism, iterations, salt: textSaltOf(randomBytes(17)) }
+    return { user, ...credentialOf(parameters, deriveSaltedPassword(parameters, password)) }
+  })

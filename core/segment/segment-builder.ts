@@ -33,7 +33,7 @@ export interface SegmentBatch {
   readonly timestampType: "create" | "append"
   /** These bytes must not be modified until the segment is sealed. */
   readonly batch: Buffer
-  /** The CRC-32C of `batch` (core/records/derived-crc.ts). If it is omitted, the builder reads the bytes. */
+  /** The CRC-32C of `batch` (core/records/crc32c-combine.ts). If it is omitted, the builder reads the bytes. */
   readonly crc?: number
   readonly summary: BatchSummary
   /**

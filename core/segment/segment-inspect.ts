@@ -15,7 +15,7 @@ import { markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/tra
 import { limits } from "#core/model/limits.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 import { segmentLimits } from "./limits.ts"
-import { isPackId } from "./pack-id.ts"
+import { isPackId } from "./segment-id.ts"
 import {
   checkSegmentHeader,
   decodeFooter,

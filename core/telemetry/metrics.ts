@@ -15,7 +15,7 @@ import { Context, Effect, Layer, type Scope } from "effect"
 import { truncate } from "#core/model/text/user-text.ts"
 import { BUCKET_METRICS } from "./metrics/buckets.ts"
 import { DATABASE_METRICS } from "./metrics/database.ts"
-import { GROUP_OBSERVED } from "./metrics/groups.ts"
+import { CLIENT_METRICS, GROUP_OBSERVED } from "./metrics/clients.ts"
 import {
   counter,
   gauge,
@@ -24,19 +24,22 @@ import {
   type MetricSpec,
   type Observation,
   type ObservedSpec,
+  Series,
   shownAs,
   spec
 } from "./metrics/metric-spec.ts"
 import { STORAGE_METRICS } from "./metrics/storage.ts"
 import { PEER_METRICS } from "./metrics/peers.ts"
 import { PROCESS_METRICS } from "./metrics/process.ts"
-import { CLIENT_METRICS } from "./metrics/clients.ts"
 import { MIRROR_METRICS } from "./metrics/mirrors.ts"
 import { COPY_LAG, COPY_METRICS } from "./metrics/copies.ts"
-import { Series } from "./series.ts"
 import { TOPIC_METRICS } from "./metrics/topics.ts"
-import { SNAPSHOT_COUNTERS, SNAPSHOT_OBSERVED } from "./metrics/snapshots.ts"
-import { TRANSACTION_COUNTERS, TRANSACTION_OBSERVED } from "./metrics/transactions.ts"
+import {
+  SNAPSHOT_COUNTERS,
+  SNAPSHOT_OBSERVED,
+  TRANSACTION_COUNTERS,
+  TRANSACTION_OBSERVED
+} from "./metrics/transactions.ts"
 
 /** The monotonic counters. Each one is a field of `Counters`. */
 export const COUNTERS = {

@@ -27,7 +27,7 @@ export interface TopicFacts {
 /** The number of partitions or committed offsets after which the status yields. They take a few milliseconds. */
 export const SLICE = 20_000
 
-/** Works in slices (core/log/tail/in-slices.ts), because a cluster may have very many partitions. */
+/** Works in slices (core/runtime/slices.ts), because a cluster may have very many partitions. */
 export function* logFacts(state: Pick<LogState, "topics" | "configsOf">): Generator<void, LogFacts> {
   const topics: Array<TopicFacts> = []
   let looked = 0

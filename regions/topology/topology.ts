@@ -17,7 +17,7 @@ import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { bucketsOnlyText, hasAgents, type TopologyRegion } from "./agent-regions.ts"
 import { type BucketAccess, checkedAccess } from "./bucket-access.ts"
-import { bucketClassOf } from "./bucket-class.ts"
+import { bucketClassOf, type BucketLocation, parseBucketUrl, type UrlPlace, urlPlace } from "./url.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { checkedListeners, type TopologyListener } from "./listeners.ts"
 import { type ReferenceValues } from "./references.ts"
@@ -25,7 +25,6 @@ import { type TopologyDocument, isName, nameRule, parseDocument } from "./schema
 import { checkedMetadata, type MetadataLocation } from "./metadata.ts"
 import { checkedSecurity, type TopologySecurity } from "./security.ts"
 import { placeOf } from "./store-url.ts"
-import { type BucketLocation, parseBucketUrl, type UrlPlace, urlPlace } from "./url.ts"
 
 export { type TopologyRegion }
 

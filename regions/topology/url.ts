@@ -14,6 +14,7 @@ import { isAbsolute, join } from "node:path"
 import { Redacted } from "effect"
 import { didYouMean, quotesProblem, showValue } from "#core/config/problem.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { type BucketClass } from "#core/config/bucket-class.ts"
 import { isPostgresUrl, parsePostgresUrl, POSTGRES_SCHEMES, type PostgresLocation } from "./postgres-url.ts"
 import { fillReferences, hasReferences, type ReferenceValues, withoutValues } from "./references.ts"
 import { bucketUrlExample, metadataUrlExample } from "./url-example.ts"
@@ -160,4 +161,19 @@ const fsyncParameter = (parameters: UrlParts["parameters"]): OrProblem<boolean> 
 const pathUrl = (scheme: string, path: string, fsync: "fsync" | "no-fsync"): string => {
   const escaped = path.split("/").map(encodeURIComponent).join("/")
   return `${scheme}:${isAbsolute(path) ? "//" : ""}${escaped}?fsync=${fsync === "fsync"}`
+}
+
+/** Derives a bucket's class from its location. core/config/bucket-class.ts defines what each class implies. */
+export const bucketClassOf = ({ kind }: BucketLocation): BucketClass => {
+  switch (kind) {
+    case "s3":
+    case "gcs":
+    case "azure":
+      return "regional"
+    case "s3-express":
+      return "express"
+    case "file":
+    case "memory":
+      return "local"
+  }
 }

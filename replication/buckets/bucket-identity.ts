@@ -22,7 +22,7 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { assert } from "#core/model/assert.ts"
 import { isObject, parseJson } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"

@@ -10,7 +10,7 @@ import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/sta
 import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { MARKER_BYTES } from "#core/records/transaction-marker.ts"
-import { makeYielder } from "#core/runtime/yielder.ts"
+import { makeYielder } from "#core/runtime/slices.ts"
 import { gcLimits } from "../garbage-collection/limits.ts"
 import { type IndexSource, type WalkError, walkPages } from "../garbage-collection/page-walk.ts"
 import { bucketLimits } from "./limits.ts"

@@ -18,8 +18,12 @@ import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { Entropy } from "#core/ports/entropy.ts"
-import { type ObjectStoreCounters } from "#core/ports/object-store-counters.ts"
-import { type Bucket, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
+import {
+  type Bucket,
+  type ObjectStore,
+  type ObjectStoreCounters,
+  type ObjectStoreError
+} from "#core/ports/object-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ExchangedAtMs, type Incarnation, type IncarnationOf, exchangedName } from "./incarnation.ts"

@@ -11,7 +11,7 @@
  */
 import { Clock, Context, Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { agentsNearDatabase } from "#core/model/near-database.ts"
+import { agentsNearDatabase } from "#core/model/agent-profile.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"

@@ -22,7 +22,7 @@ import {
   type SegmentListQuery,
   type ShrunkList
 } from "#core/ports/metadata-store.ts"
-import { makeYielder } from "#core/runtime/yielder.ts"
+import { makeYielder } from "#core/runtime/slices.ts"
 import { gcLimits } from "./limits.ts"
 
 type Store = MetadataStore["Service"]

@@ -14,7 +14,7 @@
 import { Effect } from "effect"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { gcLimits } from "./limits.ts"
 import { type IndexSource, type OffsetRange, rangesPerWalk, type WalkError, walkPages } from "./page-walk.ts"

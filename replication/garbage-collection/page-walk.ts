@@ -16,7 +16,7 @@ import { pauseAfter } from "#core/model/backoff.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ExtentOffsets } from "./extents.ts"
-import { makeYielder } from "#core/runtime/yielder.ts"
+import { makeYielder } from "#core/runtime/slices.ts"
 import { gcLimits } from "./limits.ts"
 
 export class IndexUnreadable extends Schema.TaggedError<IndexUnreadable>()("IndexUnreadable", {

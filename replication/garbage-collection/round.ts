@@ -15,7 +15,7 @@
 import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type SegmentList } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"

@@ -31,7 +31,7 @@ import {
   shrunkTo,
   writeLists
 } from "./garbage-lists.ts"
-import { makeYielder } from "#core/runtime/yielder.ts"
+import { makeYielder } from "#core/runtime/slices.ts"
 import { gcLimits } from "./limits.ts"
 import { type Marker } from "./mark.ts"
 import { type WalkError } from "./page-walk.ts"

@@ -11,8 +11,7 @@ import { ConnectError } from "#core/ports/connector.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
-import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
-import { type Outcome } from "#core/protocol/outcome.ts"
+import { errorCodes, errorName, type Outcome } from "#core/protocol/error-codes.ts"
 
 export class MirrorError extends Schema.TaggedError<MirrorError>()("MirrorError", { message: Schema.String }) {}
 

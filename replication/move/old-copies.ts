@@ -16,7 +16,7 @@
 import { Array as Arr, Effect, Option } from "effect"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
 import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { type Uuid } from "#core/model/uuid.ts"

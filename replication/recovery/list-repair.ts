@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { encodeSegmentList, type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import {
   decodeList,

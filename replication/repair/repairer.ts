@@ -15,14 +15,14 @@ import { type MetadataError, MetadataStore, type MissingCopy } from "#core/ports
 import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { paced } from "#core/runtime/limiting.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { inBackground } from "#core/ports/workers.ts"
 import {
   type CopyBudget,

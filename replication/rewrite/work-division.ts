@@ -5,8 +5,7 @@
  * about the membership duplicate work or delay it, but the log keeps the result correct.
  */
 import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
-import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
-import { agentsNearDatabase } from "#core/model/near-database.ts"
+import { agentsForRole, agentsNearDatabase, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
 import { isForeignSet, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"

@@ -13,7 +13,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type ResidentSegments } from "#core/log/state/resident-segments.ts"
+import { type ResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"

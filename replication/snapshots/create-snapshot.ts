@@ -4,11 +4,10 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
-import { type CommitLog } from "#core/log/commit-log.ts"
+import { awaitState, type CommitLog } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { obstaclesOf, type RequestedTopic, type SnapshotRequest } from "#core/log/features/snapshots/snapshots.ts"
-import { awaitState } from "#core/log/tail/await-state.ts"
 import { findRetainedStarts, type RetentionParts } from "#core/log/upkeep/retention.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type OrProblem } from "#core/model/problem.ts"

@@ -9,7 +9,7 @@ import { type PartitionState, type RunRef, type TopicState } from "#core/log/sta
 import { localSetOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { makeYielder } from "#core/runtime/yielder.ts"
+import { makeYielder } from "#core/runtime/slices.ts"
 import { type LostRecordsReport } from "#regions/status/agent-report.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { gcLimits } from "../garbage-collection/limits.ts"

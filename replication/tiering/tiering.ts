@@ -12,7 +12,7 @@
 import { Context, Effect, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"

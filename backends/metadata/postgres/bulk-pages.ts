@@ -6,10 +6,11 @@ import {
   isFullPageRead,
   type PartitionOffset
 } from "#core/ports/metadata-store.ts"
+import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type StatementResult } from "./connection.ts"
 import { type Operations, rowsOf, type Run } from "./database.ts"
-import { RangePace } from "./range-pace.ts"
 import { historyStatements } from "./statements.ts"
+import { PostgresFailure } from "./failure.ts"
 
 /** A row of `pagesOfRanges`. The ranges are numbered from 1. */
 type RangeRow = Omit<IndexPage, "topicId" | "partition"> & { readonly range: number }
@@ -67,3 +68,37 @@ const inKeyOrder = (below: ReadonlyArray<PartitionOffset>): ReadonlyArray<Partit
 
 const comparePartitions = (left: PartitionOffset, right: PartitionOffset): number =>
   left.topicId === right.topicId ? left.partition - right.partition : left.topicId < right.topicId ? -1 : 1
+
+/** The count grows by at most this factor after one statement, because a small statement is a poor sample. */
+const GROWTH_MAX = 8
+
+/**
+ * Chooses how many partitions one bulk statement covers, so that the statement ends well before its timeout.
+ *
+ * PostgreSQL looks up a partition's pages in microseconds, unless it has to read them from disk. CockroachDB looks up
+ * one partition after the other, and each lookup is a round trip to the leaseholder, which may be in another region.
+ * The count therefore starts low, and follows the duration of the previous statements.
+ */
+export class RangePace {
+  private count: number = metadataStoreLimits.postgresRangesMin
+
+  /** Sends one statement for as many of the first ranges as the pace allows, and returns these ranges and its result. */
+  async send<Range, Result extends { readonly durationMs: number }>(
+    ranges: ReadonlyArray<Range>,
+    statement: (covered: ReadonlyArray<Range>) => Promise<Result>
+  ): Promise<{ readonly covered: ReadonlyArray<Range>; readonly result: Result }> {
+    const { postgresRangesMin, postgresBulkStatementMs } = metadataStoreLimits
+    const covered = ranges.slice(0, this.count)
+    try {
+      const result = await statement(covered)
+      const factor = Math.min(postgresBulkStatementMs / result.durationMs, GROWTH_MAX)
+      const fitting = Math.max(postgresRangesMin, Math.floor(covered.length * factor))
+      // A quick statement never lowers the count, even if it covered only a few ranges.
+      this.count = factor >= 1 ? Math.max(this.count, fitting) : fitting
+      return { covered, result }
+    } catch (error) {
+      if (error instanceof PostgresFailure && error.reason === "TimedOut") this.count = postgresRangesMin
+      throw error
+    }
+  }
+}

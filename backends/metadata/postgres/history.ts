@@ -6,7 +6,7 @@
  * and shard records only advance, and segment lists only shrink.
  */
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
-import { BEFORE_FIRST_PAGE, lastPageOf } from "#backends/metadata/page-cursor.ts"
+import { BEFORE_FIRST_PAGE, lastPageOf } from "../page-ranges.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import {
   type CheckpointInfo,

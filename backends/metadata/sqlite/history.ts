@@ -8,8 +8,7 @@
  */
 import { type DatabaseSync, type StatementSync } from "node:sqlite"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
-import { BEFORE_FIRST_PAGE, lastPageOf } from "#backends/metadata/page-cursor.ts"
-import { collectPages, deleteInOrder } from "#backends/metadata/page-ranges.ts"
+import { BEFORE_FIRST_PAGE, collectPages, deleteInOrder, lastPageOf } from "../page-ranges.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import type {
   CheckpointInfo,

@@ -9,7 +9,7 @@
  * If the file is removed or replaced while it is open (file.ts), the store logs one error and every later call fails.
  * It never opens a different file instead.
  */
-import { Deferred, Effect, Exit, type Scope } from "effect"
+import { Deferred, Effect, Exit, type Scope, Semaphore } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -29,7 +29,7 @@ import {
   type Result,
   makeStoreFromCalls
 } from "#backends/metadata/store-calls.ts"
-import { callClassOf } from "#backends/metadata/call-classes.ts"
+import { type CallClass, callClassOf, isBulk } from "#backends/metadata/call-classes.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
@@ -37,7 +37,6 @@ import { mapBuffers } from "#backends/threads/messages.ts"
 import { type SupervisedThread, Supervisor } from "#backends/threads/supervisor.ts"
 import { isShared } from "#core/model/memory/buffer-pool.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
-import { BulkTurns } from "./bulk-turns.ts"
 
 interface SqliteStoreOptions extends SqliteOptions {
   /** The script that the database thread runs. The bundled program passes the URL of its bundled copy. */
@@ -237,3 +236,28 @@ const timedOut = (operation: string, outcome: "definite" | "indefinite"): Metada
   const cause = new Error(`no response within ${limits.metadataTimeoutMs} ms`)
   return new MetadataError({ reason: "TimedOut", outcome, operation, cause })
 }
+
+/**
+ * Keeps bulk calls from starving appends on SQLite, where one thread runs all calls in the order of their arrival.
+ *
+ * Only one bulk call is sent to the thread at a time, so any other call waits for at most one of them. Only one bulk
+ * deletion waits for that turn, so the writes of a flush never queue behind a whole purge. Deletions are also followed
+ * by a pause, in which other processes can take the database's write lock.
+ */
+export class BulkTurns {
+  private readonly thread = Semaphore.makeUnsafe(1)
+  private readonly deletions = Semaphore.makeUnsafe(1)
+
+  /** Runs the call when it is its turn. */
+  run<A, E>(callClass: CallClass, call: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    if (!isBulk(callClass)) return call
+    const inTurn = this.thread.withPermits(1)(call)
+    return callClass === "bulk-delete" ? this.deletions.withPermits(1)(Effect.tap(inTurn, () => pause)) : inTurn
+  }
+}
+
+/** The pause uses a real timer, because the other processes poll for the lock in real time. */
+const pause = Effect.callback<void>((resume) => {
+  const timer = setTimeout(() => resume(Effect.void), metadataStoreLimits.sqliteDeletePauseMs)
+  return Effect.sync(() => clearTimeout(timer))
+})

@@ -17,7 +17,7 @@ import { nameConflictLines } from "#replication/mirror/ownership/local-topics.ts
 import { type Send as SendRequest } from "#core/agent/cluster-commands.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
-import { readTextFile } from "../../process/read-text-file.ts"
+import { readTextFile } from "../../process/files.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { linesText, listed, print, quietly, dryRunNote, report, reportOnOneLine } from "../shared/output.ts"
 import { planText } from "./plan-text.ts"

@@ -15,7 +15,7 @@ import { type AgentMessage, isAgentMessage } from "../../agent/supervisor-messag
 import { ENVIRONMENT, NODE_FLAGS } from "../../launcher/process-settings.mjs"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
-import { explainFileError } from "../../process/file-error.ts"
+import { explainFileError } from "../../process/files.ts"
 
 interface AgentProcessOptions {
   readonly name: string

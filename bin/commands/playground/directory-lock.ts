@@ -9,7 +9,7 @@ import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:
 import { Effect, type Scope } from "effect"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
-import { explainFileError } from "../../process/file-error.ts"
+import { explainFileError } from "../../process/files.ts"
 import { isAlive } from "#backends/is-alive.ts"
 
 export const LOCK_FILE = "playground.lock"

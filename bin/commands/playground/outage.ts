@@ -12,7 +12,7 @@ import { plural } from "#core/model/text/formatting.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { programLimits } from "../../limits.ts"
-import { explainFileError } from "../../process/file-error.ts"
+import { explainFileError } from "../../process/files.ts"
 import { type AgentProcess } from "./agent-process.ts"
 import { forgetOutages, type OutageRequest, readActiveOutage, respondToOutage } from "./outage-files.ts"
 

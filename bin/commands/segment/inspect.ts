@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises"
 import { Effect } from "effect"
 import { formatReport, inspectSegment } from "#core/segment/segment-inspect.ts"
 import { invalid } from "../../process/command-failed.ts"
-import { explainFileError } from "../../process/file-error.ts"
+import { explainFileError } from "../../process/files.ts"
 import { report } from "../shared/output.ts"
 
 export const run = Effect.fnUntraced(function* (options: { readonly file: string; readonly records: boolean }) {

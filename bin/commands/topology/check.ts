@@ -8,7 +8,7 @@ import { sourceName, type TopologySource } from "../../process/topology-source.t
 import { checkCredentials } from "../../security/agent-credentials.ts"
 import { expiryWarnings, nameOf } from "../../security/certificate-check.ts"
 import { loadCertificate } from "../../security/certificate-files.ts"
-import { openKeySet } from "../../security/key-set.ts"
+import { openKeySet } from "../../security/bearer-tokens.ts"
 import { readFirstPassword } from "../../security/user-password.ts"
 import { report } from "../shared/output.ts"
 

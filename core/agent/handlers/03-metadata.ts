@@ -26,7 +26,7 @@
 import { Effect, Semaphore } from "effect"
 import { type Routes } from "#core/ports/cluster-view.ts"
 import { atOnce } from "#core/model/at-once.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { encodeResponse } from "#core/protocol/frame.ts"

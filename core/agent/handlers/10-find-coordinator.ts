@@ -14,7 +14,7 @@
  * Below format level 5, no agent is returned, because some of them may not have the transaction APIs.
  */
 import { Effect } from "effect"
-import { type Outcome } from "#core/protocol/outcome.ts"
+import { errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
 import { TRANSACTIONS_NOT_ENABLED } from "#core/produce/admission/produce-admission.ts"
@@ -28,7 +28,6 @@ import {
 import { expectMissingOffsets } from "../transactions/stalled-offsets.ts"
 import { groupBrokerOf } from "../groups/group-handler.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { CONSUMER_OFFSETS } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"

@@ -7,12 +7,11 @@
  * megabytes.
  */
 import { Effect } from "effect"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { describeGroup } from "#core/groups/group-views.ts"
 import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { errorMessageOf } from "#core/protocol/error-message.ts"
 import { describingHandler, withOperations } from "../groups/group-handler.ts"
 import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 

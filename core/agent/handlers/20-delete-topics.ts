@@ -12,7 +12,7 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
 import { inSnapshotText } from "../topics/snapshot-holds.ts"
-import { mirrorProblem } from "../topics/mirrored-topics.ts"
+import { fedBackProblem, mirrorProblem } from "../topics/mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {
@@ -28,7 +28,6 @@ import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
-import { fedBackProblem } from "../topics/fed-back-topics.ts"
 
 type TopicResult = ResponseInput<typeof DeleteTopics>["responses"][number]
 

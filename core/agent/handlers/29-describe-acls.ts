@@ -6,8 +6,7 @@
  */
 import { Effect } from "effect"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type Outcome, refusal } from "#core/protocol/outcome.ts"
+import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { encodeAcl } from "#core/security/acl-codes.ts"
 import { matchesFilter } from "#core/security/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"

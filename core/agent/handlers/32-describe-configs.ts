@@ -23,9 +23,8 @@ import {
   describeGroupConfigs,
   describeTopicConfigs
 } from "../topics/config-description.ts"
-import { errorMessageOf } from "#core/protocol/error-message.ts"
+import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { dynamicConfigsOf, RESOURCE_TYPES } from "../topics/resource-configs.ts"
 import { type Certainty, errorOfMissing, findTopic, confirmState } from "#core/server/topic-lookup.ts"

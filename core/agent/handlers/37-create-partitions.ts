@@ -16,7 +16,7 @@ import { declareReplicas } from "../topics/declare-replicas.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
 import { mirrorProblem } from "../topics/mirrored-topics.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {
   type Certainty,
@@ -30,7 +30,6 @@ import {
 import { type Access } from "#core/authorization/access.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
-import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
 

@@ -9,8 +9,7 @@ import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { alterResources, type Alteration, type ResourceKind } from "../topics/alter-configs.ts"
 import { defineHandler } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type Outcome, refusal } from "#core/protocol/outcome.ts"
+import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Operation = RequestOf<typeof IncrementalAlterConfigs>["resources"][number]["configs"][number]

@@ -12,9 +12,8 @@ import { AlterPartitionReassignments } from "#core/protocol/api/45-alter-partiti
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { defineHandler } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type Certainty, confirmIfMissing } from "#core/server/topic-lookup.ts"
 import { onCluster } from "../security/access-rule.ts"
 

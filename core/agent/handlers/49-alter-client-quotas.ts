@@ -9,10 +9,9 @@ import { nameOfQuotaEntity, quotaEntityProblem, type QuotaProblem, quotaProblem 
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { CLUSTER_DENIED } from "../security/access-checks.ts"
 import { onCluster } from "../security/access-rule.ts"
 

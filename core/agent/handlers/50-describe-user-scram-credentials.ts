@@ -1,8 +1,7 @@
 /** DescribeUserScramCredentials (key 50), v0 (KIP-554). Shows mechanisms and iterations, never salts or keys. */
 import { Effect } from "effect"
 import { DescribeUserScramCredentials } from "#core/protocol/api/50-describe-user-scram-credentials.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { refusal } from "#core/protocol/outcome.ts"
+import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { credentialIdsIn, iterationsIn } from "#core/security/credentials.ts"
 import { SCRAM, SCRAM_MECHANISMS } from "#core/security/scram.ts"
 import { repeatedOf } from "#core/server/topic-lookup.ts"

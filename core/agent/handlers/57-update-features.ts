@@ -8,10 +8,9 @@
 import { Effect } from "effect"
 import { UpdateFeatures } from "#core/protocol/api/57-update-features.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { errorMessageOf } from "#core/protocol/error-message.ts"
+import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
 import { featuresOf } from "../features.ts"
 import { defineHandler } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { onCluster } from "../security/access-rule.ts"
 
 type RequestedUpdate = RequestOf<typeof UpdateFeatures>["featureUpdates"][number]

@@ -5,12 +5,11 @@
  * member's type, classic or consumer (KIP-1099). A group that is listed twice is described once.
  */
 import { Effect } from "effect"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { describeConsumerGroup } from "#core/groups/consumer/consumer-views.ts"
 import { ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-describe.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { errorMessageOf } from "#core/protocol/error-message.ts"
 import { describingHandler, withOperations } from "../groups/group-handler.ts"
 import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { topicResource } from "#core/security/acl.ts"

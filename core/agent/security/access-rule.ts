@@ -1,6 +1,5 @@
 /** The access rule of an API. Every handler declares one (handler.ts), and docs/reference/permissions.md#what-each-api-needs lists them. */
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type Outcome, refusal } from "#core/protocol/outcome.ts"
+import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { CLUSTER, type Operation, type Resource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"

@@ -1,7 +1,6 @@
 /** Code shared by the three ACL APIs. */
 import { type DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { refusal } from "#core/protocol/outcome.ts"
+import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { decodeFilter } from "#core/security/acl-codes.ts"
 import { type AclFilter } from "#core/security/acl.ts"

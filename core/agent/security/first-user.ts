@@ -10,11 +10,16 @@ import { Effect, Result } from "effect"
 import { auditCredentials } from "./credential-changes.ts"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { credentialIdsIn, credentialProblem, credentialRowOf, DECOY_KEY } from "#core/security/credentials.ts"
+import {
+  credentialIdsIn,
+  credentialProblem,
+  credentialRowOf,
+  credentialsOf,
+  DECOY_KEY
+} from "#core/security/credentials.ts"
 import { saslLimits } from "#core/security/sasl/limits.ts"
-import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { credentialsOf } from "#core/security/password-credentials.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { agentLimits } from "../limits.ts"
 import { requireFeature } from "#core/log/require-feature.ts"

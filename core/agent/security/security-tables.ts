@@ -13,9 +13,8 @@ import {
   type SecurityRow,
   type SecurityTableName
 } from "#core/log/features/security/security-tables.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
-import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
 

@@ -16,8 +16,7 @@ import {
   decodeAssignment,
   encodeAssignment
 } from "#core/log/features/topics/declared-replicas.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { DONE, type Outcome } from "#core/protocol/outcome.ts"
+import { DONE, errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentServices } from "../handler.ts"
 import { agentLimits } from "../limits.ts"

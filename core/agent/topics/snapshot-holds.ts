@@ -2,7 +2,7 @@
 import { Effect, Latch } from "effect"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isHeldBack, waitLeftMs } from "#core/log/features/snapshots/snapshots.ts"
-import { awaitState } from "#core/log/tail/await-state.ts"
+import { awaitState } from "#core/log/commit-log.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { findTopic, type TopicReference } from "#core/server/topic-lookup.ts"
 import { type AgentServices } from "../handler.ts"

@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
 import { type Cluster } from "../cluster.ts"
 import { ClusterError } from "../cluster-error.ts"
 import { atLeaders, refusalOf, unavailable } from "../leaders.ts"
@@ -12,7 +13,6 @@ import { clientLimits } from "../limits.ts"
 import { type PartitionOffset } from "../admin/list-offsets.ts"
 import { byTopic, FETCH_BY_NAME } from "./reader-loops.ts"
 import { takeValidBatches } from "./valid-batches.ts"
-import { committedBatches } from "./committed-batches.ts"
 
 export interface FetchedOnce extends PartitionOffset {
   /** Whole batches, starting with the one that contains the offset. Empty if the offset is out of range. */
@@ -79,3 +79,30 @@ export const fetchOnce = (
       return found
     })
   )
+
+interface ListedAbort {
+  readonly producerId: number
+  readonly firstOffset: number
+}
+
+/**
+ * Filters a read_committed fetch response, as Kafka's consumers do.
+ *
+ * Returns the batches without transaction markers and aborted records. An aborted transaction covers its producer's
+ * batches from its first offset to the producer's next marker.
+ */
+export const committedBatches = (batches: Buffer, aborts: ReadonlyArray<ListedAbort>): Buffer => {
+  const upcoming = aborts.toSorted((left, right) => right.firstOffset - left.firstOffset)
+  const aborting = new Set<number>()
+  const kept: Array<Buffer> = []
+  batchHeader.walkBatches(batches, (at) => {
+    const lastOffset = batchHeader.lastOffset(batches, at)
+    while ((upcoming.at(-1)?.firstOffset ?? Infinity) <= lastOffset) aborting.add(upcoming.pop()!.producerId)
+    const producerId = batchHeader.producerId(batches, at)
+    if (batchHeader.isControl(batches, at)) aborting.delete(producerId)
+    else if (!batchHeader.isTransactional(batches, at) || !aborting.has(producerId)) {
+      kept.push(batches.subarray(at, at + batchHeader.batchBytes(batches, at)))
+    }
+  })
+  return Buffer.concat(kept)
+}

@@ -4,6 +4,7 @@
  * The exchange has succeeded when `next` returns undefined. If the mechanism authenticates the broker, its proof has
  * been checked by then. `next` throws SaslRefused if the broker's token is invalid.
  */
+
 export interface SaslExchange {
   readonly first: Buffer
   /** Returns the reply to the broker's token, or undefined if the exchange is complete. */
@@ -17,3 +18,12 @@ export class SaslRefused extends Error {
 
 /** Builds the exchange of a mechanism that sends a single token. */
 export const oneToken = (first: Buffer): SaslExchange => ({ first, next: () => undefined })
+
+/** SASL PLAIN (RFC 4616). It sends the name and password in clear text, so it needs TLS. */
+export const plainExchange = ({
+  username,
+  password
+}: {
+  readonly username: string
+  readonly password: string
+}): SaslExchange => oneToken(Buffer.from(`\0${username}\0${password}`))

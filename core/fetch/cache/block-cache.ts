@@ -22,7 +22,6 @@
  */
 import { assert, assertCount } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type Linked, LinkedList } from "./linked-list.ts"
 import { fetchLimits } from "../limits.ts"
 
 export interface BlockCacheCounters {
@@ -274,4 +273,39 @@ const idleBytes = <Block>(blocks: LinkedList<Held<Block>>, nowMs: number, enough
     bytes += held.bytes
   }
   return bytes
+}
+
+/** An item can be in one list at a time. */
+interface Linked<Item> {
+  previous: Item | undefined
+  next: Item | undefined
+}
+
+/**
+ * A doubly linked list whose items hold their own links. Every operation takes constant time. A Map in insertion
+ * order cannot replace it in a large LRU cache, because finding a Map's first key walks over all deleted slots.
+ */
+class LinkedList<Item extends Linked<Item>> {
+  #first: Item | undefined
+  #last: Item | undefined
+
+  get first(): Item | undefined {
+    return this.#first
+  }
+
+  append(item: Item): void {
+    item.previous = this.#last
+    item.next = undefined
+    if (this.#last === undefined) this.#first = item
+    else this.#last.next = item
+    this.#last = item
+  }
+
+  /** The item must be in this list. */
+  remove({ previous, next }: Item): void {
+    if (previous === undefined) this.#first = next
+    else previous.next = next
+    if (next === undefined) this.#last = previous
+    else next.previous = previous
+  }
 }

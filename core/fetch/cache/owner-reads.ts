@@ -17,8 +17,7 @@ import { type BlockOwner, type BlockPeers, type OwnerResponse } from "./block-pe
 import { type BlockAddress, blockKeyOf, totalBytesOf } from "./blocks.ts"
 import { CachedBlock } from "./cached-block.ts"
 import { fetchLimits } from "../limits.ts"
-import { type ReadCache } from "./read-cache.ts"
-import { type ReadCounters } from "./read-counters.ts"
+import { type ReadCache, type ReadCounters } from "./read-cache.ts"
 import { type ReadLimiter } from "./read-limiter.ts"
 import { isRunValid } from "../run-bytes.ts"
 

@@ -4,12 +4,12 @@
  */
 import { Effect } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type BlockKind } from "./block-cache.ts"
 import { blockKeyOf, blockOf, isLongRun, totalBytesOf } from "./blocks.ts"
 import { fetchLimits } from "../limits.ts"
 import { type OwnerReads } from "./owner-reads.ts"
-import { type ReadCache } from "./read-cache.ts"
-import { type ReadCounters } from "./read-counters.ts"
+import { type ReadCache, type ReadCounters } from "./read-cache.ts"
 import { type ReadLimiter } from "./read-limiter.ts"
 import { type ReadPolicy } from "./read-policy.ts"
 import { type RunLoads } from "./run-loads.ts"
@@ -101,5 +101,49 @@ export class ReadAhead {
       limiter.canStart(bytes) &&
       cache.hasRoomAhead(bytes, kind, this.#bytes[kind])
     )
+  }
+}
+
+export interface Covered {
+  readonly offset: number
+  readonly nextOffset: number
+}
+
+/**
+ * Detects sequential reads of a partition, which trigger read-ahead.
+ *
+ * A read is sequential if it starts within an earlier read or directly after it. A one-off read of old records is not
+ * sequential. The identity of the reader is ignored, because consumers use many connections, and two consumers that
+ * follow each other benefit from read-ahead as much as a single consumer.
+ *
+ * The detector stores fetchLimits.sequentialReadsPerPartition reads for each of the fetchLimits.sequentialPartitions
+ * most recently read partitions.
+ */
+export class SequentialReads {
+  /** The recent reads of each partition, oldest first. */
+  readonly #byPartition = new BoundedMap<object, Array<Covered>>(fetchLimits.sequentialPartitions)
+  /** The time at which each partition last read a long run, oldest first. */
+  readonly #longReadsMs = new BoundedMap<object, number>(fetchLimits.sequentialPartitions)
+
+  /** Remembers a read, and returns whether it continues an earlier one. */
+  note(partition: object, read: Covered): boolean {
+    const known = this.#byPartition.get(partition) ?? []
+    const before = known.findIndex(({ offset, nextOffset }) => offset < read.offset && read.offset <= nextOffset)
+    if (before >= 0) known.splice(before, 1)
+    known.push(read)
+    if (known.length > fetchLimits.sequentialReadsPerPartition) known.shift()
+    this.#byPartition.set(partition, known)
+    return before >= 0
+  }
+
+  /** Records that the partition is reading long runs. Returns the number of such partitions, which share the cache. */
+  noteLong(partition: object, nowMs: number): number {
+    const times = this.#longReadsMs
+    times.set(partition, nowMs)
+    for (const [oldest, readMs] of times) {
+      if (nowMs - readMs < fetchLimits.longRunIdleMs) break
+      times.delete(oldest)
+    }
+    return times.size
   }
 }

@@ -12,20 +12,20 @@
  * - If the owner fails or returns corrupt bytes, the load reads from the buckets.
  */
 import { Effect, type Scope } from "effect"
-import { type RunRef } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { type Hold } from "#core/server/request.ts"
+import { type RunRef } from "#core/log/format/run-ref.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type BlockOwner } from "./block-peers.ts"
 import { type BlockAddress, blockKeyOf, blockOf, isLongRun, runKeyOf } from "./blocks.ts"
 import { type BucketReads, isUnreadable, type LoadedRun } from "./bucket-reads.ts"
 import { CachedBlock } from "./cached-block.ts"
 import { type OwnerReads } from "./owner-reads.ts"
-import { type ReadCache } from "./read-cache.ts"
-import { type ReadCounters } from "./read-counters.ts"
+import { type ReadCache, type ReadCounters } from "./read-cache.ts"
 import { type ReadPolicy } from "./read-policy.ts"
 import { SharedLoad, withHold } from "./shared-load.ts"
-import { StalledBlocks } from "./stalled-blocks.ts"
+import { fetchLimits } from "../limits.ts"
 
 export interface RunLoadsParts {
   readonly buckets: BucketReads
@@ -227,3 +227,46 @@ const loadWith = (run: RunRef, latest: Load | undefined): Load | undefined => {
 
 const ifCollecting = (load: Load | undefined): Load | undefined =>
   load?.isCollecting === true && load.runs.size < limits.peerRunsMax ? load : undefined
+
+/**
+ * Remembers the blocks whose last load failed only after a long wait, because their only buckets hang.
+ *
+ * A fetch waits for all of its runs, so one such block would slow down every other partition of the fetch. Readers of a
+ * stalled block therefore get its last error at once. The stalled blocks that readers still want are loaded again in
+ * the background, in turn and one at a time, so that they cannot occupy the slots for reads.
+ */
+class StalledBlocks {
+  readonly #errors = new BoundedMap<string, SegmentUnreadable>(fetchLimits.stalledBlocksMax)
+  /** A run of each block that waits for its turn, in order. */
+  readonly #wanted = new BoundedMap<string, RunRef>(fetchLimits.stalledBlocksMax)
+  #isRetrying = false
+
+  errorOf(run: RunRef): SegmentUnreadable | undefined {
+    return this.#errors.size === 0 ? undefined : this.#errors.get(blockKeyOf(blockOf(run)))
+  }
+
+  /** Records the end of a load. `error` is undefined if any of its runs was read. */
+  noteLoad(key: string, error: SegmentUnreadable | undefined, tookMs: number): void {
+    if (error !== undefined && tookMs >= fetchLimits.stalledLoadMs) this.#errors.set(key, error)
+    // The bucket responds again, so the other blocks are worth waiting for too.
+    else if (this.#errors.delete(key) && error === undefined) this.#errors.clear()
+  }
+
+  /** Queues the run's block, and returns a run to load now, if any. The caller must call `endRetry` after that load. */
+  nextRetry(run: RunRef): RunRef | undefined {
+    const key = blockKeyOf(blockOf(run))
+    if (!this.#wanted.has(key)) this.#wanted.set(key, run)
+    if (this.#isRetrying) return undefined
+    for (const [next, nextRun] of this.#wanted) {
+      this.#wanted.delete(next)
+      if (!this.#errors.has(next)) continue
+      this.#isRetrying = true
+      return nextRun
+    }
+    return undefined
+  }
+
+  endRetry(): void {
+    this.#isRetrying = false
+  }
+}

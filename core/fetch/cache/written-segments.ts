@@ -2,7 +2,7 @@
  * Lets an agent serve the segments that it writes from memory, so that consumers at the tail cause no GET in the
  * writer's region.
  *
- * A segment's id identifies its author (core/segment/author-id.ts), and an author owns the blocks of its segments
+ * A segment's id identifies its author (core/segment/segment-id.ts), and an author owns the blocks of its segments
  * (block-peers.ts). The author copies these blocks into its cache, because it stamps cached blocks in place, and
  * a late PUT may still be reading the segment's chunks.
  *
@@ -13,7 +13,7 @@ import { Context, Effect, Layer } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { authoredIdOf } from "#core/segment/author-id.ts"
+import { authoredIdOf } from "#core/segment/segment-id.ts"
 import { type SealedSegment } from "#core/segment/segment-builder.ts"
 import { BlockPeers } from "./block-peers.ts"
 import { type BlockAddress, type ByteRange, endOf } from "./blocks.ts"

@@ -34,11 +34,10 @@ import {
   findLimitProblem
 } from "./consumer-heartbeat.ts"
 import { type ClassicSide, type ConsumerMember, newConsumer } from "./consumer-member.ts"
-import { type ConsumerGroupSettings, type PartitionsOfTopic } from "./consumer-types.ts"
+import { type ConsumerGroupSettings, type GroupTopics, type PartitionsOfTopic } from "./consumer-types.ts"
 import { type TopicPartitions } from "./partitions.ts"
 import { reconcile } from "./reconcile.ts"
 import { reassignIfDue, hasOtherTopics, type KnownTopics } from "./target.ts"
-import { type GroupTopics } from "./topics.ts"
 
 const MEMBER_ID_FIRST_VERSION = 4
 

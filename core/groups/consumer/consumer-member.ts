@@ -14,7 +14,7 @@ import {
   NOTHING_HELD,
   type TopicPartitions
 } from "./partitions.ts"
-import { type TopicFilter } from "./topics.ts"
+import { type TopicFilter } from "./consumer-types.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 
 /** The epoch with which a static member leaves temporarily. Kafka: LEAVE_GROUP_STATIC_MEMBER_EPOCH. */

@@ -6,7 +6,6 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
 import { type ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-describe.ts"
 import { type RequestOf, type ResponseOf } from "#core/protocol/schema.ts"
-import { type TopicFilter } from "./topics.ts"
 
 export interface PartitionsOfTopic {
   readonly topicId: Uuid
@@ -54,3 +53,33 @@ export type DescribedConsumerGroup = Omit<
 >
 export type DescribedConsumer = DescribedConsumerGroup["members"][number]
 export type DescribedPartitions = DescribedConsumer["assignment"]
+
+export interface GroupTopic {
+  readonly topicId: Uuid
+  readonly name: string
+  readonly partitions: { readonly length: number }
+}
+
+/**
+ * The view of topics that groups use. The caller passes the log state itself, and reports changes to
+ * `Groups.topicsChanged`.
+ */
+export interface GroupTopics {
+  readonly topicByName: (name: string) => GroupTopic | undefined
+  readonly topicById: (topicId: Uuid) => GroupTopic | undefined
+  /** Returns all topics. The returned list is immutable. */
+  readonly topics: () => ReadonlyArray<GroupTopic>
+}
+
+/** The topics that a member may see. */
+export interface TopicFilter {
+  /** Filters with the same key allow the same topics. */
+  readonly key: string
+  readonly allows: (name: string) => boolean
+}
+
+export const noTopics: GroupTopics = {
+  topicByName: () => undefined,
+  topicById: () => undefined,
+  topics: () => []
+}

@@ -15,11 +15,11 @@ import {
   type ConsumerGroupSettings,
   type DescribedConsumer,
   type DescribedConsumerGroup,
-  type DescribedPartitions
+  type DescribedPartitions,
+  type GroupTopics
 } from "./consumer-types.ts"
 import { type Held, sinceOf } from "./partitions.ts"
 import { assignorOf } from "./target.ts"
-import { type GroupTopics } from "./topics.ts"
 
 /** The first version of OffsetCommit that can carry a member epoch. */
 const COMMIT_EPOCH_VERSION = 9

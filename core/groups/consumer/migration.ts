@@ -24,10 +24,9 @@ import { assignmentBytes, findSubscription } from "./classic-members.ts"
 import { type ResponseAction, ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
 import { type Problem } from "./consumer-heartbeat.ts"
 import { type ConsumerMember, isReconciledTo, newConsumer } from "./consumer-member.ts"
-import { type ConsumerGroupSettings } from "./consumer-types.ts"
+import { type ConsumerGroupSettings, type GroupTopics } from "./consumer-types.ts"
 import { heldSince, NO_PARTITIONS, type TopicPartitions } from "./partitions.ts"
 import { type KnownTopics, rememberTopics } from "./target.ts"
-import { type GroupTopics } from "./topics.ts"
 
 const cannotUpgrade = (groupId: string, why: string): Problem => ({
   errorCode: errorCodes.GROUP_ID_NOT_FOUND,

@@ -1,7 +1,7 @@
 /**
  * Runs failover. Every agent watches the sequencer, and takes over if the sequencer is dead or makes no progress. A
  * sequencer hands over if it is stopping, or if another agent ranks better (region-preference.ts). The rules are in
- * failover.ts, lost-epochs.ts and quiet-moment.ts. This file does the I/O: it pings other agents, waits, and starts
+ * failover.ts and quiet-moment.ts. This file does the I/O: it pings other agents, waits, and starts
  * epochs.
  *
  * Invariant: a sequencer that cannot append, for whatever reason, stops sending heartbeats and reports in its ping
@@ -19,24 +19,24 @@ import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
 import { type LogPeers, type Pong } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { LostEpochs } from "./lost-epochs.ts"
-import { QuietMoment } from "./quiet-moment.ts"
-import { agentRankOf, maySequence } from "./region-preference.ts"
-import { type Sequencer } from "./sequencer.ts"
-import { type Submitter } from "./submitter.ts"
 import {
-  preferredSuccessor,
   hasBetterNeighbour,
-  successorOnLeaving,
-  type Successors,
+  LostEpochs,
+  type Observation,
+  preferredSuccessor,
   type Presence,
   presenceAfter,
   retryLater,
-  type Observation,
+  successorOnLeaving,
+  type Successors,
   suspect,
   type Suspicion,
   takeoverRankOf
 } from "./failover.ts"
+import { QuietMoment } from "./quiet-moment.ts"
+import { agentRankOf, maySequence } from "./region-preference.ts"
+import { type Sequencer } from "./sequencer.ts"
+import { type Submitter } from "./submitter.ts"
 import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 interface Parts {

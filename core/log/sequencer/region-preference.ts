@@ -9,8 +9,7 @@
  * Within a region, agents with the role `sequence` come first. The region outranks the role, because every commit waits
  * for a round trip between the sequencer and the database.
  */
-import { hasRole, isProduction } from "#core/model/agent-profile.ts"
-import { type PlacedAgent } from "#core/model/near-database.ts"
+import { hasRole, isProduction, type PlacedAgent } from "#core/model/agent-profile.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RegionPreference {

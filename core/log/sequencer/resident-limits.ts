@@ -20,7 +20,7 @@ import { hasFeature } from "#core/log/format/format-level.ts"
 export interface ResidentLimits {
   /** At this number of in-memory runs, a flush is due immediately. */
   readonly flushAt: number
-  /** Above this number, the sequencer holds back segment commits (segment-back-pressure.ts). */
+  /** Above this number, the sequencer holds back segment commits (command-queue.ts). */
   readonly refuseAbove: number
 }
 

@@ -18,7 +18,7 @@
  */
 import { type Clock, Deferred, Effect, Latch, Result } from "effect"
 import { type LogRow } from "#core/ports/metadata-store.ts"
-import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { AppendHealth } from "./append-health.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"

@@ -16,7 +16,7 @@ import { type CheckpointInfo, type MetadataError, type MetadataStore } from "#co
 import { nonceOfCheckpoint, type StateImage } from "#core/log/checkpoint/checkpoint-body.ts"
 import { CheckpointError, decodeCheckpoint, type StateCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { inSlices } from "./in-slices.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 
 type Store = MetadataStore["Service"]
 

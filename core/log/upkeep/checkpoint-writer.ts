@@ -9,7 +9,7 @@
 import { Effect } from "effect"
 import { checkpointSlices, type StateCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 import { isRestorable } from "#core/log/tail/load-checkpoint.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"

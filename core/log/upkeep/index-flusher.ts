@@ -3,7 +3,7 @@
  * job never delays a flush:
  *
  *     window-flusher.ts  moves runs from memory to index pages
- *     checkpointer.ts    writes the whole log state as a checkpoint, also for inline-row-expiry.ts
+ *     checkpointer.ts    writes the whole log state as a checkpoint, also for log-trimmer.ts
  *     log-trimmer.ts     deletes the rows before the second-newest checkpoint
  *     page-purger.ts     deletes the pages of purged topics
  *
@@ -19,10 +19,9 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { Checkpointer } from "./checkpointer.ts"
 import { type Delegation } from "./delegation.ts"
-import { LogTrimmer } from "./log-trimmer.ts"
+import { LogTrimmer, makeInlineRowExpiry } from "./log-trimmer.ts"
 import { PagePurger } from "./page-purger.ts"
 import { WindowFlusher } from "./window-flusher.ts"
-import { makeInlineRowExpiry } from "./inline-row-expiry.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
 
 export interface IndexFlusherOptions {

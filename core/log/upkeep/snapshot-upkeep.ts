@@ -1,9 +1,8 @@
 /** The sequencer's background work for snapshots (features/snapshots/snapshots.ts). */
 import { Effect } from "effect"
-import { type CommitLog, type CommitLogError } from "../commit-log.ts"
+import { awaitState, type CommitLog, type CommitLogError } from "../commit-log.ts"
 import { logLimits } from "../limits.ts"
 import { obstaclesOf, waitLeftMs } from "../features/snapshots/snapshots.ts"
-import { awaitState } from "../tail/await-state.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 
 type Log = CommitLog["Service"]

@@ -10,7 +10,7 @@
  *   sequencer, for example to purge a topic whose pages this agent would skip.
  */
 import { Effect } from "effect"
-import { awaitState } from "#core/log/tail/await-state.ts"
+import { awaitState } from "../commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type TaskReply, type TaskRequest, type UpkeepTask } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"

@@ -17,19 +17,23 @@ import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type WindowTask } from "#core/log/log-peers.ts"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type Delegation } from "./delegation.ts"
-import { EarlyFlushes } from "./early-flushes.ts"
 import { type PagePurger } from "./page-purger.ts"
 import { makeListsWriter } from "./window-lists.ts"
 import { makeShareWriter, planShares } from "./window-pages.ts"
 import { isOvertaken, nextWindowOf, type Window, type WindowParts } from "./window.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
+import { compactionLimits } from "#core/compaction/limits.ts"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { TokenBucket } from "#core/model/token-bucket.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { isMirrored } from "../features/ownership/topic-ownership.ts"
 
 interface WindowFlusherParts extends Omit<WindowParts, "window"> {
   readonly submit: (command: NoteIndexFlushed) => Effect.Effect<NoteIndexFlushedResult, CommitLogError>
@@ -168,3 +172,44 @@ const hasMisplacedRuns = (state: MutableLogState): boolean =>
 
 const hasPagesToDelete = (state: MutableLogState): boolean =>
   hasFeature(state, "storage") && state.deletedTopicIds.values().some((seq) => seq > state.indexedSeq)
+
+/**
+ * Decides whether a window is flushed early because a topic waits for compaction.
+ *
+ * Compaction sees only runs that are in index pages, and a quiet cluster needs up to 10 minutes to move them there.
+ * Kafka compacts a topic with tiny segments within seconds, and applications' tests rely on that.
+ *
+ * A flush writes pages for all topics, so early flushes have a budget. One topic's configs therefore cannot multiply
+ * the index of a large cluster.
+ */
+class EarlyFlushes {
+  private readonly budget = new TokenBucket(logLimits.earlyFlushRunsPerSecond, logLimits.earlyFlushRunsBurst)
+  private checkedAtMs = -Infinity
+
+  /** Returns whether the window should be flushed now. If so, the flush is charged to the budget. */
+  admit(state: MutableLogState, windowAgeMs: number, nowMs: number): boolean {
+    if (state.residentRuns === 0 || !hasFeature(state, "storage")) return false
+    if (Math.min(windowAgeMs, nowMs - this.checkedAtMs) < logLimits.earlyFlushIntervalMs) return false
+    this.checkedAtMs = nowMs
+    const runs = Math.max(state.residentRuns, logLimits.earlyFlushRunsMin)
+    if (this.budget.available(nowMs) < runs) return false
+    const defaults = state.configsOf(ALL_BROKERS)
+    if (!state.topics().some((topic) => awaitsCompaction(topic, defaults, windowAgeMs))) return false
+    this.budget.take(runs, nowMs)
+    return true
+  }
+}
+
+const awaitsCompaction = (
+  { configs, partitions }: TopicState,
+  defaults: TopicState["configs"],
+  windowAgeMs: number
+): boolean => {
+  const { isCompacted, compaction } = effectiveTopicConfig(configs, defaults)
+  if (!isCompacted || isMirrored({ configs })) return false
+  const { segmentMs, maxLagMs, segmentBytes } = compaction
+  // A run leaves memory with the second flush after its commit, so each window may take half of the time.
+  const isOld = windowAgeMs >= Math.min(segmentMs, maxLagMs) / 2
+  if (!isOld && segmentBytes > compactionLimits.dirtyBytesAwaitedMax) return false
+  return partitions.some(({ runCount, sizeBytes }) => runCount > 0 && (isOld || sizeBytes >= segmentBytes))
+}

@@ -24,7 +24,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
 import { type SegmentRef } from "#core/log/state/log-state.ts"
 import { encodeSegmentList, listsBegin, periodOf } from "#core/log/format/segment-list.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 import { isOvertaken, type WindowParts } from "./window.ts"
 
 /** The progress of writing a window's lists. */

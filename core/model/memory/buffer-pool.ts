@@ -19,9 +19,63 @@
  * - A missing `release` is a bug, but loses no memory: the garbage collector reclaims a buffer that has no view left.
  * - The pool never shrinks, because V8 neither counts shared memory nor frees it while any thread has a reference.
  */
-import { AssertionFailed } from "../assert.ts"
+import { assert, AssertionFailed } from "../assert.ts"
 import { KiB, MiB } from "../byte-units.ts"
-import { FreeExtents } from "./extents.ts"
+
+interface Extent {
+  start: number
+  end: number
+}
+
+/**
+ * Tracks the free ranges of an address space.
+ *
+ * `take` returns the lowest range that fits, and `put` joins a range with its free neighbours. Allocations therefore
+ * stay at the low end, and the high end is never touched unless the load requires it.
+ */
+export class FreeExtents {
+  /** The free ranges in ascending order. No two of them are adjacent. */
+  readonly #free: Array<Extent>
+
+  constructor(size: number) {
+    this.#free = [{ start: 0, end: size }]
+  }
+
+  /** Returns the start of a range of this size, or undefined if no free range is large enough. */
+  take(size: number): number | undefined {
+    const index = this.#free.findIndex(({ start, end }) => end - start >= size)
+    if (index < 0) return undefined
+    const extent = this.#free[index]!
+    extent.start += size
+    if (extent.start === extent.end) this.#free.splice(index, 1)
+    return extent.start - size
+  }
+
+  put(start: number, size: number): void {
+    const end = start + size
+    const index = this.#indexAfter(start)
+    const [before, after] = [this.#free[index - 1], this.#free[index]]
+    assert((before?.end ?? 0) <= start && end <= (after?.start ?? Infinity), "a range must be freed only once")
+    if (before?.end !== start) {
+      if (after?.start === end) after.start = start
+      else this.#free.splice(index, 0, { start, end })
+    } else if (after?.start === end) {
+      before.end = after.end
+      this.#free.splice(index, 1)
+    } else before.end = end
+  }
+
+  /** Returns the index of the first free range that starts after the address. */
+  #indexAfter(address: number): number {
+    let [low, high] = [0, this.#free.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#free[middle]!.start > address) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+}
 
 /** The operating system provides a page of a slab only when the page is first written. */
 const SLAB_BYTES = 128 * MiB

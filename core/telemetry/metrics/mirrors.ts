@@ -1,4 +1,4 @@
-/** The mirror metrics. They are part of OBSERVED (metrics.ts), and their series can disappear (series.ts). */
+/** The mirror metrics. They are part of OBSERVED (metrics.ts), and their series can disappear (`Series`). */
 import { counter, gauge, type ObservedSpec } from "./metric-spec.ts"
 
 export const MIRROR_METRICS = {

@@ -1,4 +1,4 @@
-/** Metrics by topic and consumer group. Their series disappear with the topic or group (series.ts). */
+/** Metrics by topic and consumer group. Their series disappear with the topic or group (`Series`). */
 import { counter, gauge, type ObservedSpec } from "./metric-spec.ts"
 
 export const TOPIC_METRICS = {

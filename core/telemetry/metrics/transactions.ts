@@ -1,4 +1,4 @@
-/** The metrics of transactions. They are part of COUNTERS and OBSERVED (metrics.ts). */
+/** The metrics of transactions and snapshots. They are part of COUNTERS and OBSERVED (metrics.ts). */
 import { gauge, spec } from "./metric-spec.ts"
 
 export const TRANSACTION_COUNTERS = {
@@ -31,5 +31,22 @@ export const TRANSACTION_OBSERVED = {
     "meridian_last_stable_offset_lag",
     "{offset}",
     "The largest distance between a partition's last stable offset and its high watermark. A `read_committed` consumer cannot read these offsets yet."
+  )
+}
+
+export const SNAPSHOT_COUNTERS = {
+  snapshotDelayedRequests: spec(
+    "meridian_snapshot_delayed_requests",
+    "{request}",
+    "Transactional Produce requests that this agent delayed while a snapshot waited for open transactions to end."
+  )
+}
+
+export const SNAPSHOT_OBSERVED = {
+  snapshots: gauge("meridian_snapshots", "{snapshot}", "Snapshots in the whole cluster."),
+  snapshotTopicBytes: gauge(
+    "meridian_snapshot_topic_bytes",
+    "By",
+    "Size of all topics that are in a snapshot. Retention and compaction are paused for these topics, so the value grows until their snapshots expire."
   )
 }

@@ -5,7 +5,7 @@
  * Several source batches are written as one unit. Gaps in the source's offsets are preserved. A consumer that fetches
  * an offset inside a gap receives the records after the gap.
  */
-import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
+import { deriveCrcOfBatches } from "#core/records/crc32c-combine.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

@@ -7,7 +7,7 @@
  */
 import { posix } from "node:path"
 import { listItems } from "#core/config/config-definition.ts"
-import { MIRROR_SETTINGS } from "#core/config/mirror-settings.ts"
+import { MIRROR_SETTINGS } from "#core/config/background-settings.ts"
 import { referencesIn } from "#regions/topology/references.ts"
 import { type MirrorSecurity, textFieldsOf } from "./mirror-security.ts"
 import { matches } from "./topic-patterns.ts"

@@ -6,9 +6,12 @@
  * Assignment and rebalance times are medians over several rounds. Run it with `npm run bench -- consumer-groups`.
  */
 import { type AssignedMember, type Assignor } from "#core/groups/consumer/assignor.ts"
-import { type ConsumerHeartbeatResponse } from "#core/groups/consumer/consumer-types.ts"
+import {
+  type ConsumerHeartbeatResponse,
+  type GroupTopic,
+  type GroupTopics
+} from "#core/groups/consumer/consumer-types.ts"
 import { rangeAssignor } from "#core/groups/consumer/range-assignor.ts"
-import { type GroupTopic, type GroupTopics } from "#core/groups/consumer/topics.ts"
 import { uniformAssignor } from "#core/groups/consumer/uniform-assignor.ts"
 import { type GroupAction } from "#core/groups/group-types.ts"
 import { Groups } from "#core/groups/groups.ts"

@@ -7,7 +7,7 @@
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 import { makeListsWriter } from "#core/log/upkeep/window-lists.ts"
 import { makeShareWriter, planShares } from "#core/log/upkeep/window-pages.ts"
 import { type WindowParts } from "#core/log/upkeep/window.ts"

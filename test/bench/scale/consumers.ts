@@ -7,7 +7,7 @@
  */
 import { MiB } from "#core/model/byte-units.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
-import { authorAmong } from "#core/segment/author-id.ts"
+import { authorAmong } from "#core/segment/segment-id.ts"
 import { type Agent, type Cluster, PARTITIONS_PER_TOPIC } from "./cluster.ts"
 import { costOf, PEER_COST } from "./costs.ts"
 import { type Region, REGIONS } from "./regions.ts"

@@ -7,7 +7,7 @@
  * wait, and are the producers' backlog.
  */
 import { assert } from "#core/model/assert.ts"
-import { authoredIdOf } from "#core/segment/author-id.ts"
+import { authoredIdOf } from "#core/segment/segment-id.ts"
 import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { EPOCH_MS } from "../../simulation/engine/world.ts"

@@ -1,6 +1,6 @@
 /** What clients can read of the features of format 5. The writer and the test share this. */
 import { strict as assert } from "node:assert"
-import { committedBatches } from "#core/client/reading/committed-batches.ts"
+import { committedBatches } from "#core/client/reading/fetch-once.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { DescribeTransactions } from "#core/protocol/api/65-describe-transactions.ts"
 import { ListTransactions } from "#core/protocol/api/66-list-transactions.ts"

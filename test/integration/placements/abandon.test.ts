@@ -3,7 +3,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"

@@ -9,7 +9,7 @@
  * marked as complete.
  */
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
-import { residentSegments } from "#core/log/state/resident-segments.ts"
+import { residentSegments } from "#core/log/tail/resident-segments.ts"
 import { decodeSegmentList, type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"

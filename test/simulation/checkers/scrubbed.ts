@@ -8,7 +8,7 @@
  * until then.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { residentSegments } from "#core/log/state/resident-segments.ts"
+import { residentSegments } from "#core/log/tail/resident-segments.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"

@@ -35,7 +35,7 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "an agent at home gets the log back after the same time, however often it got nowhere with it",
     edits: [
       {
-        file: "core/log/sequencer/lost-epochs.ts",
+        file: "core/log/sequencer/failover.ts",
         find: "pauseAfter(this.countOf(session) + 1, backoff)",
         replace: "pauseAfter(1, backoff)"
       },

@@ -403,7 +403,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "segments are taken however many runs are in memory",
     edits: [
       {
-        file: "core/log/sequencer/segment-back-pressure.ts",
+        file: "core/log/sequencer/command-queue.ts",
         find: "return this.state.residentRuns > this.refuseAbove()",
         replace: "return this.state.residentRuns < 0"
       },

@@ -8,9 +8,12 @@
  * taken from the broker. Timing is not compared either: a walk takes seconds, so nothing expires.
  */
 import { strict as assert } from "node:assert"
-import { type DescribedConsumerGroup, type PartitionsOfTopic } from "#core/groups/consumer/consumer-types.ts"
+import {
+  type DescribedConsumerGroup,
+  type GroupTopic,
+  type PartitionsOfTopic
+} from "#core/groups/consumer/consumer-types.ts"
 import { describeConsumerGroup } from "#core/groups/consumer/consumer-views.ts"
-import { type GroupTopic } from "#core/groups/consumer/topics.ts"
 import { type GroupAction } from "#core/groups/group-types.ts"
 import { type GroupActions, Groups } from "#core/groups/groups.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"

@@ -1,7 +1,6 @@
 /** Tests how `--group`, `--read-only` and their environment variables are parsed. */
 import { assert, describe, it } from "vitest"
-import { parseAgentGroup } from "../../../bin/agent/group-flag.ts"
-import { parseAgentGroupRoles } from "../../../bin/agent/roles-flag.ts"
+import { parseAgentGroup, parseAgentGroupRoles } from "../../../bin/agent/profile-flags.ts"
 
 const NO_FLAGS = { group: undefined, readOnly: false }
 

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "vitest"
 import { ROLES } from "#core/model/agent-profile.ts"
 import { planAgent } from "../../../bin/agent/agent-plan.ts"
-import { parseRoles } from "../../../bin/agent/roles-flag.ts"
+import { parseRoles } from "../../../bin/agent/profile-flags.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 
 const FIX = "write one or more of serve, sequence, background, mirror, separated by commas"

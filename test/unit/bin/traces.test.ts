@@ -7,7 +7,7 @@ import { ObjectStoreError } from "#core/ports/object-store.ts"
 import { layer as loggerLayer } from "#core/telemetry/log.ts"
 import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
 import { traceSettingsOf } from "../../../bin/agent/trace-settings.ts"
-import { openTracing } from "../../../bin/agent/traces.ts"
+import { openTracing } from "../../../bin/agent/telemetry.ts"
 import { type Collector, startCollector } from "../../support/trace-collector.ts"
 import { until } from "../../support/until.ts"
 

@@ -1,6 +1,6 @@
 /** Goal: a read_committed fetch keeps exactly the committed records. Method: a partition with two interleaved producers. */
 import { assert, it } from "vitest"
-import { committedBatches } from "#core/client/reading/committed-batches.ts"
+import { committedBatches } from "#core/client/reading/fetch-once.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 

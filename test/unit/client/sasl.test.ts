@@ -4,9 +4,8 @@
  */
 import { assert, describe, it } from "vitest"
 import { payloadOf } from "#core/client/sasl/aws-msk-iam.ts"
-import { SaslRefused } from "#core/client/sasl/exchange.ts"
+import { plainExchange, SaslRefused } from "#core/client/sasl/exchange.ts"
 import { bearerExchange } from "#core/client/sasl/oauth-bearer.ts"
-import { plainExchange } from "#core/client/sasl/plain.ts"
 import { scramExchange } from "#core/client/sasl/scram.ts"
 
 describe("SCRAM", () => {

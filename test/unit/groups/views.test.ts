@@ -7,7 +7,7 @@ import {
   offsetDeleteTopicProblem,
   offsetExpiry
 } from "#core/groups/group-views.ts"
-import { decodeSubscribedTopics } from "#core/groups/subscription.ts"
+import { decodeSubscribedTopics } from "#core/protocol/consumer-protocol.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { GROUP, GroupScript, protocols, subscription, text } from "./group-script.ts"
 

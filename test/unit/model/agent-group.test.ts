@@ -1,11 +1,16 @@
 /** Tests how an agent group is stored in a session id, and that its agents are never chosen for the cluster's work. */
 import { assert, describe, it } from "vitest"
-import { preferredSuccessor, successorOnLeaving } from "#core/log/sequencer/failover.ts"
-import { LostEpochs } from "#core/log/sequencer/lost-epochs.ts"
+import { LostEpochs, preferredSuccessor, successorOnLeaving } from "#core/log/sequencer/failover.ts"
 import { agentGroupNameProblem } from "#core/model/agent-group.ts"
-import { agentGroupOf, agentsForRole, profileOf, sessionWith, smallestMemoryOf } from "#core/model/agent-profile.ts"
+import {
+  agentGroupOf,
+  agentsForRole,
+  agentsNearDatabase,
+  profileOf,
+  sessionWith,
+  smallestMemoryOf
+} from "#core/model/agent-profile.ts"
 import { GiB } from "#core/model/byte-units.ts"
-import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { groupMemberOf, memberOf, nodeIdsOf, profileWith } from "../../samples/profiles.ts"
 

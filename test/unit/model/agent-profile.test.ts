@@ -1,8 +1,7 @@
 /** Tests how a profile is stored in a session id, and which agents perform a role. */
 import { assert, describe, it } from "vitest"
-import { agentsForRole, hasRole, profileOf, ROLES, sessionWith } from "#core/model/agent-profile.ts"
+import { agentsForRole, agentsNearDatabase, hasRole, profileOf, ROLES, sessionWith } from "#core/model/agent-profile.ts"
 import { MiB } from "#core/model/byte-units.ts"
-import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { memberOf, nodeIdsOf } from "../../samples/profiles.ts"
 
 const RANDOM = "0123456789ab4def8123456789abcdef"

@@ -1,6 +1,6 @@
 /** Goal: a segment id identifies its author, and the ids of one author are still spread evenly. */
 import { assert, it } from "@effect/vitest"
-import { authorAmong, authoredIdOf } from "#core/segment/author-id.ts"
+import { authorAmong, authoredIdOf } from "#core/segment/segment-id.ts"
 
 const RANDOM = "0123456789ab4def8123456789abcdef"
 const AGENTS = [{ session: "a".repeat(32) }, { session: "b".repeat(32) }]

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
-import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
+import { deriveCrcOfBatches } from "#core/records/crc32c-combine.ts"
 import { limits } from "#core/model/limits.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"

@@ -1,6 +1,6 @@
 /** Goal: clients that come back all at once begin evenly, none too late; in ordinary times none waits. Method: a clock of the test's own. */
 import { assert, describe, it } from "@effect/vitest"
-import { AdmissionPace } from "#core/server/admission-pace.ts"
+import { AdmissionPace } from "#core/server/connection-queue.ts"
 import { serverLimits } from "#core/server/limits.ts"
 
 const { connectionsAtOnce, connectionsPerSecond, connectionWaitMs, connectionPaceMs } = serverLimits

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { telemetryLimits } from "#core/telemetry/limits.ts"
-import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 
 const { failureLogMs } = telemetryLimits
 

@@ -6,7 +6,7 @@
 import { Effect } from "effect"
 import { type ClientSecurity, usesTls } from "#core/client/security.ts"
 import { type CommandFailed, invalid } from "../../../process/command-failed.ts"
-import { readTextFile } from "../../../process/read-text-file.ts"
+import { readTextFile } from "../../../process/files.ts"
 import { ClientProperties, PropertyProblem } from "./client-properties.ts"
 import { saslOf } from "./sasl-properties.ts"
 import { tlsOf } from "./tls-properties.ts"

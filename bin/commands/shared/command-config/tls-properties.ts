@@ -3,7 +3,7 @@ import { createPrivateKey, type KeyObject, type X509Certificate } from "node:cry
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs"
 import { join } from "node:path"
 import { type TlsSettings } from "#core/ports/connector.ts"
-import { explainFileError } from "../../../process/file-error.ts"
+import { explainFileError } from "../../../process/files.ts"
 import { type ClientProperties, type Property, PropertyProblem } from "./client-properties.ts"
 import { type KeyStore, openKeyStore } from "./key-store.ts"
 

@@ -26,10 +26,10 @@ import {
   readRef,
   record,
   text,
-  topic
+  topic,
+  type Verdict
 } from "#core/log/format/field.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
-import { type Verdict } from "#core/log/format/result-bytes.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { readGroups, writeGroups } from "./group-codec.ts"
 import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"

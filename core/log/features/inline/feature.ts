@@ -24,10 +24,10 @@ import {
   record,
   text,
   topic,
-  uuid
+  uuid,
+  type Verdict
 } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { type Verdict } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"

@@ -19,7 +19,7 @@ import { type InlineIdentity } from "./inline-id.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
 
-export { isPackId, packIdOf } from "#core/segment/pack-id.ts"
+export { isPackId, packIdOf } from "#core/segment/segment-id.ts"
 
 /**
  * Commits producers' batches without a segment. The command has an id like a segment, and the same kind of result. If

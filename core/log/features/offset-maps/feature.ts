@@ -5,10 +5,9 @@
 import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { assertCounts, assertTopicId, nothingToCheck } from "#core/log/format/checks.ts"
-import { list, number, record, text } from "#core/log/format/field.ts"
+import { list, number, record, text, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
-import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { type CarryStep } from "#core/log/format/run.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import {

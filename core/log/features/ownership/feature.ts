@@ -14,9 +14,8 @@ import {
   EFFECT_BYTES_MAX,
   nothingToCheck
 } from "#core/log/format/checks.ts"
-import { list, number, record } from "#core/log/format/field.ts"
+import { list, number, record, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { type ProducerClaim } from "#core/log/state/producer-states.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
 import { LOCAL, type TopicOwnership } from "#core/model/ownership.ts"

@@ -8,9 +8,8 @@ import {
   nothingToCheck,
   smallEffect
 } from "#core/log/format/checks.ts"
-import { list, number, pair, record, text, uuid } from "#core/log/format/field.ts"
+import { list, number, pair, record, text, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { assertCount } from "#core/model/assert.ts"
 import { type MisplacedRange } from "./misplaced-ranges.ts"
 import {

@@ -8,7 +8,7 @@ import { type RunRef } from "#core/log/format/run-ref.ts"
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
-import { type Verdict } from "#core/log/format/result-bytes.ts"
+import { type Verdict } from "../../format/field.ts"
 
 export interface PlannedOutput {
   readonly segmentId: Uuid

@@ -11,9 +11,19 @@ import { isOutputId } from "../rewrites/format.ts"
 import { outputsOf } from "../rewrites/rewrites.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { assertTopicId } from "#core/log/format/checks.ts"
-import { type Field, flag, list, number, numberOrNone, record, text, uuid } from "#core/log/format/field.ts"
+import {
+  type Field,
+  flag,
+  list,
+  number,
+  numberOrNone,
+  record,
+  text,
+  uuid,
+  type Verdict,
+  verdict
+} from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
-import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, isCount } from "#core/model/assert.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"

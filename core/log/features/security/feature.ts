@@ -1,9 +1,8 @@
 /** The commands, effects and checkpoint section of credentials and ACLs [pure]. See security-tables.ts. */
 import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
 import { EFFECT_BYTES_MAX, nothingToCheck, VARINT_BYTES_MAX } from "#core/log/format/checks.ts"
-import { list, oneOf, optionalText, pair, record, text } from "#core/log/format/field.ts"
+import { list, oneOf, optionalText, pair, record, text, verdict, type Verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
-import { verdict, type Verdict } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import {

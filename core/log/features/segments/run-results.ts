@@ -6,7 +6,7 @@
  */
 import { readExcluded, writeExcluded } from "#core/log/format/batch-bytes.ts"
 import { EntryError, type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type ResultCodec } from "#core/log/format/result-bytes.ts"
+import { type ResultCodec } from "../../format/field.ts"
 import { type CommittedRun, type ExcludedBatch, type RunSummary } from "#core/log/format/run.ts"
 import { type BatchCommitResult, type CommitBatches, type CommitSegmentResult } from "./format.ts"
 

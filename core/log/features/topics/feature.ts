@@ -13,10 +13,22 @@ import {
   stringBytesMax,
   VARINT_BYTES_MAX
 } from "#core/log/format/checks.ts"
-import { type Field, list, number, numberOrNone, oneOf, record, text, topic, uuid } from "#core/log/format/field.ts"
+import {
+  type Field,
+  list,
+  number,
+  numberOrNone,
+  oneOf,
+  record,
+  resultCodec,
+  text,
+  topic,
+  uuid,
+  type Verdict,
+  verdict
+} from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 import { type OffsetToCommit, PARTITION_FIELDS } from "#core/log/format/partition.ts"
-import { resultCodec, type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { type KeptGroupOffsets } from "#core/log/state/kept-topic.ts"
 import { TopicLog } from "#core/log/state/topic-log.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"

@@ -1,5 +1,5 @@
 /**
- * Keeps zombies fenced after their transactional id has been evicted (upkeep/transactional-id-eviction.ts) [pure].
+ * Keeps zombies fenced after their transactional id has been evicted (upkeep/transaction-expiry.ts) [pure].
  *
  * As in Kafka, a producer whose id has expired may bump its epoch and continue. After an eviction, that would revive a
  * producer that was fenced seconds ago, or let a producer abort and repeat a transaction that has committed. Producer

@@ -26,13 +26,13 @@ import {
   oneOf,
   optional,
   record,
+  resultCodec,
   text,
   topic,
   uuid
 } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
-import { resultCodec } from "#core/log/format/result-bytes.ts"
 import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import {

@@ -4,7 +4,7 @@
  * It responds to the requests of a connection in order. Only the leader of a partition serves its records.
  */
 import { Effect, Latch } from "effect"
-import { ResponseReader } from "#core/client/response-reader.ts"
+import { ResponseReader } from "#core/client/request-pipeline.ts"
 import { type AcceptedTransport, Network } from "#core/ports/network.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { decodeRequestHeader, encodeResponse } from "#core/protocol/frame.ts"

@@ -3,13 +3,14 @@ import { assert } from "vitest"
 import { ConsumerGroup } from "#core/groups/consumer/consumer-group.ts"
 import {
   type ConsumerGroupSettings,
-  type ConsumerHeartbeatResponse,
   type ConsumerHeartbeatRequest,
+  type ConsumerHeartbeatResponse,
   type DescribedConsumerGroup,
+  type GroupTopic,
+  type GroupTopics,
   type PartitionsOfTopic
 } from "#core/groups/consumer/consumer-types.ts"
 import { describeConsumerGroup } from "#core/groups/consumer/consumer-views.ts"
-import { type GroupTopic, type GroupTopics } from "#core/groups/consumer/topics.ts"
 import { type GroupAction, type GroupSettings } from "#core/groups/group-types.ts"
 import { type GroupActions, Groups } from "#core/groups/groups.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"

@@ -4,7 +4,7 @@
  */
 import { RE2JS, RE2JSException } from "re2js"
 import { assert, describe, it } from "vitest"
-import { patternSize } from "#core/groups/consumer/pattern-size.ts"
+import { patternSize } from "#core/groups/consumer/topic-patterns.ts"
 import { randomOf } from "../../log/log-builders.ts"
 
 const ATOMS = [

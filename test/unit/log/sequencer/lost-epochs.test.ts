@@ -1,6 +1,6 @@
 /** Goal: an agent that keeps losing the log waits longer to get it back, unless it keeps the log or is restarted. */
 import { assert, describe, it } from "@effect/vitest"
-import { LostEpochs } from "#core/log/sequencer/lost-epochs.ts"
+import { LostEpochs } from "#core/log/sequencer/failover.ts"
 import { logLimits } from "#core/log/limits.ts"
 
 const holderOf = (name: string, region: string) => ({ name, region, session: name.padEnd(32, "0") })

@@ -5,11 +5,10 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { CommandQueue, Submission } from "#core/log/sequencer/command-queue.ts"
+import { CommandQueue, SegmentBackPressure, Submission } from "#core/log/sequencer/command-queue.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { SegmentBackPressure } from "#core/log/sequencer/segment-back-pressure.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { LogCollector } from "../../../support/log-collector.ts"

@@ -1,8 +1,13 @@
 /** Tests how the role `sequence` and the regions determine the order of takeovers and the targets of handovers. */
 import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
-import { hasBetterNeighbour, preferredSuccessor, successorOnLeaving, suspect } from "#core/log/sequencer/failover.ts"
-import { LostEpochs } from "#core/log/sequencer/lost-epochs.ts"
+import {
+  hasBetterNeighbour,
+  LostEpochs,
+  preferredSuccessor,
+  successorOnLeaving,
+  suspect
+} from "#core/log/sequencer/failover.ts"
 import { memberOf } from "../../../samples/profiles.ts"
 
 const PREFERENCE = { homeRegion: "east", secondaryRegion: "west", bucketsOnlyRegions: ["cloud"] }

@@ -10,7 +10,7 @@ import { checkpointSlices, decodeCheckpoint, encodeCheckpoint } from "#core/log/
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type CommitContext, PartitionLog } from "#core/log/state/partition-log.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { vi } from "vitest"
 import { bodyOf } from "../checkpoint/checkpoint-builders.ts"

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "vitest"
 import { UnpackedEntries } from "#core/log/features/inline/inline-runs.ts"
 import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
-import { residentSegments } from "#core/log/state/resident-segments.ts"
+import { residentSegments } from "#core/log/tail/resident-segments.ts"
 import { logLimits } from "#core/log/limits.ts"
 
 const segmentOf = (name: number, createdAtMs: number): SegmentRef => ({

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { refusal } from "#backends/metadata/postgres/failure.ts"
-import { RangePace } from "#backends/metadata/postgres/range-pace.ts"
+import { RangePace } from "#backends/metadata/postgres/bulk-pages.ts"
 
 const { postgresRangesMin } = metadataStoreLimits
 

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber } from "effect"
 import { type CallClass } from "#backends/metadata/call-classes.ts"
-import { BulkTurns } from "#backends/metadata/sqlite/bulk-turns.ts"
+import { BulkTurns } from "#backends/metadata/sqlite/store.ts"
 
 describe("bulk calls on SQLite", () => {
   it.live("do not hold up an append, and a write overtakes the deletions that are waiting", () =>

@@ -1,7 +1,6 @@
 /** Goal: a secured cluster with a gap is reported, and a sound setup is not. Method: topologies that differ in one field. */
 import { assert, it } from "vitest"
-import { ignoredAcls, openHttpPort, removedProtections } from "#regions/topology/security-warnings.ts"
-import { topologyWarnings } from "#regions/topology/warnings.ts"
+import { ignoredAcls, openHttpPort, removedProtections, topologyWarnings } from "#regions/topology/warnings.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 
 const topologyWith = (fields: object) => {

@@ -10,7 +10,7 @@ import { decodeCommand, decodeResult, encodeCommand, encodeResult } from "#core/
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { readInlineId } from "#core/log/features/inline/inline-id.ts"
 import { decide, entriesNeeded } from "#core/log/sequencer/decide.ts"
-import { SegmentBackPressure } from "#core/log/sequencer/segment-back-pressure.ts"
+import { SegmentBackPressure } from "#core/log/sequencer/command-queue.ts"
 import { limits } from "#core/model/limits.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { recordsOf } from "../../../../integration/connected-clients.ts"

@@ -1,8 +1,9 @@
-/** The SASL authentication settings [pure]. They are part of SETTINGS (settings.ts). */
+/** The settings of SASL, TLS and ACLs [pure]. They are part of SETTINGS (settings.ts). */
 import { KiB } from "#core/model/byte-units.ts"
+import { parseMappingRules } from "#core/security/principal-mapping.ts"
 import { listItems } from "./config-definition.ts"
-import { type Problem } from "./problem.ts"
-import { integer, list, type Setting, text, type ValueOf } from "./setting.ts"
+import { type Problem, showValue } from "./problem.ts"
+import { boolean, choice, integer, list, type Setting, text, type ValueOf } from "./setting.ts"
 
 const DAY_MS = 86_400_000
 
@@ -110,3 +111,63 @@ export const saslProblems = (settings: SaslSettings): ReadonlyArray<Problem> => 
     message: `is needed because sasl.enabled.mechanisms has OAUTHBEARER: write ${what}`
   }))
 }
+
+export const TLS_SETTINGS = {
+  sslClientAuth: choice({
+    name: "ssl.client.auth",
+    words: ["none", "requested", "required"],
+    defaultValue: "none",
+    doc:
+      "Whether clients of SSL listeners present a certificate. Clients of SASL_SSL listeners authenticate with " +
+      "SASL instead."
+  }),
+  sslPrincipalMappingRules: text({
+    name: "ssl.principal.mapping.rules",
+    isShared: true,
+    defaultValue: "DEFAULT",
+    problemOf: (rules) => {
+      const parsed = parseMappingRules(rules)
+      return typeof parsed === "string" ? parsed : undefined
+    },
+    doc: "The rules that map the subject of a client certificate to a user name."
+  })
+} as const satisfies Record<string, Setting>
+
+/** Splits `super.users` at semicolons, as Kafka does, because a certificate subject can contain commas. */
+export const superUsersOf = (written: string): ReadonlyArray<string> =>
+  written
+    .split(";")
+    .map((principal) => principal.trim())
+    .filter((principal) => principal !== "")
+
+const superUsersProblem = (written: string): string | undefined => {
+  const wrong = superUsersOf(written).find((principal) => !/^User:./.test(principal) || /,\s*User:/.test(principal))
+  return (
+    wrong && `${showValue(wrong)} is not a valid principal: write User:NAME, and separate principals with semicolons`
+  )
+}
+
+export const ACL_SETTINGS = {
+  aclMode: choice({
+    name: "acl.mode",
+    isShared: true,
+    words: ["off", "shadow", "enforce"],
+    defaultValue: "off",
+    doc:
+      "Whether ACLs are enforced. In shadow mode every request is allowed, and the requests that ACLs would deny " +
+      "are reported."
+  }),
+  superUsers: text({
+    name: "super.users",
+    isShared: true,
+    defaultValue: "",
+    problemOf: superUsersProblem,
+    doc: "Principals that may do everything, regardless of ACLs. Write them as User:NAME, separated by semicolons."
+  }),
+  allowsWithoutAcl: boolean({
+    name: "allow.everyone.if.no.acl.found",
+    isShared: true,
+    defaultValue: false,
+    doc: "Whether every principal may access a resource that has no ACLs."
+  })
+} as const

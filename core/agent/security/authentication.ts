@@ -1,6 +1,4 @@
-/**
- * Builds what all connections of an agent's SASL listeners share: the enabled mechanisms and the authentication log.
- */
+/** Sets up how an agent's listeners authenticate their clients: with SASL, or with a TLS client certificate. */
 import { Clock, Effect, FiberSet } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -13,10 +11,13 @@ import { LoginLog } from "#core/security/sasl/login-log.ts"
 import { type TakeToken } from "#core/security/sasl/mechanism.ts"
 import { plainServer } from "#core/security/sasl/plain-server.ts"
 import { scramServer } from "#core/security/sasl/scram-server.ts"
-import { hasSasl, type SecurityProtocol } from "#core/security/security-protocol.ts"
+import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { type BeginLogin } from "#core/server/request.ts"
 import { type SaslOptions, SaslSession } from "#core/server/sasl-session.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
+import { type ServerTls } from "#core/ports/network.ts"
+import { principalOf } from "#core/security/principal.ts"
+import { parseMappingRules } from "#core/security/principal-mapping.ts"
 
 interface LoginOptions {
   readonly listeners: ReadonlyArray<{ readonly protocol: SecurityProtocol }>
@@ -24,7 +25,10 @@ interface LoginOptions {
   readonly verifyToken?: VerifyToken | undefined
 }
 
-/** Returns undefined if no listener uses SASL. */
+/**
+ * Builds what all connections of the SASL listeners share: the enabled mechanisms and the authentication log. Returns
+ * undefined if no listener uses SASL.
+ */
 export const makeLogins = Effect.fnUntraced(function* ({ listeners, settings, verifyToken }: LoginOptions) {
   if (!listeners.some(({ protocol }) => hasSasl(protocol))) return undefined
   const clock = yield* Clock.Clock
@@ -50,3 +54,26 @@ export const makeLogins = Effect.fnUntraced(function* ({ listeners, settings, ve
   const beginLogin: BeginLogin = (connection) => new SaslSession(options, connection)
   return beginLogin
 })
+
+/** Returns undefined if the protocol has no TLS. As in Kafka, `ssl.client.auth` does not apply to SASL listeners. */
+export const serverTlsOf = (
+  protocol: SecurityProtocol,
+  { sslClientAuth }: Settings,
+  identity: ServerTls["identity"] | undefined
+): ServerTls | undefined => {
+  if (!hasTls(protocol)) return undefined
+  assert(identity !== undefined, "a listener with TLS has a certificate")
+  return { identity, clientAuth: hasSasl(protocol) ? "none" : sslClientAuth }
+}
+
+/** See `ConnectionPolicy.principalOfSubject`. */
+export const subjectPrincipals = ({
+  sslPrincipalMappingRules
+}: Settings): ((subject: string) => string | undefined) => {
+  const mapping = parseMappingRules(sslPrincipalMappingRules)
+  assert(typeof mapping !== "string", "the settings were checked")
+  return (subject) => {
+    const user = mapping(subject)
+    return user === undefined || user === "" ? undefined : principalOf(user)
+  }
+}

@@ -1,8 +1,10 @@
-/** The settings of merging and compaction [pure]. They are part of SETTINGS (settings.ts). */
+/** The settings of merging, compaction, mirrors and repair [pure]. They are part of SETTINGS (settings.ts). */
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { GiB, MiB } from "#core/model/byte-units.ts"
+import { limits } from "#core/model/limits.ts"
 import { configLimits } from "./limits.ts"
 import { integer, text } from "./setting.ts"
+import { listItems } from "./config-definition.ts"
 
 export const REWRITE_SETTINGS = {
   mergeDelayMs: integer({
@@ -63,5 +65,54 @@ export const REWRITE_SETTINGS = {
     doc:
       "The maximum number of distinct keys in one compaction pass. Each key needs 20 bytes of memory. A partition " +
       "with more keys is rewritten in several passes."
+  })
+} as const
+
+export const MIRROR_SETTINGS = {
+  mirrorSecrets: text({
+    name: "mirror.allowed.secrets",
+    isShared: true,
+    defaultValue: "env:MIRROR_*,file:/run/secrets/mirror*",
+    problemOf: (written) => {
+      const wrong = listItems(written).find((pattern) => !/^(env:.|file:\/)/.test(pattern))
+      return wrong === undefined
+        ? undefined
+        : `has ${JSON.stringify(wrong)}: write patterns such as env:MIRROR_* or file:/run/secrets/*, separated by commas`
+    },
+    doc:
+      "Patterns of the environment variables and files that a mirror document may refer to. Agents send these " +
+      "secrets to the address in the document."
+  })
+} as const
+
+export const REPAIR_SETTINGS = {
+  lateCopyBytes: integer({
+    name: "late.copy.bytes",
+    unit: "bytes",
+    defaultValue: limits.lateCopyBytes,
+    min: 1 * MiB,
+    max: 16 * GiB,
+    doc:
+      "The memory for PUTs that are still running after their segment has reached its quorum. Above it, the agent " +
+      "cancels the oldest of these PUTs, and repair writes that copy later. The same amount is allowed for segments of " +
+      "`async` topics that have not reached their quorum. Above that, the writes of these topics wait for a quorum."
+  }),
+  repairBytesPerSecond: integer({
+    name: "repair.bytes.per.second",
+    unit: "bytes",
+    defaultValue: limits.repairBytesPerSecond,
+    min: 1 * MiB,
+    max: 4 * GiB,
+    doc: "The maximum rate at which one agent reads segments for repair. The scrub has its own limit of the same size."
+  }),
+  repairBytesInFlight: integer({
+    name: "repair.bytes.in.flight",
+    unit: "bytes",
+    defaultValue: limits.repairBytesInFlight,
+    min: 1 * MiB,
+    max: 16 * GiB,
+    doc:
+      "The memory for the segments that one agent is repairing. A larger segment is repaired alone. The scrub has " +
+      "its own budget of the same size."
   })
 } as const

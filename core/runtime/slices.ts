@@ -1,3 +1,4 @@
+/** Lets long computations on the main thread yield, so that the agent serves clients in between. */
 import { Effect } from "effect"
 
 /**
@@ -17,3 +18,14 @@ const runSlices = Effect.fnUntraced(function* <A>(slices: Generator<void, A>): E
     yield* Effect.yieldNow
   }
 })
+
+/** Returns a function that counts the items that a loop has processed. Its effect yields after every `itemsMax` items. */
+export const makeYielder = (itemsMax: number): ((items: number) => Effect.Effect<void>) => {
+  let processed = 0
+  return (items) => {
+    processed += items
+    if (processed < itemsMax) return Effect.void
+    processed = 0
+    return Effect.yieldNow
+  }
+}

@@ -1,17 +1,19 @@
 /**
- * Lists the segments that in-memory runs, sealed rewrites and deferred packs refer to [pure]. It also returns the
+ * Lists the segments that in-memory runs, sealed rewrites and deferred packs refer to. It also returns the
  * time up to which the segment lists in the database are complete.
  *
  * Every live segment is either in this function's result or in a segment list (segment-list.ts), and is in both while
  * its runs are being flushed. To find all live segments, read the log state first and the database second.
  */
+import { Effect } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { logLimits } from "../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogState, type SegmentRef } from "./log-state.ts"
+import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { segmentsOfRewrites } from "../features/rewrites/rewrites.ts"
 import { type Abandoned } from "../features/risks/segment-risks.ts"
 import { type HeldPack } from "../features/inline/inline-runs.ts"
+import { inSlices } from "#core/runtime/slices.ts"
 
 export interface ResidentSegments {
   /** The log state's seq when the scan started. */
@@ -71,3 +73,7 @@ export function* residentSegments(state: LogState): Generator<void, ResidentSegm
   assert(closedThroughMs <= state.segments.forgottenMs, "the orphan horizon must not move back")
   return { seq, closedThroughMs, segments, isAll: state.indexedSeq === 0, abandoned: state.abandoned }
 }
+
+/** Lists the segments that in-memory runs refer to. */
+export const listResidentSegments = (state: LogState): Effect.Effect<ResidentSegments> =>
+  Effect.suspend(() => inSlices(residentSegments(state)))

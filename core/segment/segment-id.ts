@@ -1,14 +1,14 @@
 /**
- * The segment ids of produced segments [pure]. An id contains the first digits of the session of its author, the agent
- * that wrote the segment. Other agents can therefore request the segment from the author's memory, although no log
- * entry records who the author is.
+ * The ids of segments [pure]. The id of a produced segment contains the first digits of the session of its author, the
+ * agent that wrote the segment. Other agents can therefore request the segment from the author's memory, although no
+ * log entry records who the author is.
  *
  *     id  4 random digits · 8 digits of the session · the remaining digits of a version 4 UUID
  *
  * Both ends stay random, because repair divides its work by an id's first digits, and recovery hashes its last digits.
  * The author is only a hint. If an id matches a session by chance, that agent reads the segment from a bucket.
  */
-import { type Uuid, VERSION_DIGIT } from "#core/model/uuid.ts"
+import { type Uuid, VERSION_DIGIT, versionOf, withVersion } from "#core/model/uuid.ts"
 
 const AUTHOR_DIGITS = 8
 const AUTHOR_START = VERSION_DIGIT - AUTHOR_DIGITS
@@ -24,3 +24,11 @@ export const authorAmong = <Agent extends { readonly session: Uuid }>(
   const digits = segmentId.slice(AUTHOR_START, VERSION_DIGIT)
   return agents.find(({ session }) => session.startsWith(digits))
 }
+
+/**
+ * The segment ids of packs (core/log/features/inline/format.ts). Packs have version 7 in their UUIDs, so the object key
+ * alone distinguishes a pack from a producer's segment (version 4) and from the output of a rewrite (version 8).
+ */
+export const packIdOf = (random: Uuid): Uuid => withVersion(random, "7")
+
+export const isPackId = (segmentId: Uuid): boolean => versionOf(segmentId) === "7"
