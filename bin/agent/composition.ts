@@ -271,32 +271,11 @@ const backgroundWork = ({
   )
 
 /** When the agent stops, `Leaving` redirects the clients before the listeners close. */
-const kafkaListeners = ({
-  host,
-  listeners,
-  tlsIdentity,
-  verifyToken,
-  settings,
-  checkPlacement,
-  checkInline,
-  agentGroup,
-  relay,
-  gate
-}: Parts) =>
-  Agent.layer({
-    host,
-    listeners,
-    tlsIdentity,
-    verifyToken,
-    settings,
-    checkPlacement,
-    checkInline,
-    agentGroup,
-    commandHandlers: gate.handlers
-  }).pipe(
+const kafkaListeners = ({ relay, gate, ...parts }: Parts) =>
+  Agent.layer({ ...parts, commandHandlers: gate.handlers }).pipe(
     Layer.provide(PutRelay.layer({ ...relay, shard: SHARD })),
     Layer.provide(WriteForwarding.portLayer),
-    andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
+    andThen(Leaving.layer({ membershipTtlMs: parts.settings.membershipTtlMs }))
   )
 
 /**

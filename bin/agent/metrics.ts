@@ -297,27 +297,20 @@ const observeScrub = Effect.fnUntraced(function* (nowMs: () => number) {
 const observeMoves = Effect.gen(function* () {
   const { observe } = yield* Metrics
   const { counters, progress } = yield* MoveStatus
-  const copied = () => Object.entries(counters.copied)
-  yield* observe("moves", () =>
-    copied().flatMap(([bucket, { copied, found, failed, damaged, noCopy }]) =>
-      Object.entries({ copied, found, failed, damaged, no_copy: noCopy }).map(([outcome, value]) => ({
-        value,
-        attributes: { bucket, outcome }
-      }))
-    )
-  )
+  const outcomes = {
+    copied: "copied",
+    found: "found",
+    failed: "failed",
+    damaged: "damaged",
+    no_copy: "noCopy"
+  } as const
+  yield* observe("moves", ofFields(counters.copied, "outcome", outcomes))
   yield* observe("moveBytes", () => ofBuckets(counters.copied, ({ copiedBytes }) => copiedBytes))
   yield* observe("moveRemoved", () => ofBuckets(counters.removed, (removed) => removed))
-  const ofTargets = (value: (of: MoveProgress) => number) => () =>
+  const ofTargets = (value: (of: MoveProgress) => number) =>
     progress().map((of) => ({ value: value(of), attributes: { bucket_set: of.bucketSet, bucket: of.bucket } }))
-  yield* observe(
-    "moveLag",
-    ofTargets(({ lagMs }) => lagMs / 1_000)
-  )
-  yield* observe(
-    "moveStuck",
-    ofTargets(({ stuck }) => stuck)
-  )
+  yield* observe("moveLag", () => ofTargets(({ lagMs }) => lagMs / 1_000))
+  yield* observe("moveStuck", () => ofTargets(({ stuck }) => stuck))
 })
 
 export const observeReads = Effect.gen(function* () {

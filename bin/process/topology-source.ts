@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { type CommandFailed, invalid } from "./command-failed.ts"
 import { readTextFile } from "./files.ts"
 
-export const TOPOLOGY_VARIABLE = "MERIDIAN_TOPOLOGY"
+const TOPOLOGY_VARIABLE = "MERIDIAN_TOPOLOGY"
 
 /** The path of a file, or undefined for the environment variable. */
 export type TopologySource = string | undefined

@@ -1,6 +1,6 @@
 /**
- * The type of request handlers. handlers/ has one file for each API key. Handlers are stateless and never fail: they
- * report an error as an error code in the response, or close the connection if Kafka would.
+ * The type of request handlers, and their access rules. handlers/ has one file for each API key. Handlers are stateless
+ * and never fail: they report an error as an error code in the response, or close the connection if Kafka would.
  */
 import { type Clock, Effect } from "effect"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
@@ -27,15 +27,42 @@ import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
 import { type InlineCheck } from "#core/produce/inline-lane.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
+import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { CLUSTER, type Operation, type Resource } from "#core/security/acl.ts"
 import { type FindHandler } from "./cluster-commands.ts"
 import { type RedirectedMembers } from "./redirect-clients.ts"
 import { type RecentAborts } from "./late-requests/recent-aborts.ts"
 import { type MetadataCache } from "./metadata-cache.ts"
 import { type RequestQuotas } from "./quotas/request-quotas.ts"
 import { type TopicTraffic } from "./topic-traffic.ts"
-import { type AccessRule, type RequiredPermission } from "./security/access-rule.ts"
 import { type NameGuard } from "./topics/name-guard.ts"
 import { ReadOnlyAccess, withReadOnlyCause } from "./security/read-only.ts"
+
+/** Every client may use the API. */
+export const OPEN = "open"
+
+/** The handler checks its `Access` for each resource that it reads, changes or returns. */
+export const PER_RESOURCE = "per resource"
+
+/** The handler runs only for clients that have this permission. It may check further resources itself. */
+export interface RequiredPermission<A extends Api> {
+  readonly of: (request: RequestOf<A>) => readonly [Operation, Resource]
+  readonly denied: (request: RequestOf<A>, context: RequestContext) => ResponseInput<A>
+}
+
+/** Every handler declares one. docs/reference/permissions.md#what-each-api-needs lists them. */
+type AccessRule<A extends Api> = typeof OPEN | typeof PER_RESOURCE | RequiredPermission<A>
+
+export const onCluster = <A extends Api>(
+  operation: Operation,
+  buildDenial: (denial: Outcome, request: RequestOf<A>, apiVersion: number) => ResponseInput<A>
+): RequiredPermission<A> => ({
+  of: () => [operation, CLUSTER],
+  denied: (request, { principal, apiVersion }) => buildDenial(clusterDenial(principal, operation), request, apiVersion)
+})
+
+export const clusterDenial = (principal: string, operation: Operation): Outcome =>
+  refusal(errorCodes.CLUSTER_AUTHORIZATION_FAILED, `${principal} needs the operation ${operation} on the cluster`)
 
 /** The services of an agent that handlers use. */
 export interface AgentServices {

@@ -6,7 +6,6 @@
  * state.
  */
 import { Clock, Effect, FiberSet } from "effect"
-import { superUsersOf } from "#core/config/security-settings.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type TopicFilter } from "#core/groups/consumer/consumer-types.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
@@ -18,6 +17,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { hostOfPeer } from "#core/model/host.ts"
+import { principalItems } from "#core/config/config-definition.ts"
 import { type Access, FULL_ACCESS } from "./access.ts"
 import { DenialAudit } from "./denial-audit.ts"
 import { authorizationLimits } from "./limits.ts"
@@ -68,7 +68,7 @@ export const makeAuthorizer = Effect.fnUntraced(function* (
     if (rows.size > 0) yield* logEvent("acl.not_enforced", { fix: "set acl.mode" })
     return undefined
   }
-  const superUsers = new Set(superUsersOf(settings.superUsers))
+  const superUsers = new Set(principalItems(settings.superUsers))
   if (mode === "enforce" && rows.size === 0 && superUsers.size === 0 && !allowsWithoutAcl) {
     yield* logEvent("acl.everyone_denied", {
       fix: "name an administrator in super.users"

@@ -13,7 +13,7 @@
  * configs of 500 topics, can take a healthy broker longer than this timeout. So for a large request the client waits up
  * to `clientLargeRequestMs`, and meanwhile probes the broker on another connection, where the normal timeout applies.
  */
-import { Clock, Effect, type Scope, Semaphore } from "effect"
+import { Clock, Effect, Schema, type Scope, Semaphore } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Connector } from "#core/ports/connector.ts"
@@ -23,14 +23,51 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type Address, AddressBook, addressText } from "./address-book.ts"
 import { ClientError } from "./client-error.ts"
-import { ClusterError } from "./cluster-error.ts"
 import { type Connection } from "./connection.ts"
 import { type ConnectionPool, makePool } from "./connection-pool.ts"
 import { clientLimits } from "./limits.ts"
 import { type ClientSecurity } from "./security.ts"
 import { firstSuccess } from "./staggered.ts"
+
+/** Why an operation on a cluster failed, after all retries. */
+export class ClusterError extends Schema.TaggedError<ClusterError>()("ClusterError", {
+  reason: Schema.Literals([
+    /** None of the known brokers responds. */
+    "Unreachable",
+    /** A broker failed the request, but it may succeed later or on another broker. */
+    "Unavailable",
+    /** A broker returned a damaged or unknown batch. A retry helps unless the stored batch is itself invalid. */
+    "InvalidBatch",
+    /** A broker rejected the request with a permanent error. */
+    "Refused",
+    /** The operation did not succeed before its deadline. */
+    "GivenUp",
+    /** Too many operations are already queued. */
+    "Overloaded"
+  ]),
+  /** `indefinite` means that the operation may have taken effect. */
+  outcome: Schema.Literals(["definite", "indefinite"]),
+  /** The operation that failed, for example `Produce to orders/3`. */
+  operation: Schema.String,
+  /** The underlying error. It includes the broker's address or Kafka's name for the error. */
+  cause: Schema.Defect()
+}) {
+  get isRetryable(): boolean {
+    return this.reason === "Unreachable" || this.reason === "Unavailable" || this.reason === "InvalidBatch"
+  }
+  override get message(): string {
+    return `${this.operation}: ${this.reason} (${this.outcome}): ${causeText(this.cause)}`
+  }
+}
+
+/** Returns a copy of the error with a different outcome or cause. */
+export const changedError = (
+  { reason, outcome, operation, cause }: ClusterError,
+  changes: { readonly outcome?: ClusterError["outcome"]; readonly cause?: string }
+): ClusterError => new ClusterError({ reason, outcome, operation, cause, ...changes })
 
 export interface ClusterOptions {
   /** Must contain at least one address. */

@@ -3,8 +3,7 @@ import { Effect } from "effect"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import { type Address } from "./address-book.ts"
 import { type ClientError } from "./client-error.ts"
-import { type Cluster } from "./cluster.ts"
-import { type ClusterError } from "./cluster-error.ts"
+import { type Cluster, type ClusterError } from "./cluster.ts"
 import { checkErrorCode, retrying } from "./leaders.ts"
 
 const COORDINATOR_TYPES = { group: 0, transaction: 1 } as const

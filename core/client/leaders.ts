@@ -9,8 +9,7 @@ import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.t
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Address } from "./address-book.ts"
 import { ClientError } from "./client-error.ts"
-import { type Cluster, type View } from "./cluster.ts"
-import { ClusterError } from "./cluster-error.ts"
+import { type Cluster, ClusterError, type View } from "./cluster.ts"
 import { clientLimits } from "./limits.ts"
 
 export const retryPause = (failures: number): number =>

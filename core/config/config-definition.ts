@@ -71,6 +71,13 @@ export const shownValue = (type: ConfigType, value: string): string => {
 export const listItems = (text: string): ReadonlyArray<string> =>
   text.trim() === "" ? [] : text.split(",").map((item) => item.trim())
 
+/** Splits a list of principals at semicolons, as Kafka does, because a certificate subject can contain commas. */
+export const principalItems = (text: string): ReadonlyArray<string> =>
+  text
+    .split(";")
+    .map((item) => item.trim())
+    .filter((item) => item !== "")
+
 export const invalid = (name: string, shown: string, rule: string): string =>
   `Invalid value ${shown} for configuration ${name}: ${rule}`
 

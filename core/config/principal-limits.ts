@@ -6,13 +6,13 @@
  */
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
-import { atLeast, type Check, type DynamicConfig, invalid } from "./config-definition.ts"
+import { atLeast, type Check, type DynamicConfig, invalid, principalItems } from "./config-definition.ts"
 import { type FeatureName } from "#core/log/format/format-level.ts"
 
 export const CONNECTIONS_PER_PRINCIPAL = "max.connections.per.principal"
-export const PRODUCERS_PER_PRINCIPAL = "max.producers.per.principal"
+const PRODUCERS_PER_PRINCIPAL = "max.producers.per.principal"
 
-export const TRANSACTIONAL_IDS_PER_PRINCIPAL = "max.transactional.ids.per.principal"
+const TRANSACTIONAL_IDS_PER_PRINCIPAL = "max.transactional.ids.per.principal"
 
 const UNLIMITED = 2 ** 31 - 1
 /**
@@ -27,20 +27,11 @@ const PRODUCERS_ANONYMOUS = 2_000_000
 const TRANSACTIONAL_IDS_DEFAULT = 100_000
 const TRANSACTIONAL_IDS_ANONYMOUS = 500_000
 
-/**
- * Splits an entry at its last colon. Semicolons separate entries, as in `super.users`, because a certificate subject
- * can contain commas.
- */
+/** Splits an entry at its last colon. */
 const OVERRIDE = /^(User:.+):(\d{1,10})$/
 
-const itemsOf = (text: string): ReadonlyArray<string> =>
-  text
-    .split(";")
-    .map((item) => item.trim())
-    .filter((item) => item !== "")
-
 const overridesProblem: Check = (parsed, name) => {
-  const wrong = itemsOf(parsed).find((item) => !OVERRIDE.test(item) || /:\d+[,\s]+User:/.test(item))
+  const wrong = principalItems(parsed).find((item) => !OVERRIDE.test(item) || /:\d+[,\s]+User:/.test(item))
   return wrong === undefined
     ? undefined
     : invalid(name, parsed, `${wrong} is not User:NAME:COUNT; separate entries with semicolons`)
@@ -101,7 +92,7 @@ export const principalLimitsOf = (configs: ReadonlyMap<string, string>): Princip
 const read = (configs: ReadonlyMap<string, string>): PrincipalLimits => {
   const overridesOf = (name: string, ofAnonymous: number): ReadonlyArray<readonly [string, number]> => [
     [ANONYMOUS, ofAnonymous],
-    ...itemsOf(configs.get(`${name}.overrides`) ?? "").map((item) => {
+    ...principalItems(configs.get(`${name}.overrides`) ?? "").map((item) => {
       const [, principal, count] = OVERRIDE.exec(item)!
       return [principal!, Number(count)] as const
     })

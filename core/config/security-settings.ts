@@ -1,7 +1,7 @@
 /** The settings of SASL, TLS and ACLs [pure]. They are part of SETTINGS (settings.ts). */
 import { KiB } from "#core/model/byte-units.ts"
 import { parseMappingRules } from "#core/security/principal-mapping.ts"
-import { listItems } from "./config-definition.ts"
+import { listItems, principalItems } from "./config-definition.ts"
 import { type Problem, showValue } from "./problem.ts"
 import { boolean, choice, integer, list, type Setting, text, type ValueOf } from "./setting.ts"
 
@@ -133,15 +133,8 @@ export const TLS_SETTINGS = {
   })
 } as const satisfies Record<string, Setting>
 
-/** Splits `super.users` at semicolons, as Kafka does, because a certificate subject can contain commas. */
-export const superUsersOf = (written: string): ReadonlyArray<string> =>
-  written
-    .split(";")
-    .map((principal) => principal.trim())
-    .filter((principal) => principal !== "")
-
 const superUsersProblem = (written: string): string | undefined => {
-  const wrong = superUsersOf(written).find((principal) => !/^User:./.test(principal) || /,\s*User:/.test(principal))
+  const wrong = principalItems(written).find((principal) => !/^User:./.test(principal) || /,\s*User:/.test(principal))
   return (
     wrong && `${showValue(wrong)} is not a valid principal: write User:NAME, and separate principals with semicolons`
   )

@@ -105,7 +105,12 @@ export const makeLogHandlers = (
 ): Pick<PeerHandlers, "submit" | "submitEarly" | "quorumReached" | "entries" | "ping" | "upkeep"> => {
   const streams = new WeakMap<PeerConnectionContext, IncomingStream>()
   const streamOf = (from: PeerConnectionContext): IncomingStream => {
-    const stream = streams.get(from) ?? makeIncomingStream(from)
+    const stream = streams.get(from) ?? {
+      region: from.peer.region,
+      isRefused: false,
+      waiting: 0,
+      onClose: from.onClose
+    }
     streams.set(from, stream)
     return stream
   }
@@ -139,18 +144,6 @@ export const makeLogHandlers = (
     }
   }
 }
-
-const makeIncomingStream = ({ peer, state, onClose }: PeerConnectionContext): IncomingStream => ({
-  region: peer.region,
-  get isRefused() {
-    return state.submitsRefused
-  },
-  set isRefused(isRefused) {
-    state.submitsRefused = isRefused
-  },
-  waiting: 0,
-  onClose
-})
 
 const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 

@@ -34,8 +34,6 @@ import { PeerQuorumReached } from "./api/10015-peer-quorum-reached.ts"
 /** The connection on which a request arrived. Handlers get the same object for all requests on that connection. */
 export interface PeerConnectionContext {
   readonly peer: PeerIdentity
-  /** The state that handlers keep for this connection. */
-  readonly state: { submitsRefused: boolean }
   /**
    * Calls the listener once when the connection closes, or immediately if it is already closed. Returns a function that
    * removes the listener.
@@ -102,31 +100,32 @@ export class PeerSession {
   }
 
   served(): ReadonlyArray<ServedApi> {
-    const { submit, entries, ping, block, addresses, writeCheck, report, denials, upkeep, group } =
-      this.#options.handlers
-    const { submitEarly, quorumReached, put } = this.#options.handlers
+    const { greeting, handlers } = this.#options
+    const ordered = <A extends Api>(api: A, handle: Handle<A>): ServedApi =>
+      this.#served(api, (request, from, { hold }) => handle(request, from, hold))
+    const unordered: typeof ordered = (api, handle) => ({ ...ordered(api, handle), isUnordered: true })
     const handleVersions = (request: RequestOf<typeof ApiVersions>, { apiVersion }: RequestContext) =>
       buildApiVersionsResponse(advertisedPeerVersions, request, apiVersion)
     return [
       { api: ApiVersions, overlaps: false, handle: handleVersions },
-      { api: PeerHello, overlaps: false, handle: (request) => this.#options.greeting.hello(request) },
-      { api: PeerProof, overlaps: false, handle: (request) => this.#options.greeting.proof(request) },
-      this.#served(PeerSubmit, (request, from, { hold }) => submit(request, from, hold)),
-      this.#served(PeerSubmitEarly, (request, from, { hold }) => submitEarly(request, from, hold)),
-      this.#served(PeerQuorumReached, (request, from, { hold }) => quorumReached(request, from, hold)),
-      this.#served(PeerEntries, (request, from, { hold }) => entries(request, from, hold)),
-      this.#served(PeerPing, (request, from, { hold }) => ping(request, from, hold)),
-      this.#served(PeerBlock, (request, from, { hold }) => block(request, from, hold)),
-      this.#served(PeerAddresses, (request, from, { hold }) => addresses(request, from, hold)),
+      { api: PeerHello, overlaps: false, handle: (request) => greeting.hello(request) },
+      { api: PeerProof, overlaps: false, handle: (request) => greeting.proof(request) },
+      ordered(PeerSubmit, handlers.submit),
+      ordered(PeerSubmitEarly, handlers.submitEarly),
+      ordered(PeerQuorumReached, handlers.quorumReached),
+      ordered(PeerEntries, handlers.entries),
+      ordered(PeerPing, handlers.ping),
+      ordered(PeerBlock, handlers.block),
+      ordered(PeerAddresses, handlers.addresses),
+      unordered(PeerWriteCheck, handlers.writeCheck),
+      unordered(PeerReport, handlers.report),
+      unordered(PeerDenials, handlers.denials),
+      unordered(PeerUpkeep, handlers.upkeep),
+      unordered(PeerPut, handlers.put),
       {
-        ...this.#served(PeerWriteCheck, (request, from, { hold }) => writeCheck(request, from, hold)),
+        ...this.#served(PeerGroup, (request, from, { park }) => handlers.group(request, from, park)),
         isUnordered: true
-      },
-      { ...this.#served(PeerReport, (request, from, { hold }) => report(request, from, hold)), isUnordered: true },
-      { ...this.#served(PeerDenials, (request, from, { hold }) => denials(request, from, hold)), isUnordered: true },
-      { ...this.#served(PeerUpkeep, (request, from, { hold }) => upkeep(request, from, hold)), isUnordered: true },
-      { ...this.#served(PeerPut, (request, from, { hold }) => put(request, from, hold)), isUnordered: true },
-      { ...this.#served(PeerGroup, (request, from, { park }) => group(request, from, park)), isUnordered: true }
+      }
     ]
   }
 
@@ -152,7 +151,7 @@ export class PeerSession {
       handle: (request, handles) => {
         const { peer } = this.#options.greeting
         if (peer === undefined) return Effect.succeed({ hangup: `${api.name} before PeerHello was accepted` })
-        this.#context ??= { peer, state: { submitsRefused: false }, onClose: (listener) => this.#onClose(listener) }
+        this.#context ??= { peer, onClose: (listener) => this.#onClose(listener) }
         return handle(request, this.#context, handles)
       }
     }

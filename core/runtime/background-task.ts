@@ -46,8 +46,6 @@ interface TaskOwner {
   /** The name determines the owner, so it must be the same in all versions. */
   readonly taskName: string
   readonly agents: { readonly self: OwnerCandidate; readonly members: () => ReadonlyArray<OwnerCandidate> }
-  /** Called instead of the work while another agent is the owner. */
-  readonly onSkipped?: () => void
 }
 
 export const startBackgroundTask = <A, R>(task: BackgroundTask<A, R>): Effect.Effect<void, never, R | Scope.Scope> =>
@@ -83,7 +81,6 @@ const workIfOwner = <A, R>(
   task: BackgroundTask<A, R>
 ): Effect.Effect<A | undefined, { readonly message: string }, R> => {
   const { work, owner } = task
-  if (owner === undefined || isOwner(owner.agents.self, owner.agents.members(), owner.taskName)) return work
-  owner.onSkipped?.()
-  return Effect.undefined
+  const isDue = owner === undefined || isOwner(owner.agents.self, owner.agents.members(), owner.taskName)
+  return isDue ? work : Effect.undefined
 }

@@ -5,10 +5,11 @@
  */
 import { type ConnectionLimits } from "#core/config/connection-limits.ts"
 import { hostOfPeer } from "#core/model/host.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 
 export class ConnectionAdmission {
   private readonly limits: () => ConnectionLimits
-  private readonly byAddress = new Map<string, number>()
+  private readonly byAddress = new Tally<string>()
   private count = 0
 
   constructor(limits: () => ConnectionLimits) {
@@ -22,10 +23,10 @@ export class ConnectionAdmission {
   admit(peer: string): (() => void) | undefined {
     const { connectionsMax, perAddressMax, byAddress } = this.limits()
     const address = hostOfPeer(peer)
-    const ofAddress = this.byAddress.get(address) ?? 0
+    const ofAddress = this.byAddress.of(address)
     if (this.count >= connectionsMax || ofAddress >= (byAddress.get(address) ?? perAddressMax)) return undefined
     this.count += 1
-    this.byAddress.set(address, ofAddress + 1)
+    this.byAddress.add(address, 1)
     return () => this.leave(address)
   }
 
@@ -37,8 +38,6 @@ export class ConnectionAdmission {
 
   private leave(address: string): void {
     this.count -= 1
-    const left = this.byAddress.get(address)! - 1
-    if (left === 0) this.byAddress.delete(address)
-    else this.byAddress.set(address, left)
+    this.byAddress.add(address, -1)
   }
 }

@@ -40,7 +40,7 @@ export interface ClientListener {
 export const NO_PLAINTEXT_PORT = 0
 
 /** The name of the listener for the agent's own region, if the topology declares none. */
-export const OWN_LISTENER = "clients"
+const OWN_LISTENER = "clients"
 
 export interface ListenerFlags {
   readonly region: string
@@ -103,7 +103,7 @@ export const registeredAddresses = (listeners: readonly [ClientListener, ...Read
   }
 }
 
-export const isPlaintext = ({ protocol }: { readonly protocol: SecurityProtocol }): boolean => protocol === "PLAINTEXT"
+const isPlaintext = ({ protocol }: { readonly protocol: SecurityProtocol }): boolean => protocol === "PLAINTEXT"
 
 type Declaration = NonNullable<TopologyDocument["listeners"]>[number]
 

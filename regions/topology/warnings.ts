@@ -2,8 +2,7 @@
  * Warns of consequences of a valid topology that its operator may not expect [pure]. One example is a secured cluster
  * that is less protected than it seems. Each warning is one line. Agents report the warnings, and keep serving.
  */
-import { superUsersOf } from "#core/config/security-settings.ts"
-import { listItems } from "#core/config/config-definition.ts"
+import { listItems, principalItems } from "#core/config/config-definition.ts"
 import { isLoopback } from "#core/model/host.ts"
 import { agentRegions } from "./agent-regions.ts"
 import { principalOf } from "#core/security/principal.ts"
@@ -34,7 +33,7 @@ const ignoredSuperUsers = ({ settings }: Topology): ReadonlyArray<string> =>
 const firstUserWithoutRights = ({ settings, security: { firstUser } }: Topology): ReadonlyArray<string> =>
   firstUser !== undefined &&
   settings.aclMode === "enforce" &&
-  !superUsersOf(settings.superUsers).includes(principalOf(firstUser.name))
+  !principalItems(settings.superUsers).includes(principalOf(firstUser.name))
     ? [
         `security.firstUser: can authenticate, but has no permissions: add ${principalOf(firstUser.name)} to super.users`
       ]

@@ -4,7 +4,7 @@
  */
 import { Effect, Schema } from "effect"
 import { ClientError } from "#core/client/client-error.ts"
-import { ClusterError } from "#core/client/cluster-error.ts"
+import { ClusterError } from "#core/client/cluster.ts"
 import { IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { ConnectError } from "#core/ports/connector.ts"

@@ -231,7 +231,7 @@ export const statementsOf = ({ version, statements }: Migration): ReadonlyArray<
 export const tableChangedBy = ({ sql }: Statement): string | undefined =>
   /^(?:ALTER TABLE|CREATE INDEX .*? ON) (\w+)/.exec(sql)?.[1]
 
-/** For CockroachDB only: see schema-changer.ts. */
+/** For CockroachDB only: see migration-guard.ts. */
 export const createTablesUnlocked: Statement = session(
   "create-tables-unlocked",
   "SET create_table_with_schema_locked = off"

@@ -5,6 +5,7 @@
  * An operation with one statement is atomic. In an operation with several statements, each statement is harmless on its
  * own and safe to repeat: an insert skips existing rows, and a delete removes only rows that are no longer needed.
  */
+import { chunksOf } from "effect/Array"
 import { assert } from "#core/model/assert.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -145,7 +146,7 @@ const copyOf = ({ isDamaged, ...row }: MissingRow): MissingCopy => (isDamaged ? 
 
 const copyOperations = {
   recordMissingCopies: async (run, copies) => {
-    for (const some of splitByCount(copies, metadataStoreLimits.postgresCopiesPerStatement)) {
+    for (const some of chunksOf(copies, metadataStoreLimits.postgresCopiesPerStatement)) {
       await run(
         copyStatements.recordMissingCopies,
         some.map((c) => c.segmentId),
@@ -162,13 +163,9 @@ const copyOperations = {
   damagedCopies: async (run, segmentIds) =>
     rowsOf<MissingRow>(await run(copyStatements.damagedCopies, segmentIds)).map(copyOf),
   forgetMissingCopies: async (run, copies) => {
-    for (const some of splitByCount(copies, metadataStoreLimits.postgresCopiesPerStatement)) {
+    for (const some of chunksOf(copies, metadataStoreLimits.postgresCopiesPerStatement)) {
       const columns = [some.map((c) => c.segmentId), some.map((c) => c.bucket), some.map((c) => c.isDamaged === true)]
       await run(copyStatements.forgetMissingCopies, ...columns)
     }
   }
 } satisfies Partial<Operations>
-
-function* splitByCount<A>(items: ReadonlyArray<A>, size: number): Generator<ReadonlyArray<A>> {
-  for (let first = 0; first < items.length; first += size) yield items.slice(first, first + size)
-}

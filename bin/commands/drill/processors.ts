@@ -7,8 +7,7 @@
  * each processor in each partition, and nothing else.
  */
 import { Effect, Fiber, type Scope } from "effect"
-import { type Cluster } from "#core/client/cluster.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { eachRecord } from "#core/client/reading/consumer.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"

@@ -1,6 +1,6 @@
 /** Explains in a few words why a client's request failed [pure]. */
 import { ClientError } from "#core/client/client-error.ts"
-import { ClusterError } from "#core/client/cluster-error.ts"
+import { ClusterError } from "#core/client/cluster.ts"
 import { ConnectError } from "#core/ports/connector.ts"
 import { inPropertyNames } from "./command-config/property-names.ts"
 

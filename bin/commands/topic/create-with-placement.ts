@@ -1,7 +1,6 @@
 /** The requests of `meridian topic` that use Kafka's admin API. The simulation sends them too. */
 import { Effect } from "effect"
-import { type Cluster } from "#core/client/cluster.ts"
-import { ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, ClusterError } from "#core/client/cluster.ts"
 import { topicConfigs } from "#core/client/admin/topic-configs.ts"
 import { createTopic } from "#core/client/admin/topics.ts"
 import { placementOf, placementText } from "#core/model/topic-placement.ts"

@@ -4,8 +4,7 @@
  */
 import { Effect } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
-import { type Cluster, makeCluster } from "#core/client/cluster.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, type ClusterError, makeCluster } from "#core/client/cluster.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { TopicCommand } from "#replication/topics/topic-requests.ts"

@@ -25,8 +25,7 @@ import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type Reply, type RequestContext } from "#core/server/reply.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { delayIfLate } from "../late-requests/transactions.ts"
 import {
   admitBatches,

@@ -24,7 +24,7 @@ import { type Int64 } from "#core/model/int64.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { firstAtOrAfter, NOT_FOUND, withLargestTimestamp } from "#core/fetch/timestamp-search.ts"
@@ -37,7 +37,6 @@ import {
   repeatedOf
 } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type PartitionRequest = RequestOf<typeof ListOffsets>["topics"][number]["partitions"][number]
 type PartitionResponse = ResponseInput<typeof ListOffsets>["topics"][number]["partitions"][number]

@@ -15,12 +15,11 @@ import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { type RequestOf, type ResponseOf } from "#core/protocol/schema.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { groupResource, topicResource } from "#core/security/acl.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type GroupRequest = RequestOf<typeof OffsetFetch>["groups"][number]
 type GroupResponse = ResponseOf<typeof OffsetFetch>["groups"][number]

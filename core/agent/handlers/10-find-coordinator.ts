@@ -27,7 +27,7 @@ import {
 } from "../transactions/transaction-handler.ts"
 import { expectMissingOffsets } from "../transactions/stalled-offsets.ts"
 import { groupBrokerOf } from "../groups/group-handler.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { CONSUMER_OFFSETS } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
@@ -35,7 +35,6 @@ import { topicIdOf } from "#core/model/topic-id.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { groupResource, transactionalIdResource } from "#core/security/acl.ts"
 import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
 const KEY_TYPE_GROUP = 0

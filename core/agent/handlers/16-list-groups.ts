@@ -11,10 +11,9 @@ import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { listGroups as listedGroups } from "#core/groups/group-views.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { groupBrokerOf, submitToCoordinator } from "../groups/group-handler.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { CLUSTER, groupResource } from "#core/security/acl.ts"
 import { confirmIfDenied } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 export const listGroupsApi = defineGroupApi({
   api: ListGroups,

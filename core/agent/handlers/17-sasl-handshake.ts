@@ -5,8 +5,7 @@
 import { Effect } from "effect"
 import { SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
 import { NO_HANDSHAKE_EXPECTED } from "#core/server/sasl-session.ts"
-import { OPEN } from "../security/access-rule.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, OPEN } from "../handler.ts"
 
 export const saslHandshake = defineHandler(SaslHandshake, OPEN, () => ({ mechanism }, { login, apiVersion, park }) => {
   // Park the request, which releases its memory while it waits, because a rejection is sent only after a delay.

@@ -16,9 +16,8 @@ import { uuidToBase64 } from "#core/model/uuid.ts"
 import { type AdvertisedVersions } from "#core/protocol/registry.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { featuresEpochOf, featuresOf } from "../features.ts"
-import { defineHandler, type Handler } from "../handler.ts"
+import { defineHandler, type Handler, OPEN } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { OPEN } from "../security/access-rule.ts"
 
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
 

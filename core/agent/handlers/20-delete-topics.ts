@@ -10,7 +10,7 @@ import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { inSnapshotText } from "../topics/snapshot-holds.ts"
 import { fedBackProblem, mirrorProblem } from "../topics/mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -27,7 +27,6 @@ import { CLUSTER, topicResource } from "#core/security/acl.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type TopicResult = ResponseInput<typeof DeleteTopics>["responses"][number]
 

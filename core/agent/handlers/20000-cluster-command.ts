@@ -11,11 +11,10 @@ import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ClusterCommand } from "../api/20000-cluster-command.ts"
 import { CommandRefused, invalid } from "../cluster-commands.ts"
-import { defineHandler } from "../handler.ts"
+import { clusterDenial, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { CLUSTER } from "#core/security/acl.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
 import { confirmIfDenied } from "../security/access-checks.ts"
-import { clusterDenial, PER_RESOURCE } from "../security/access-rule.ts"
 
 export const clusterCommand = defineHandler(ClusterCommand, PER_RESOURCE, ({ findHandler, log }) =>
   Effect.fnUntraced(function* ({ command, arguments: text }, { principal, peer }, access) {

@@ -16,11 +16,10 @@ import { ownerOf } from "#core/security/producer-owner.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, type RequiredPermission } from "../handler.ts"
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { submitTransactionCommand } from "../transactions/transaction-handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type RequiredPermission } from "../security/access-rule.ts"
 import { CLUSTER, transactionalIdResource } from "#core/security/acl.ts"
 
 /** No producer id, or no epoch. */

@@ -13,12 +13,11 @@ import { Effect } from "effect"
 import { isRisingEpoch, LOG_EPOCH } from "#core/model/leader-epoch.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { checkLeaderEpoch, findPartition, findTopic, confirmState } from "#core/server/topic-lookup.ts"
 import { CLUSTER, topicResource } from "#core/security/acl.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 const NO_END = Number.MAX_SAFE_INTEGER
 

@@ -22,8 +22,7 @@ import { CLUSTER, topicResource, transactionalIdResource } from "#core/security/
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartition } from "#core/server/topic-lookup.ts"
 import { confirmIfDenied, confirmIfMissingOrDenied } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 

@@ -18,8 +18,7 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartition } from "#core/server/topic-lookup.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Marker = RequestOf<typeof WriteTxnMarkers>["markers"][number]

@@ -11,8 +11,7 @@ import { encodeAcl } from "#core/security/acl-codes.ts"
 import { matchesFilter } from "#core/security/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { ACLS_UNCONFIRMED, filterOf } from "../security/acl-requests.ts"
-import { defineHandler } from "../handler.ts"
-import { onCluster } from "../security/access-rule.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 
 const refused = (outcome: Outcome) => ({ throttleTimeMs: 0, ...outcome, resources: [] })
 

@@ -14,8 +14,7 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import { decodeAcl } from "#core/security/acl-codes.ts"
 import { auditAcls } from "#core/authorization/change-audit.ts"
 import { NO_AUTHORIZER } from "../security/acl-requests.ts"
-import { defineHandler } from "../handler.ts"
-import { onCluster } from "../security/access-rule.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 
 const TOO_MANY = refusal(
   errorCodes.POLICY_VIOLATION,

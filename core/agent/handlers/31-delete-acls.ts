@@ -17,8 +17,7 @@ import { confirmState } from "#core/server/topic-lookup.ts"
 import { auditAcls } from "#core/authorization/change-audit.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { ACLS_UNCONFIRMED, filterOf, NO_AUTHORIZER } from "../security/acl-requests.ts"
-import { defineHandler } from "../handler.ts"
-import { onCluster } from "../security/access-rule.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 
 type Request = RequestOf<typeof DeleteAcls>
 

@@ -24,13 +24,12 @@ import {
   describeTopicConfigs
 } from "../topics/config-description.ts"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { dynamicConfigsOf, RESOURCE_TYPES } from "../topics/resource-configs.ts"
 import { type Certainty, errorOfMissing, findTopic, confirmState } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { configDenial } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Resource = RequestOf<typeof DescribeConfigs>["resources"][number]
 type Result = ResponseInput<typeof DescribeConfigs>["results"][number]

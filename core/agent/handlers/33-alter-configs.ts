@@ -9,8 +9,7 @@ import { Effect } from "effect"
 import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { alterResources, type Alteration } from "../topics/alter-configs.ts"
-import { defineHandler } from "../handler.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
+import { defineHandler, PER_RESOURCE } from "../handler.ts"
 
 const keptOf = (configs: ReadonlyMap<string, string>) => [...configs].filter(([name]) => name === PLACEMENT_CONFIG)
 

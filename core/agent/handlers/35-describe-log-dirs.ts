@@ -11,10 +11,9 @@
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { DescribeLogDirs } from "#core/protocol/api/35-describe-log-dirs.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 const LOG_DIR = "/meridian"
 

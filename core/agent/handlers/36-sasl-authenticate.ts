@@ -5,8 +5,7 @@
 import { Effect } from "effect"
 import { SaslAuthenticate } from "#core/protocol/api/36-sasl-authenticate.ts"
 import { NO_TOKEN_EXPECTED } from "#core/server/sasl-session.ts"
-import { OPEN } from "../security/access-rule.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, OPEN } from "../handler.ts"
 
 export const saslAuthenticate = defineHandler(
   SaslAuthenticate,

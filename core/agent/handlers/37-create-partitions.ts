@@ -14,7 +14,7 @@ import { declaredReplicasOf } from "#core/model/topic-id.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { brokersProblem } from "../topics/replicas.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { mirrorProblem } from "../topics/mirrored-topics.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
@@ -31,7 +31,6 @@ import { type Access } from "#core/authorization/access.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type RequestedTopic = RequestOf<typeof CreatePartitions>["topics"][number]
 

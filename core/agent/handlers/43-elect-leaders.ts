@@ -10,11 +10,10 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { ElectLeaders } from "#core/protocol/api/43-elect-leaders.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type ResponseInput, type RequestOf } from "#core/protocol/schema.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type Certainty, confirmState, confirmIfMissing } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 type Response = ResponseInput<typeof ElectLeaders>
 

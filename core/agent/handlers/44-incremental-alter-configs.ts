@@ -8,9 +8,8 @@ import { Effect } from "effect"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { alterResources, type Alteration, type ResourceKind } from "../topics/alter-configs.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Operation = RequestOf<typeof IncrementalAlterConfigs>["resources"][number]["configs"][number]
 type ConfigMap = ReadonlyMap<string, string>

@@ -11,11 +11,10 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { AlterPartitionReassignments } from "#core/protocol/api/45-alter-partition-reassignments.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { brokersProblem } from "../topics/replicas.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type Certainty, confirmIfMissing } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 type RequestedPartition = RequestOf<typeof AlterPartitionReassignments>["topics"][number]["partitions"][number]
 

@@ -1,9 +1,8 @@
 /** ListPartitionReassignments (key 46), v0 (KIP-455). The list is always empty, because partitions are never moved. */
 import { Effect } from "effect"
 import { ListPartitionReassignments } from "#core/protocol/api/46-list-partition-reassignments.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 const NONE = Effect.succeed({ throttleTimeMs: 0, errorCode: errorCodes.NONE, errorMessage: null, topics: [] })
 

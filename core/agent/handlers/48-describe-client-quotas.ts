@@ -7,10 +7,9 @@ import { Effect } from "effect"
 import { matchesQuotaFilter, parseQuotaFilter, quotaEntityOf } from "#core/config/client-quota.ts"
 import { DescribeClientQuotas } from "#core/protocol/api/48-describe-client-quotas.ts"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 const PERMISSION = onCluster<typeof DescribeClientQuotas>("DescribeConfigs", ({ errorCode }) => ({
   throttleTimeMs: 0,

@@ -5,8 +5,7 @@ import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { credentialIdsIn, iterationsIn } from "#core/security/credentials.ts"
 import { SCRAM, SCRAM_MECHANISMS } from "#core/security/scram.ts"
 import { repeatedOf } from "#core/server/topic-lookup.ts"
-import { defineHandler } from "../handler.ts"
-import { onCluster } from "../security/access-rule.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 
 const PERMISSION = onCluster<typeof DescribeUserScramCredentials>("Describe", ({ errorCode }, { users }) => ({
   throttleTimeMs: 0,

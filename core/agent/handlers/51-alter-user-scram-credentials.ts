@@ -15,9 +15,8 @@ import { saslLimits } from "#core/security/sasl/limits.ts"
 import { credentialOf, SCRAM, scramMechanismOf } from "#core/security/scram.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { onCluster } from "../security/access-rule.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { changeCredentials } from "../security/credential-changes.ts"
-import { defineHandler } from "../handler.ts"
 import { rowProblem } from "../security/security-tables.ts"
 
 type Request = RequestOf<typeof AlterUserScramCredentials>

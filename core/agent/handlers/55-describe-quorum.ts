@@ -6,10 +6,9 @@
  */
 import { Effect } from "effect"
 import { DescribeQuorum } from "#core/protocol/api/55-describe-quorum.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { CLUSTER_DENIED } from "../security/access-checks.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 const REFUSED = Effect.succeed({
   errorCode: errorCodes.UNSUPPORTED_VERSION,

@@ -10,8 +10,7 @@ import { UpdateFeatures } from "#core/protocol/api/57-update-features.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
 import { featuresOf } from "../features.ts"
-import { defineHandler } from "../handler.ts"
-import { onCluster } from "../security/access-rule.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 
 type RequestedUpdate = RequestOf<typeof UpdateFeatures>["featureUpdates"][number]
 

@@ -7,11 +7,10 @@
 import { Effect } from "effect"
 import { DescribeCluster } from "#core/protocol/api/60-describe-cluster.ts"
 import { uuidToBase64, UUID_ZERO } from "#core/model/uuid.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, OPEN } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { clusterOperationsOf } from "../security/access-checks.ts"
-import { OPEN } from "../security/access-rule.ts"
 
 const ENDPOINT_BROKERS = 1
 const ENDPOINT_CONTROLLERS = 2

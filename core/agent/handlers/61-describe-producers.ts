@@ -13,11 +13,10 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { findPartition, confirmState } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 import { UNTRACKED_KEY } from "#core/log/state/producer-id-ranges.ts"
 
 type Request = RequestOf<typeof DescribeProducers>

@@ -6,9 +6,8 @@
  */
 import { Effect } from "effect"
 import { UnregisterBroker } from "#core/protocol/api/64-unregister-broker.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 const PERMISSION = onCluster<typeof UnregisterBroker>("Alter", (denial) => ({ throttleTimeMs: 0, ...denial }))
 

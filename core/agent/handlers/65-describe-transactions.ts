@@ -13,8 +13,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { topicResource, transactionalIdResource } from "#core/security/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { transactionStartMsOf, transactionStateOf } from "../transactions/transaction-states.ts"
 
 type Described = ResponseInput<typeof DescribeTransactions>["transactionStates"][number]

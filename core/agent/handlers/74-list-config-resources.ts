@@ -7,12 +7,11 @@
 import { Effect } from "effect"
 import { ListConfigResources } from "#core/protocol/api/74-list-config-resources.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { defineHandler } from "../handler.ts"
+import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { RESOURCE_TYPES } from "../topics/resource-configs.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../security/access-rule.ts"
 
 type Listed = ResponseInput<typeof ListConfigResources>["configResources"][number]
 

@@ -15,14 +15,13 @@ import { isTopicName } from "#core/model/topic-name.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { type AgentServices, defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { describePartition } from "../topics/replicas.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfMissing, confirmState, type Certainty } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
-import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Request = RequestOf<typeof DescribeTopicPartitions>
 type Response = ResponseInput<typeof DescribeTopicPartitions>

@@ -5,6 +5,7 @@
  * applied, and it is safe to repeat.
  */
 import { Effect, Result } from "effect"
+import { chunksOf } from "effect/Array"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import {
@@ -42,8 +43,8 @@ export const changeSecurityRows = Effect.fnUntraced(function* (
   if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
   const gate = yield* Effect.result(requireFeature(log.state, "security", SUBJECT))
   if (Result.isFailure(gate)) return refusal(errorCodes.UNSUPPORTED_VERSION, gate.failure)
-  for (let first = 0; first < distinct.length; first += logLimits.securityRowsPerCommand) {
-    const outcome = yield* changeTogether(log, table, distinct.slice(first, first + logLimits.securityRowsPerCommand))
+  for (const some of chunksOf(distinct, logLimits.securityRowsPerCommand)) {
+    const outcome = yield* changeTogether(log, table, some)
     if (outcome !== DONE) return outcome
   }
   return DONE

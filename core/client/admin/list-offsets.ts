@@ -2,8 +2,7 @@
 import { Effect } from "effect"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type Cluster } from "../cluster.ts"
-import { type ClusterError } from "../cluster-error.ts"
+import { type Cluster, type ClusterError } from "../cluster.ts"
 import { atLeaders, refusalOf } from "../leaders.ts"
 
 export interface PartitionPlace {

@@ -4,8 +4,7 @@ import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { api, array, bool, int16, int32, int8, string } from "#core/protocol/schema.ts"
 import { type ClientError } from "../client-error.ts"
-import { type Cluster } from "../cluster.ts"
-import { changedError, type ClusterError } from "../cluster-error.ts"
+import { changedError, type Cluster, type ClusterError } from "../cluster.ts"
 import { refusalOf, retrying } from "../leaders.ts"
 
 export interface TopicConfig {

@@ -5,8 +5,7 @@
 import { Deferred, Effect, type Scope } from "effect"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { type Cluster } from "../cluster.ts"
-import { type ClusterError } from "../cluster-error.ts"
+import { type Cluster, type ClusterError } from "../cluster.ts"
 import { type Fetched } from "./fetched.ts"
 import { makeReader } from "./reader.ts"
 

@@ -1,7 +1,7 @@
 /** The types that a reader delivers and reports (reader.ts). */
 import { type Effect } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type ClusterError } from "../cluster-error.ts"
+import { type ClusterError } from "../cluster.ts"
 
 /**
  * The start and end offsets of a partition in the cluster being read. An offset that the broker does not report is -1.
@@ -78,8 +78,4 @@ export interface ReadStart {
   readonly topic: string
   readonly partition: number
   readonly fromOffset: number
-  /**
-   * The leader epoch of the last batch before `fromOffset`. It lets the reader detect that the partition was truncated.
-   */
-  readonly lastEpoch?: number
 }

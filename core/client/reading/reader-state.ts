@@ -9,8 +9,7 @@ import { Effect, Latch } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { type Address, addressText } from "../address-book.ts"
-import { type Cluster, type View } from "../cluster.ts"
-import { type ClusterError } from "../cluster-error.ts"
+import { type Cluster, type ClusterError, type View } from "../cluster.ts"
 import {
   type Fetched,
   type PartitionEnds,
@@ -99,7 +98,7 @@ export class ReaderState {
     this.options = options
   }
 
-  read({ topic, partition, fromOffset, lastEpoch = -1 }: ReadStart): void {
+  read({ topic, partition, fromOffset }: ReadStart): void {
     const key = `${topic}/${partition}`
     let found = this.partitions.get(key)
     if (found === undefined) {
@@ -112,7 +111,7 @@ export class ReaderState {
     this.#drop(found)
     const view = this.options.cluster.view()
     found.viewNumber = view === undefined || view.topics.has(topic) ? 0 : view.number
-    Object.assign(found, { offset: fromOffset, leaderEpoch: lastEpoch, isRead: true, failures: 0, placeAtMs: 0 })
+    Object.assign(found, { offset: fromOffset, leaderEpoch: -1, isRead: true, failures: 0, placeAtMs: 0 })
     this.unassigned.add(found)
     this.lost.openUnsafe()
   }

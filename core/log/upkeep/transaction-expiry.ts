@@ -10,6 +10,7 @@
  * Each command has the seq at which it was chosen, so a delayed command never affects a later transaction.
  */
 import { type Clock, Effect } from "effect"
+import { chunksOf } from "effect/Array"
 import { transactionalIdExpirationMsOf } from "#core/config/transaction-configs.ts"
 import { awaitState, type CommitLog } from "../commit-log.ts"
 import { logLimits } from "../limits.ts"
@@ -111,8 +112,7 @@ export const submitExpiry = Effect.fnUntraced(function* (
   ids: ReadonlyArray<string>,
   seenSeq: number
 ) {
-  for (let first = 0; first < ids.length; first += logLimits.expiredIdsPerCommand) {
-    const transactionalIds = ids.slice(first, first + logLimits.expiredIdsPerCommand)
+  for (const transactionalIds of chunksOf(ids, logLimits.expiredIdsPerCommand)) {
     yield* submit({ kind: "expire-transactional-ids", transactionalIds, seenSeq })
   }
   return ids.filter((transactionalId) => state.transactions.get(transactionalId) === undefined).length

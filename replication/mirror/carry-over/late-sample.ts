@@ -6,8 +6,7 @@
  * so a binary search finds the end of such a range.
  */
 import { Effect } from "effect"
-import { type Cluster } from "#core/client/cluster.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { sequenceAfter } from "#core/log/state/producer-states.ts"

@@ -9,7 +9,7 @@
  * includes the foreign ranges that it has found. It omits the feed's own batches, and the records that a recovery has restored.
  */
 import { Effect } from "effect"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { uncarriedOf } from "#replication/mirror/reverse/stored-progress.ts"

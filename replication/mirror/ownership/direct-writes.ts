@@ -5,7 +5,7 @@
  * source receives during the quiet period, and stops reading a topic at its first direct write.
  */
 import { Effect } from "effect"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { type FetchedOnce, fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

@@ -1,6 +1,6 @@
 /** Compares the end offsets of mirror topics with those of their source. */
 import { Effect } from "effect"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"

@@ -8,7 +8,7 @@
  */
 import { hash } from "node:crypto"
 import { Effect, Schema } from "effect"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { findGroupsWithMembers } from "#core/client/admin/groups.ts"
 import { offsetsSince, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { sampleBatches, withProducers } from "../source/batch-sample.ts"

@@ -1,7 +1,7 @@
 /** Checks a mirror document's field `reverse` against the promoted topics and the permissions at the source. */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { requestPartitions } from "#core/client/admin/topics.ts"
 import { type Problem } from "#core/config/problem.ts"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"

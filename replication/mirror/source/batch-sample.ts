@@ -1,7 +1,6 @@
 /** Reads the headers of a few batches of a source partition, to find out which producers write to it. */
 import { Effect } from "effect"
-import { type Cluster } from "#core/client/cluster.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { isPlaceholder } from "#core/fetch/end-marker.ts"

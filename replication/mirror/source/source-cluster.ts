@@ -1,8 +1,7 @@
 /** Reads the topics of a mirror's source, and their configs. */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { type Cluster } from "#core/client/cluster.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { toClusterError, isUnsupported, retrying, unavailable } from "#core/client/leaders.ts"
 import { type TopicConfigs, topicConfigs } from "#core/client/admin/topic-configs.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"

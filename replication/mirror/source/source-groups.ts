@@ -2,7 +2,7 @@
  * Reads the groups of a mirror's source that the document selects, with their committed offsets in the given topics.
  */
 import { Effect } from "effect"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import {
   type GroupOffsets,
   type ListedGroup,

@@ -6,8 +6,7 @@
  * rollback. Kafka 2.5 completed that change, and is the first release with version 3 of InitProducerId.
  */
 import { Effect } from "effect"
-import { type ClusterError } from "#core/client/cluster-error.ts"
-import { type Cluster } from "#core/client/cluster.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { retrying } from "#core/client/leaders.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"

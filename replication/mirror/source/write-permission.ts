@@ -7,8 +7,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { type ClusterError } from "#core/client/cluster-error.ts"
-import { type Cluster } from "#core/client/cluster.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { retrying } from "#core/client/leaders.ts"
 import { buildProduceRequest, PRODUCE_BY_NAME } from "#core/client/produce-request.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
 import { auditConfigs } from "#core/agent/topics/alter-configs.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"

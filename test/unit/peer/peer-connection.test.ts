@@ -341,12 +341,13 @@ describe("requests", () => {
     }).pipe(Effect.provide(loopback))
   )
 
-  it.effect("see what earlier ones left in the state of their connection, and of no other", () =>
+  it.effect("share one context with the earlier requests of their connection, and of no other", () =>
     Effect.gen(function* () {
-      const refusing: PeerHandlers["submit"] = ({ epoch }, { state }) =>
+      const refused = new Set<object>()
+      const refusing: PeerHandlers["submit"] = ({ epoch }, from) =>
         Effect.sync(() => {
-          state.submitsRefused ||= epoch === 13
-          return { errorCode: state.submitsRefused ? 1 : 0, errorMessage: null, seq: epoch, answer: Buffer.alloc(0) }
+          if (epoch === 13) refused.add(from)
+          return { errorCode: refused.has(from) ? 1 : 0, errorMessage: null, seq: epoch, answer: Buffer.alloc(0) }
         })
       const held = new HeldHandlers()
       const port = yield* listenOnLoopback({

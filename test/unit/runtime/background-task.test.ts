@@ -13,13 +13,9 @@ describe("a background task", () => {
   it.effect("runs on one agent, and moves to another when that agent leaves the membership", () =>
     Effect.gen(function* () {
       let members = ["a", "b", "c"].map((session) => ({ session }))
-      const [ran, skipped] = [[] as Array<string>, [] as Array<string>]
+      const ran: Array<string> = []
       for (const self of members) {
-        const owner = {
-          taskName: "task",
-          agents: { self, members: () => members },
-          onSkipped: () => skipped.push(self.session)
-        }
+        const owner = { taskName: "task", agents: { self, members: () => members } }
         yield* startBackgroundTask({
           ...TASK,
           work: Effect.sync(() => ran.push(self.session)),
@@ -30,7 +26,6 @@ describe("a background task", () => {
       yield* TestClock.adjust(2 * PAUSE_MS)
       const [first] = ran
       assert.deepStrictEqual(ran.splice(0), [first, first])
-      assert.lengthOf(skipped, 4)
 
       members = members.filter(({ session }) => session !== first)
       yield* TestClock.adjust(PAUSE_MS)

@@ -58,7 +58,7 @@ const vacancyIn = (state: ConfigReader, resource: ConfigResource): Vacancy => {
 }
 
 /** Returns the configs sorted by key. */
-export const encodeVacancy = (vacancy: Vacancy): Configs => {
+const encodeVacancy = (vacancy: Vacancy): Configs => {
   const fields: Partial<Omit<Reservation, "kind">> = vacancy.kind === "free" ? {} : vacancy
   return (["mirror", "name", "placement", "sourceTopic"] as const).flatMap((key) =>
     fields[key] === undefined ? [] : [[key, fields[key]] as const]

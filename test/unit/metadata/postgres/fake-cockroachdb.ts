@@ -5,8 +5,11 @@
 import { type StatementResult } from "#backends/metadata/postgres/connection.ts"
 import { DIALECTS } from "#backends/metadata/postgres/dialect.ts"
 import { PostgresFailure, statementFailure } from "#backends/metadata/postgres/failure.ts"
-import { type SchemaSession } from "#backends/metadata/postgres/migration-guard.ts"
-import { SchemaChanger, type SchemaConnection } from "#backends/metadata/postgres/schema-changer.ts"
+import {
+  SchemaChanger,
+  type SchemaConnection,
+  type SchemaSession
+} from "#backends/metadata/postgres/migration-guard.ts"
 import { type Statement } from "#backends/metadata/postgres/statements.ts"
 
 export const REGION_CONFIG = { regions: ["us-east-1", "us-west-2", "eu-west-1"], home: "us-east-1" }

@@ -3,8 +3,7 @@
  * are real. The test plays the reverse feed, the clients and the source.
  */
 import { Effect } from "effect"
-import { type Cluster } from "#core/client/cluster.ts"
-import { ClusterError } from "#core/client/cluster-error.ts"
+import { type Cluster, ClusterError } from "#core/client/cluster.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { readAtSeqOf } from "#core/model/copied-offset.ts"
