@@ -16,11 +16,9 @@ export const fingerprintOf = (bytes: Buffer, at: number): string =>
   (isCompacted(bytes, at) ? compactedFingerprintsOf(bytes, at).next().value : undefined) ??
   wholeFingerprintOf(bytes, at)
 
-/** Returns the fingerprints that a batch of an idempotent producer can have in the log, before and after compaction. */
-export const sentFingerprintsOf = (batch: BatchSummary, recordCrc: number): ReadonlyArray<string> => [
-  `${sequencesTextOf(batch)} ${recordCrc}`,
-  sequencesTextOf(batch)
-]
+/** Returns the fingerprint of an idempotent producer's batch. It matches no batch that compaction has changed. */
+export const sentFingerprintOf = (batch: BatchSummary, recordCrc: number): string =>
+  `${sequencesTextOf(batch)} ${recordCrc}`
 
 /** Limits the moved batches in memory. It also counts those beyond the limit, so that its message can state what they need. */
 export class MovedBatchBudget {

@@ -8,6 +8,9 @@
  *
  * The stored batches keep their sequences, so the recovery reads them back. That is expensive, so a partition is read
  * only for a segment that is older than the log's end, which an earlier invocation has therefore skipped.
+ *
+ * The records must match too, because a producer can reuse the sequences of a failed write for other records. A batch
+ * that compaction has changed is therefore no proof.
  */
 import { Effect } from "effect"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
@@ -19,7 +22,7 @@ import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { type BackupFacts } from "./backup-facts.ts"
-import { fingerprintOf, sentFingerprintsOf } from "./batch-fingerprints.ts"
+import { fingerprintOf, sentFingerprintOf } from "./batch-fingerprints.ts"
 import { storedPartitionOf } from "./ended-transactions.ts"
 import { type FoundSegment, withReplaced } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -77,7 +80,7 @@ export const makeEarlierAttempts = (parts: EarlierParts): EarlierAttempts => {
       run.batches.filter(
         (batch, index) =>
           batch.transaction === undefined &&
-          sentFingerprintsOf(batch, recordCrcs[number]![index]!).some((each) => restored.has(keyOf(run, each)))
+          restored.has(keyOf(run, sentFingerprintOf(batch, recordCrcs[number]![index]!)))
       )
     )
 

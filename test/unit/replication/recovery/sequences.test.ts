@@ -4,6 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { rewriteBatch } from "#core/compaction/rewrite-batch.ts"
+import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { withLimits } from "../../../support/limits.ts"
@@ -397,13 +399,20 @@ describe("a later invocation repeats no batch that an earlier one has restored",
     })
   )
 
-  it.live("but restores other records with the same sequence", () =>
-    Effect.gen(function* () {
-      const { put, recover, read } = yield* makeRecoveryWorld()
-      for (const sequence of [0, 2]) yield* put(1 + sequence, [sequenced(`v${sequence}`, sequence)])
-      yield* recover(ACCEPT)
-      yield* Effect.andThen(put(2, [sequenced("other", 2)]), recover(ACCEPT))
-      assert.deepEqual(yield* read(), ["0 v0", "1 v2", "2 other"])
-    })
-  )
+  const first = sequenced("v2", 2)
+  const kept = { bytes: first.batch, ranges: [BATCH_HEADER_BYTES, first.batch.length], count: 1, maxTimestampMs: 5 }
+  const batches = { unchanged: first.batch, compacted: rewriteBatch(first.batch, kept, 1_000) }
+  for (const [name, batch] of Object.entries(batches)) {
+    it.live(`but restores other records with the same sequence, if the log's batch is ${name}`, () =>
+      Effect.gen(function* () {
+        const { put, recover, read, backup } = yield* makeRecoveryWorld()
+        yield* backup.settle([{ kind: "raise-format", level: 5 }])
+        yield* Effect.andThen(put(1, [sequenced("v0", 0)]), put(3, [{ ...first, batch }]))
+        yield* put(2, [sequenced("other", 2)], IN_B2)
+        yield* recover({ ...CONSENT, unavailable: ["b2"] })
+        yield* recover({ ...CONSENT, searchAgain: true })
+        assert.deepEqual(yield* read(), ["0 v0", "1 v2", "2 other"])
+      })
+    )
+  }
 })
