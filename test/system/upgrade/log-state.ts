@@ -19,7 +19,9 @@ interface Version {
   readonly checkpointOf: (rows: readonly LogRow[]) => readonly Uint8Array[]
 }
 
+/** This source is bundled in the tree of the first release, so it has the paths of that release. */
 const released = `
+import { encodeCheckpoint } from "#core/log/checkpoint.ts"
 import { foldOf, historyOf } from "./test/unit/log/log-history.ts"
 export { historyOf }
 export const checkpointOf = (rows) => encodeCheckpoint(foldOf(rows))
