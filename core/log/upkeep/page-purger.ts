@@ -32,7 +32,7 @@ import {
   type MetadataError,
   type MetadataStore
 } from "#core/ports/metadata-store.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { EntryError, EntryWriter, openSealed } from "../format/entry-bytes.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "../tail/bulk-pages.ts"
@@ -76,7 +76,7 @@ export class PagePurger {
     const forgotten = deletions.slice(0, Math.max(0, deletions.length - logLimits.deletedTopicIdsKept))
     const unfinished = forgotten.filter(({ topicId }) => this.progress.get(topicId) !== "done")
     // A sequencer of an older version would not read the backlog.
-    if (this.parts.state().formatLevel < FEATURE_LEVELS.transactions) return this.purgeAll(unfinished)
+    if (!hasFeature(this.parts.state(), "transactions")) return this.purgeAll(unfinished)
     const seqs = new Set(unfinished.map(({ seq }) => seq))
     const ofSameEntries = deletions.filter(({ seq }) => seqs.has(seq))
     return addToBacklog(this.parts, ofSameEntries)

@@ -32,7 +32,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages.ts"
 import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../features/topics/topic-rules.ts"
 
@@ -113,7 +113,7 @@ const openPageSource = Effect.fnUntraced(function* ({ store, state }: Pick<Reten
   const reads = new SharedPageReads({ store, purpose: "background", callsMax, scope: yield* Effect.scope })
   const search: PageSource["search"] = (request) =>
     searches.withPermits(1)(Effect.suspend(() => store.findIndexPage(request, "background")))
-  return { reads, search, mayBeDeleted: state().formatLevel >= FEATURE_LEVELS.storage } satisfies PageSource
+  return { reads, search, mayBeDeleted: hasFeature(state(), "storage") } satisfies PageSource
 })
 
 const runOnce = Effect.fnUntraced(function* (state: State) {

@@ -5,13 +5,12 @@
 import { type LogFeature, type Section, type Sent } from "../feature.ts"
 import { residentJumpsOf } from "../offset-maps/offset-maps.ts"
 import { type SharedOverlay } from "../shared.ts"
-import { assertCounts, EFFECT_BYTES_MAX, nothingToCheck } from "#core/log/format/checks.ts"
+import { assertCounts, assertTopicId, EFFECT_BYTES_MAX, nothingToCheck } from "#core/log/format/checks.ts"
 import { flag, list, number, oneOf, optional, record, resultCodec, text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, partitionKeyOf } from "#core/log/format/partition.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
-import { isUuid } from "#core/model/uuid.ts"
 import {
   type FeedAdvanced,
   type FeedProgress,
@@ -50,7 +49,7 @@ export const updateBytesMax = ({ progress: { stop, foreign }, jumps }: FeedUpdat
 /** Throws AssertionFailed unless the update is well formed. */
 const assertFeedUpdate = ({ topicId, partition, progress, jumps, bytes }: FeedUpdate): void => {
   const { stop, foreign, ...position } = progress
-  assert(isUuid(topicId), "topicId must be a UUID")
+  assertTopicId({ topicId })
   for (const numbers of [{ partition, bytes }, position, ...foreign, ...jumps]) assertCounts(numbers)
   assert(foreign.length <= logLimits.feedForeignRangesMax, "a feed has too many foreign ranges")
   assert((stop?.detail.length ?? 0) <= logLimits.feedStopLengthMax, "the detail of a feed's stop is too long")

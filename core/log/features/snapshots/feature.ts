@@ -1,12 +1,11 @@
 /** Declares and decides the commands of snapshots, and settles the pending snapshot [pure]. See snapshots.ts. */
 import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
 import { type SharedOverlay, type SharedState } from "../shared.ts"
-import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
+import { assertTopicId, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { list, number, oneOf, record, resultCodec, text, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
-import { isUuid } from "#core/model/uuid.ts"
 import {
   NO_SNAPSHOTS,
   obstaclesOf,
@@ -120,7 +119,7 @@ const assertSnapshotRequest = ({ name, ttlMs, waitMs, topics }: SnapshotRequest)
   const distinct = new Set(topics.map(({ topicId }) => topicId))
   assert(topics.length > 0 && distinct.size === topics.length, "a snapshot needs distinct topics")
   for (const { topicId, startOffsets } of topics) {
-    assert(isUuid(topicId), "topicId must be a UUID")
+    assertTopicId({ topicId })
     for (const offset of startOffsets) assertCount(offset, "startOffsets")
   }
 }
