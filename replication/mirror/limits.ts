@@ -29,7 +29,7 @@ export const mirrorLimits = {
   mirrorHistoryPartitionsMax: 256,
   /** How many partitions of one source broker a reverse feed compares when it starts or resumes. */
   mirrorFeedHistoriesMax: 32,
-  /** How long committed offsets wait for a copy or a feed to advance (offsets/source-positions.ts). */
+  /** How long committed offsets wait for a copy or a feed to advance (offsets/source-checks.ts). */
   mirrorAdvanceMs: 2_000,
   /** The number of topics in one DescribeConfigs request. */
   mirrorTopicsPerRequest: 500,

@@ -1,5 +1,6 @@
 /**
- * Determines which buckets have all the segments that tiering has deleted from a set's own buckets.
+ * Determines which buckets have all the segments that tiering has deleted from a set's own buckets, and checks
+ * how a change of `movesTo` affects them.
  *
  * `movesTo` is only in the topology, but the progress of tiering is in the database (tiering-plan.ts). An agent can
  * therefore determine whether a bucket may be removed from `movesTo`, and whether its own topology lacks a bucket that
@@ -7,10 +8,11 @@
  */
 import { Effect } from "effect"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { regionCountOf } from "#regions/topology/warnings.ts"
 import { incarnationName } from "../buckets/incarnation.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
-import { emptiedName, movedName } from "./tiering-plan.ts"
+import { emptiedName, movedName, movingSets } from "./tiering-plan.ts"
 import { type Tiering } from "./tiering-parts.ts"
 
 export interface MovedSegments {
@@ -57,3 +59,39 @@ export const checkMovedSegments = Effect.fnUntraced(function* (
 const problemText = ({ name }: TopologyBucketSet): string =>
   `bucketSets.${name}.movesTo: old segments have left the set's buckets, and no bucket in movesTo has all of them, so ` +
   "their records may be unreadable: if a bucket was removed from movesTo, put it back"
+
+type Declared = Pick<Topology, "buckets" | "bucketSets">
+
+const targetsIn = ({ bucketSets }: Declared, set: string): ReadonlyArray<string> => bucketSets.get(set)?.moves?.to ?? []
+
+/**
+ * Returns the reason why the change is refused, if any. Readers look only in the buckets that a set lists, so a bucket
+ * may be removed from `movesTo` only if a remaining target has all moved segments (moved-segments.ts).
+ */
+export const movesRefusal = (
+  before: Declared,
+  after: Declared,
+  completeBuckets: (set: string) => ReadonlyArray<string>
+): string | undefined => {
+  for (const { name, moves } of movingSets(before.bucketSets.values())) {
+    const kept = moves.to.filter((bucket) => targetsIn(after, name).includes(bucket))
+    const removed = moves.to.find((bucket) => !kept.includes(bucket))
+    if (removed === undefined || kept.some((bucket) => completeBuckets(name).includes(bucket))) continue
+    const field = after.buckets.some((bucket) => bucket.name === removed) ? `bucketSets.${name}.movesTo` : "buckets"
+    const fix =
+      kept.length === 0
+        ? "put it back. To replace it, first add the new bucket to movesTo and keep the old one"
+        : `the agent accepts this file when ${kept.join(" or ")} has a copy of all of them`
+    return `${field}: ${removed} is missing, and segments have moved there: ${fix}`
+  }
+  return undefined
+}
+
+/** Returns one warning for each set whose moved segments are in fewer regions after the change. */
+export const movesWarnings = (before: Declared, after: Declared): ReadonlyArray<string> =>
+  movingSets(before.bucketSets.values()).flatMap(({ name, moves }) => {
+    const [was, is] = [regionCountOf(before, moves.to), regionCountOf(after, targetsIn(after, name))]
+    return is < was
+      ? [`bucket set ${name}: the number of regions that keep its old segments falls from ${was} to ${is} (movesTo)`]
+      : []
+  })

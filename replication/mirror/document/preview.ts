@@ -1,26 +1,31 @@
 /** Previews what a mirror would do, without changing anything: which topics match, which do not, and why. */
 import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
+import { requestPartitions } from "#core/client/admin/topics.ts"
+import { type ClusterError } from "#core/client/cluster.ts"
 import { reservationsOf, retiredNamesOf } from "#core/log/features/ownership/reserved-names.ts"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type Problem } from "#core/config/problem.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { hasTransactions } from "../copy/copied-batches.ts"
 import { mirrorLimits } from "../limits.ts"
-import { findMissingWritePermissions } from "../source/write-permission.ts"
+import {
+  acceptsUnknownProducers,
+  checkGroupPermissions,
+  findMissingWritePermissions
+} from "../source/write-permission.ts"
 import { surveyAcls } from "../sync/mirror-acls.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { type TopicPlan } from "../sync/topic-plan.ts"
-import { isTransactional, placesOf } from "../mirrored-topic.ts"
+import { isTransactional, namesText, placesOf } from "../mirrored-topic.ts"
 import { storedDocumentOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "../offsets/forecast.ts"
-import { checkGroupPermissions } from "../offsets/group-permissions.ts"
 import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
-import { acceptsUnknownProducers } from "../source/source-version.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
 import { type PlannedTopic, surveyTopics } from "../sync/topic-sync.ts"
-import { previewFeed } from "../reverse/feed-preview.ts"
 
 export interface PlacementChange {
   /** Undefined for the topics that the mirror creates from now on, unless they inherit a placement. */
@@ -152,6 +157,42 @@ const nothingToCopy = ({ log, document }: OpenMirror, planned: ReadonlyArray<Pla
   topicsOfMirror(log.state, document.name).length === 0
     ? [{ path: "topics", message: "none of the matched topics can be copied: the table gives the fix for each" }]
     : []
+
+interface FeedPreview {
+  readonly problems: ReadonlyArray<Problem>
+  readonly warnings: ReadonlyArray<string>
+}
+
+/** Checks a mirror document's field `reverse` against the promoted topics and the permissions at the source. */
+const previewFeed = Effect.fnUntraced(function* (
+  { document: { name, reverse }, log, source }: OpenMirror,
+  planned: ReadonlyArray<PlannedTopic>
+): Effect.fn.Return<FeedPreview, ClusterError> {
+  const fed = new Set(fedBackTopicsOf(log.state, name).map(({ topic }) => topic.name))
+  if (reverse !== true) {
+    const message = `must stay true while topics are fed back (${namesText([...fed].toSorted())}): \`meridian mirror end-feed ${name} --topic '*'\` gives up their way back`
+    return { problems: fed.size === 0 ? [] : [{ path: "reverse", message }], warnings: [] }
+  }
+  const unfed = planned.filter((topic) => topic.plan.kind === "promoted" && !fed.has(topic.name))
+  const covered = planned.filter((topic) => topic.plan.kind !== "refuse" && !unfed.includes(topic))
+  const results = yield* Effect.forEach(chunksOf(covered, mirrorLimits.mirrorTopicsPerRequest), (some) => {
+    const topics = some.map((topic) => ({ name: topic.source.name, count: topic.source.partitions + 1 }))
+    return requestPartitions(source, topics, { timeoutMs: mirrorLimits.mirrorQueryMs, validateOnly: true })
+  })
+  const denied = results.flat().filter(({ errorCode }) => errorCode === errorCodes.TOPIC_AUTHORIZATION_FAILED)
+  const warning = (topics: ReadonlyArray<{ readonly name: string }>, text: string): ReadonlyArray<string> =>
+    topics.length === 0 ? [] : [`${text}: ${namesText(topics.map((topic) => topic.name))}`]
+  return {
+    problems: [],
+    warnings: [
+      ...warning(unfed, "`reverse` applies only to later promotions, so these topics have no way back"),
+      ...warning(
+        denied,
+        "the mirror's user lacks the Alter permission, so the reverse feed cannot add partitions to these topics at the source"
+      )
+    ]
+  }
+})
 
 const OLD_SOURCE = "the source must have Kafka 2.5 or later: upgrade it, or mirror it without `forward` and `reverse`"
 

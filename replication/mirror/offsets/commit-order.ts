@@ -13,10 +13,9 @@
  * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be
  * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
  */
-import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
+import { type CommittedOffset, type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type GroupPartition, groupPartitionKeyOf } from "./unconfirmed-commits.ts"
 
 export type Latest = "here" | "source" | "unknown"
 
@@ -84,3 +83,33 @@ const latestOf = (before: Known | undefined, { here, there }: Comparison): Lates
 /** The first promotion commits old offsets again, which changes only their time. */
 const isNewCommit = (before: LocalCommit, now: LocalCommit): boolean =>
   now.offset !== before.offset || (before.isTwoWay && now.committedAtMs !== before.committedAtMs)
+
+export type GroupPartition = Pick<PartitionOffset, "topicId" | "partition"> & { readonly groupId: string }
+
+export const groupPartitionKeyOf = ({ groupId, topicId, partition }: GroupPartition): string =>
+  `${topicId}/${partition}/${groupId}`
+
+/**
+ * Remembers the offsets that the feed has sent to the source in a request that failed.
+ *
+ * The source can still store such an offset after a newer one, because Kafka has no conditional commit. Nothing in the
+ * stored offset shows who committed it, so only this list tells a delayed request from a reset at the source.
+ */
+export class UnconfirmedCommits {
+  readonly #failedAtMs = new BoundedMap<string, number>(mirrorLimits.mirrorUnconfirmedCommitsMax)
+
+  add(place: GroupPartition, sourceOffset: number, nowMs: number): void {
+    this.#failedAtMs.set(keyOf(place, sourceOffset), nowMs)
+  }
+
+  has(place: GroupPartition, sourceOffset: number, nowMs: number): boolean {
+    const failedAtMs = this.#failedAtMs.get(keyOf(place, sourceOffset)) ?? -Infinity
+    return nowMs - failedAtMs < mirrorLimits.mirrorUnconfirmedCommitMs
+  }
+
+  delete(place: GroupPartition, sourceOffset: number): void {
+    this.#failedAtMs.delete(keyOf(place, sourceOffset))
+  }
+}
+
+const keyOf = (place: GroupPartition, sourceOffset: number): string => `${sourceOffset}/${groupPartitionKeyOf(place)}`

@@ -18,7 +18,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { decodeFooter } from "#core/segment/segment-format.ts"
 import { mirrorLimits } from "../limits.ts"
 import { awaitCondition } from "../ownership/holds.ts"
-import { type GroupPartition, groupPartitionKeyOf } from "./unconfirmed-commits.ts"
+import { type GroupPartition, groupPartitionKeyOf } from "./commit-order.ts"
 
 export interface ReadOffset extends GroupPartition, Pick<CommittedOffset, "offset" | "committedAtMs"> {
   /** The seq of the log state from which the offset was read. The offset was committed in that entry or before it. */

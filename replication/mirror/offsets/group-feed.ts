@@ -26,12 +26,11 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
-import { CommitOrder } from "./commit-order.ts"
+import { CommitOrder, groupPartitionKeyOf, type UnconfirmedCommits } from "./commit-order.ts"
 import { awaitDurableMarkers, findDurableSeq, noteRead, type ReadOffset } from "./durable-markers.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
-import { groupPartitionKeyOf, type UnconfirmedCommits } from "./unconfirmed-commits.ts"
 
 /** A committed offset in this cluster. */
 export interface LocalOffset extends PartitionOffset, ReadOffset {

@@ -13,12 +13,11 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { placeText } from "../mirrored-topic.ts"
 import { type SourceGroups } from "../source/source-groups.ts"
-import { type CommitOrder } from "./commit-order.ts"
+import { type CommitOrder, type UnconfirmedCommits } from "./commit-order.ts"
 import { feedOffsets, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toLocalOffset, toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, sourceTopicOf } from "./two-way-topics.ts"
-import { type UnconfirmedCommits } from "./unconfirmed-commits.ts"
 
 type Controller = OpenMirror & { readonly order: CommitOrder }
 

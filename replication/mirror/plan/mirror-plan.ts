@@ -2,18 +2,22 @@
  * Builds the plan of a mirror from the log state and the agents' reports [pure]. It has the same inputs as the status
  * (mirror-status.ts), so it needs no request to the source.
  */
+import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { type Shortened } from "#regions/status/overview.ts"
-import { type TopicState } from "#core/log/state/log-state.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { reservationsOf } from "#core/log/features/ownership/reserved-names.ts"
 import {
   holdOf,
   isHeldForPromotion,
+  isMirrored,
   termOf,
   unconfirmedMirrorOf
 } from "#core/log/features/ownership/topic-ownership.ts"
 import {
   type MirrorPlan,
   type MovedProducer,
+  type SourceGroup,
   type SourceProducer,
   type Stage,
   STEPS,
@@ -24,6 +28,7 @@ import { commandOf } from "#replication/mirror/plan/plan-words.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type CollectedReports } from "../status/collected-reports.ts"
+import { type ActiveGroup, type DirectProducer, type ForwardedWriter } from "../status/mirror-report.ts"
 import { buildStatus, type TopicStatus } from "../status/mirror-status.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
 import { formatLevelRefusals } from "../promotion/open-transactions.ts"
@@ -42,7 +47,6 @@ import {
   rollbackFindings,
   type Situation
 } from "./next-step.ts"
-import { movedGroupsOf, movedProducersOf, readersByTopic, sourceGroupsOf, sourceProducersOf } from "./topic-clients.ts"
 import { findSwitched } from "../forward/switched-producers.ts"
 import { withoutSwitched } from "./direct-producers.ts"
 import { namesText } from "../mirrored-topic.ts"
@@ -297,3 +301,81 @@ const shortenedTo = <Item>(items: ReadonlyArray<Item>, countMax: number): Shorte
   total: items.length,
   shown: items.slice(0, countMax)
 })
+
+/** A group that has committed offsets for a topic in this cluster. */
+interface Reader {
+  readonly group: string
+  /** Whether the mirror has copied one of those offsets, and no client in this cluster has replaced it. */
+  readonly isCopied: boolean
+}
+
+/** Returns the readers of each topic, by topic id. A group that reads at the source has copied offsets here. */
+const readersByTopic = (state: Pick<LogState, "groups">): ReadonlyMap<string, ReadonlyArray<Reader>> => {
+  const readers = new Map<string, Array<Reader>>()
+  for (const { groupId, offsets } of state.groups()) {
+    const copied = new Map<string, boolean>()
+    offsets.forEach((topicId, partition) => {
+      if (copied.get(topicId) !== true)
+        copied.set(topicId, copiedAtSeqOf(offsets.get(topicId, partition)!) !== undefined)
+    })
+    const group = truncate(groupId)
+    for (const [topicId, isCopied] of copied) {
+      if (!readers.has(topicId)) readers.set(topicId, [])
+      readers.get(topicId)!.push({ group, isCopied })
+    }
+  }
+  return readers
+}
+
+/** A group's last commit at the source is obsolete if the group has since gained members or committed offsets here. */
+const sourceGroupsOf = (
+  readers: ReadonlyArray<Reader>,
+  active: ReadonlyMap<string, ActiveGroup>,
+  withMembers: ReadonlySet<string> | undefined
+): ReadonlyArray<SourceGroup> =>
+  readers.flatMap(({ group, isCopied }) => {
+    const { hasMembers = false, committedAtMs } = active.get(group) ?? {}
+    const hasMoved = !isCopied || withMembers?.has(group) === true
+    const lastCommitAt = !hasMoved && committedAtMs !== undefined ? isoTime(committedAtMs) : null
+    return hasMembers || lastCommitAt !== null ? [{ group, hasMembers, lastCommitAt }] : []
+  })
+
+/**
+ * A group has moved if it has members in this cluster, or if it has replaced the offsets that the mirror had copied. A
+ * promotion replaces those offsets too, so the second sign applies only before it.
+ */
+const movedGroupsOf = (
+  topic: TopicState,
+  readers: ReadonlyArray<Reader>,
+  withMembers: ReadonlySet<string>
+): ReadonlyArray<string> => {
+  const wasPromoted = !isMirrored(topic) || termOf(topic) > 0
+  return readers.flatMap(({ group, isCopied }) => (withMembers.has(group) || !(isCopied || wasPromoted) ? [group] : []))
+}
+
+/** Merges the producers of a topic's partitions. The most recent comes first. */
+const sourceProducersOf = (producers: ReadonlyArray<DirectProducer>): ReadonlyArray<SourceProducer> =>
+  latestOfEach(producers, ({ producerId }) => String(producerId)).map(({ producerId, isTransactional, lastAtMs }) => ({
+    producerId,
+    isTransactional,
+    lastWriteAt: isoTime(lastAtMs)
+  }))
+
+/** Merges the writers that the agents report for a topic. The most recent comes first. */
+const movedProducersOf = (
+  writers: ReadonlyArray<ForwardedWriter>,
+  { showsPrincipals }: { readonly showsPrincipals: boolean }
+): ReadonlyArray<MovedProducer> =>
+  latestOfEach(writers, ({ principal, clientId }) => `${principal}\n${clientId}`).map((writer) => ({
+    clientId: writer.clientId,
+    ...(showsPrincipals && { principal: writer.principal }),
+    lastWriteAt: isoTime(writer.lastAtMs)
+  }))
+
+const latestOfEach = <Item extends { readonly lastAtMs: number }>(
+  items: ReadonlyArray<Item>,
+  keyOf: (item: Item) => string
+): ReadonlyArray<Item> => {
+  const newestFirst = items.toSorted((left, right) => right.lastAtMs - left.lastAtMs)
+  return Array.from(Map.groupBy(newestFirst, keyOf).values(), ([latest]) => latest!)
+}

@@ -28,17 +28,18 @@ import {
   requiresEndedTransactions,
   type TransactionOptions
 } from "./open-transactions.ts"
-import { type DirectWrites, watchDirectWrites } from "../ownership/direct-writes.ts"
 import { awaitCopied, type Behind, type ComparedEnds, compareEnds, isCaughtUp } from "../ownership/source-ends.ts"
 import { producersText } from "../status/problems.ts"
 import {
   type Baseline,
   baselineOf,
+  type DirectWrites,
   findRecentWrites,
   type RecentWrites,
   type Snapshot,
   sumOfOffsets,
-  takeSnapshot
+  takeSnapshot,
+  watchDirectWrites
 } from "./source-activity.ts"
 import { NO_GROUPS, readSourceGroups, type SourceGroups } from "../source/source-groups.ts"
 import { canCompareAll, checkHistories } from "../source/source-history.ts"

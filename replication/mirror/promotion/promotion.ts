@@ -12,10 +12,12 @@
  * 3. Released: the topics are ordinary topics.
  */
 import { Effect } from "effect"
-import { type TopicState } from "#core/log/state/log-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { type SegmentBuffer } from "#core/produce/segment-buffer.ts"
+import { abortMarkers, buildCopy } from "../copy/copied-batches.ts"
+import { failureOf } from "../copy/partition-copier.ts"
 import { LACKS_ABANDONED, lacksSharedRecords } from "../ownership/abandoned-copies.ts"
-import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { renewCommittedOffsets } from "../sync/mirror-groups.ts"
@@ -236,3 +238,23 @@ const chosenOf = ({ log, document }: Mirror, { topics }: PromotionOptions): Read
  */
 export const isInProgress = (promotion: Promotion, isDryRun: boolean): boolean =>
   isWatching(promotion, isDryRun) || (!isDryRun && promotion.pending.length > 0 && promotion.refusals.length === 0)
+
+/**
+ * Aborts the transactions that are still open in a mirror topic when it is promoted. No producer will ever end them, so
+ * `read_committed` consumers would otherwise wait at them forever.
+ *
+ * Returns the reason if the abort markers were not written.
+ */
+export const abortOpenTransactions = (
+  buffer: Pick<SegmentBuffer["Service"], "append">,
+  { topic, partition, highWatermark, transactions }: PartitionState,
+  timestampMs: number
+): Effect.Effect<string | undefined> => {
+  const producers = [...(transactions?.open.keys() ?? [])]
+  if (producers.length === 0) return Effect.succeed(undefined)
+  const place = { topicId: topic.topicId, partition, expectedOffset: highWatermark }
+  const { batch } = buildCopy(place, abortMarkers(producers, { baseOffset: highWatermark, timestampMs }))
+  return Effect.callback((resume) => {
+    buffer.append([batch], ([outcome]) => resume(Effect.succeed(failureOf(outcome!))))
+  })
+}

@@ -12,11 +12,19 @@ import { retrying } from "#core/client/leaders.ts"
 import { buildProduceRequest, PRODUCE_BY_NAME } from "#core/client/produce-request.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { commitOffsets } from "#core/client/admin/commit-offsets.ts"
+import { type Problem } from "#core/config/problem.ts"
+import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
+import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { namesText, sourceNameOf } from "../mirrored-topic.ts"
+import { isIncluded } from "../document/topic-patterns.ts"
+import { type Failure } from "../mirror-error.ts"
+import { syncedTopicsOf } from "../offsets/two-way-topics.ts"
+import { type SourceGroups } from "./source-groups.ts"
 
 const NO_PARTITION = 2 ** 31 - 1
 
@@ -85,3 +93,60 @@ const probe = (source: Cluster, topics: ReadonlyArray<string>) => {
     ({ from }) => Effect.map(source.request(from, request), ({ responses }) => responses)
   )
 }
+
+/**
+ * Finds the groups whose offsets the mirror's user may not commit at the source, without committing any.
+ *
+ * Checks the selected groups that have offsets for the mirror's topics, in either cluster. `sourceTopic` is any topic
+ * that the mirror reads.
+ */
+export const checkGroupPermissions = Effect.fnUntraced(function* (
+  { log, source, document }: OpenMirror,
+  { groups }: Pick<SourceGroups, "groups">,
+  sourceTopic: string | undefined
+): Effect.fn.Return<ReadonlyArray<Problem>, Failure> {
+  if (document.reverse !== true || sourceTopic === undefined) return []
+  const topicIds = new Set(syncedTopicsOf(log.state, document.name).map(({ topicId }) => topicId))
+  const here = [...log.state.groups()].filter(
+    ({ groupId, offsets }) => offsets.hasAnyOf(topicIds) && isIncluded(document.groups, groupId)
+  )
+  const offsets = [{ topic: sourceTopic, partition: 0, offset: 0, metadata: "" }]
+  const denied = yield* Effect.filter(
+    new Set([...groups, ...here].map(({ groupId }) => groupId)),
+    (groupId) =>
+      commitOffsets(source, { groupId, offsets, isProbe: true, timeoutMs: mirrorLimits.mirrorQueryMs }).pipe(
+        Effect.map((codes) => codes.includes(DENIED)),
+        // Without Describe on the group, the lookup of its coordinator is denied already.
+        Effect.catchIf(
+          ({ cause }) => cause === errorName(DENIED),
+          () => Effect.succeed(true)
+        )
+      ),
+    { concurrency: mirrorLimits.mirrorGroupsAtOnce }
+  )
+  if (denied.length === 0) return []
+  const message = `the mirror's user may not commit the offsets of these groups at the source: ${namesText(denied.toSorted())}: grant it Read on them, or add them to groups.exclude`
+  return [{ path: "reverse", message }]
+})
+
+const DENIED = errorCodes.GROUP_AUTHORIZATION_FAILED
+
+const INIT_PRODUCER_ID_OF_KIP_360 = 3
+
+/**
+ * Checks that the source is recent enough for `forward` and `reverse`.
+ *
+ * Both need a broker that accepts any sequence number from a producer that it does not know (KIP-360). An older broker
+ * rejects the next batch of a producer whose records it has deleted, and a forwarded producer's first batch after a
+ * rollback. Kafka 2.5 completed that change, and is the first release with version 3 of InitProducerId.
+ *
+ * Queries only one broker, so that the check also passes while another broker is down.
+ */
+export const acceptsUnknownProducers = (source: Cluster): Effect.Effect<boolean, ClusterError> =>
+  retrying(source, { operation: "ApiVersions", timeoutMs: mirrorLimits.mirrorQueryMs }, ({ from }) =>
+    Effect.map(source.request(from, { api: ApiVersions, versionMax: 0, body: {} }), ({ apiKeys }) =>
+      apiKeys.some(
+        ({ apiKey, maxVersion }) => apiKey === InitProducerId.key && maxVersion >= INIT_PRODUCER_ID_OF_KIP_360
+      )
+    )
+  )

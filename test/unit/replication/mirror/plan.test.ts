@@ -2,11 +2,10 @@
 import { assert, describe, it } from "vitest"
 import { MIRROR_CONFIG, MIRROR_SOURCE_ID_CONFIG } from "#core/model/mirror-config.ts"
 import { defaultSettings } from "#core/config/settings.ts"
-import { forbiddenSecret } from "#replication/mirror/document/allowed-secrets.ts"
-import { followedSettings } from "#replication/mirror/sync/followed-settings.ts"
+import { forbiddenSecret } from "#replication/mirror/source/mirror-source.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
 import { securityProblems } from "#replication/mirror/document/mirror-security.ts"
-import { planTopic } from "#replication/mirror/sync/topic-plan.ts"
+import { followedSettings, planTopic } from "#replication/mirror/sync/topic-plan.ts"
 import { mirrorConfigs, mirrorIn } from "#replication/mirror/mirrors-in-log.ts"
 import { unmatchedPatterns, isIncluded, matches, renamed } from "#replication/mirror/document/topic-patterns.ts"
 
