@@ -118,6 +118,13 @@ export const walkBatches = (bytes: Buffer, visit: (at: number, batchLength: numb
   }
 }
 
+/** Returns whether any batch matches. Like `walkBatches`, it checks the framing of all of them. */
+export const someBatch = (bytes: Buffer, matches: (bytes: Buffer, at: number) => boolean): boolean => {
+  let isFound = false
+  walkBatches(bytes, (at) => void (isFound ||= matches(bytes, at)))
+  return isFound
+}
+
 /** Returns the total size of the batch, after checking that it lies inside the buffer and has magic 2. */
 export const checkedBatchBytes = (bytes: Buffer, at: number): number => {
   const rest = bytes.length - at

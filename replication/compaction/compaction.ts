@@ -14,7 +14,7 @@ import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
-import { walkBatches } from "#core/records/batch-header.ts"
+import { someBatch, walkBatches } from "#core/records/batch-header.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { RewriteFailed, type RewriteKind, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
@@ -97,7 +97,7 @@ const makeCleaner = Effect.fnUntraced(function* (
   }
   const rules = { startOffset, dirtyOffset, endOffset, expiredMs, deleteHorizonMs }
   return Effect.fnUntraced(function* (piece: RewritePiece, chunks: ReadonlyArray<Buffer>, target: Buffer) {
-    if (unmarked?.isComplete === false && chunks.some(hasMarkers)) {
+    if (unmarked?.isComplete === false && chunks.some((chunk) => someBatch(chunk, isMarker))) {
       unmarked.continueFrom(yield* transactions.readEarlier(tools, start))
     }
     const aborted = abortedByProducer(yield* tools.findAborted(search, chunks))
@@ -114,12 +114,6 @@ const makeCleaner = Effect.fnUntraced(function* (
     return cleaned.kept
   })
 })
-
-const hasMarkers = (batches: Buffer): boolean => {
-  let isFound = false
-  walkBatches(batches, (at) => !(isFound = isMarker(batches, at)))
-  return isFound
-}
 
 /** The unmarked records of a pass, after the batches below `nextOffset`. */
 interface Boundary {

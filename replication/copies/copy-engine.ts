@@ -13,11 +13,11 @@
  * - The engine does not retry. Callers keep track of their work and call again.
  * - The engine overwrites nothing, except on behalf of copy-replacement.ts.
  */
-import { Clock, Effect, Result } from "effect"
+import { Array as Arr, Clock, Effect, Result } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
-import { type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError, type MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { findSegmentProblem, findTailProblem } from "#core/segment/segment-check.ts"
@@ -169,6 +169,15 @@ export const noteResult = (
  */
 export const logOnce = ({ logged }: CopyEngine, key: string, event: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.suspend(() => (logged.admit(key, 0) === undefined ? Effect.void : event))
+
+/** Records any number of missing copies for repair. */
+export const recordMissing = (
+  store: CopyEngine["store"],
+  rows: ReadonlyArray<MissingCopy>
+): Effect.Effect<void, MetadataError> =>
+  Effect.forEach(Arr.chunksOf(rows, limits.missingCopiesPerBatch), (some) => store.recordMissingCopies(some), {
+    discard: true
+  })
 
 /**
  * Reads from the other buckets of the set until one returns a valid copy, and holds that copy in memory while `use`

@@ -26,7 +26,7 @@ export interface Extent extends TimeRange {
  * Appends an extent to a partition's extents, which are in offset order. The last extent absorbs the new one if the
  * result is within `scale` times the size limits.
  */
-export const appendExtent = (extents: Array<Extent>, next: Extent, scale = 1): void => {
+const appendExtent = (extents: Array<Extent>, next: Extent, scale = 1): void => {
   const last = extents.at(-1)
   if (last?.generation === next.generation && last.nextOffset === next.baseOffset) {
     const fromMs = Math.min(last.fromMs, next.fromMs)

@@ -32,16 +32,11 @@ export const markLive = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Marker & { readonly marks: LiveMarks }, WalkError> {
   const { state } = source
   const { indexedSeq } = state
-  const liveBytes = state
-    .storedTopics()
-    .flatMap((topic) => topic.partitions)
-    .reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0)
+  const partitionsOf = () => state.storedTopics().flatMap((topic) => topic.partitions)
+  const liveBytes = partitionsOf().reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0)
   const marks = new LiveMarks(salt, liveBytes)
   for (const segmentId of (yield* listResidentSegments(state)).segments.keys()) marks.add(segmentId)
-  const ranges = state
-    .storedTopics()
-    .flatMap((topic) => topic.partitions)
-    .map((partition) => ({ partition, baseOffset: 0, nextOffset: partition.residentOffset }))
+  const ranges = partitionsOf().map((partition) => ({ partition, baseOffset: 0, nextOffset: partition.residentOffset }))
   yield* walkPages(source, ranges, { take: (runs) => runs.forEach(({ segment }) => marks.add(segment.segmentId)) })
   const removeLive = (segments: Map<Uuid, ListedSegment>) =>
     Effect.sync(() => {

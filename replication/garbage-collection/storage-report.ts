@@ -24,14 +24,15 @@ import {
   type SegmentList
 } from "#core/ports/metadata-store.ts"
 import { cleanBytesOf } from "#replication/compaction/progress.ts"
-import { forEachDecoded, forEachListPage, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { unrewrittenBytesOf } from "../merge/merge-backlog.ts"
+import { forEachDecoded, forEachListPage, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { LiveMarks } from "./mark.ts"
 import { type IndexSource, type OffsetRange, type WalkError, walkPages } from "./page-walk.ts"
 import { dueAtMsOf, readTasks } from "./tasks.ts"
 import { joinRanges } from "./time-range.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface Amount {
   segments: number
@@ -99,15 +100,10 @@ export const buildStorageReport = Effect.fnUntraced(function* (
   const sets = yield* Effect.forEach(bucketSets, (name) => measureSet(source, name, stored), {
     concurrency: "unbounded"
   })
-  const deleted = new Map<Uuid, number>()
+  const [deleted, lost] = [new Tally<Uuid>(), new Tally<Uuid>()]
   const partitions = log.state.storedTopics().flatMap((topic) => topic.partitions)
-  const all = countDeleted({ store, stored }, partitions, (topicId, bytes) =>
-    deleted.set(topicId, (deleted.get(topicId) ?? 0) + bytes)
-  )
-  const lost = new Map<Uuid, number>()
-  const allLost = countLost({ store, state: log.state }, (topicId, bytes) =>
-    lost.set(topicId, (lost.get(topicId) ?? 0) + bytes)
-  )
+  const all = countDeleted({ store, stored }, partitions, deleted)
+  const allLost = countLost({ store, state: log.state }, lost)
   // The readers that need a damaged page report it.
   const readableLost = Effect.catchTag(allLost, "IndexUnreadable", () => Effect.void)
   const counts = Effect.all([all, readableLost], { concurrency: 2 })
@@ -115,8 +111,8 @@ export const buildStorageReport = Effect.fnUntraced(function* (
   return {
     backlog: yield* measureBacklog(source),
     topics: topicStorageOf(log).map((topic) => ({
-      ...withoutLost(topic, lost.get(topic.topicId) ?? 0),
-      deletedBytes: deleted.get(topic.topicId) ?? 0
+      ...withoutLost(topic, lost.of(topic.topicId)),
+      deletedBytes: deleted.of(topic.topicId)
     })),
     sets,
     areTopicsWhole: isCounted && sets.every(({ isWhole }) => isWhole)
@@ -216,8 +212,7 @@ const add = (amount: Amount, { segmentBytes }: ListedSegment): void => {
   amount.bytes += segmentBytes
 }
 
-interface Source {
-  readonly store: Pick<MetadataStore["Service"], "readIndexPages">
+interface Source extends Pick<IndexSource, "store"> {
   /** All segments that have not been deleted. */
   readonly stored: LiveMarks
 }
@@ -230,17 +225,17 @@ type DeletedRange = Omit<IndexPageRange, "pagesMax"> & { readonly owner: Uuid }
  * whose segments are still in the log state, a segment list or a garbage list. The runs are found through their index
  * pages, so runs whose pages are already deleted are not counted.
  *
- * Calls `add` for each page as it reads it, so that an interrupted count is still useful.
+ * Each page is counted as it is read, so that an interrupted count is still useful.
  */
 const countDeleted = Effect.fnUntraced(function* (
   { store, stored }: Source,
   partitions: ReadonlyArray<PartitionState>,
-  add: (topicId: Uuid, bytes: number) => void
+  bytesByTopic: Tally<Uuid>
 ): Effect.fn.Return<void, MetadataError> {
   for (const partition of partitions) {
     const { logStartOffset, residentOffset, topic } = partition
     if (residentOffset >= logStartOffset) continue
-    add(topic.topicId, partition.bytePositionOf(logStartOffset) - partition.bytePositionOf(residentOffset))
+    bytesByTopic.add(topic.topicId, partition.bytePositionOf(logStartOffset) - partition.bytePositionOf(residentOffset))
   }
   for (const some of Arr.chunksOf(partitions.flatMap(deletedRangesOf), portLimits.indexRangesPerRead)) {
     for (let ranges: ReadonlyArray<DeletedRange> = some; ranges.length > 0;) {
@@ -252,7 +247,7 @@ const countDeleted = Effect.fnUntraced(function* (
       const unfinished: Array<DeletedRange> = []
       for (const [index, rows] of lists.entries()) {
         const range = ranges[index]!
-        for (const row of rows) add(range.owner, yield* countInPage(row, range, stored))
+        for (const row of rows) bytesByTopic.add(range.owner, yield* countInPage(row, range, stored))
         const fromOffset = rows.at(-1)?.nextOffset ?? range.toOffset
         if (rows.length === pagesMax && fromOffset < range.toOffset) unfinished.push({ ...range, fromOffset })
         if (rows.length > 0) yield* Effect.yieldNow
@@ -304,15 +299,15 @@ const countInPage = (
  * Counts the bytes that `meridian region abandon` has given up. Their runs keep their sizes in the index until
  * retention deletes them or a rewrite replaces them with gaps, so the size of a partition includes them.
  *
- * Calls `add` for each run as it finds it, so that an interrupted count is still useful.
+ * Each run is counted as it is found, so that an interrupted count is still useful.
  */
 const countLost = Effect.fnUntraced(function* (
   source: IndexSource,
-  add: (topicId: Uuid, bytes: number) => void
+  bytesByTopic: Tally<Uuid>
 ): Effect.fn.Return<void, WalkError> {
   const { abandoned } = source.state
   const count = ({ segment, nextOffset, byteLength }: RunRef, { topic, logStartOffset }: PartitionState): void => {
-    if (abandoned.has(segment) && nextOffset > logStartOffset) add(topic.topicId, byteLength)
+    if (abandoned.has(segment) && nextOffset > logStartOffset) bytesByTopic.add(topic.topicId, byteLength)
   }
   const paged = lostSpansOf(source).map(({ partition, baseOffset, nextOffset }) => {
     for (let index = 0; index < partition.runCount; index++) count(partition.run(index), partition)

@@ -15,7 +15,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { EntryError } from "#core/log/format/entry-bytes.ts"
+import { unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
@@ -68,7 +68,7 @@ export const readGroups = Effect.fnUntraced(function* ({ store, shard, log }: Su
   }))
   const take = (row: SegmentList): void => {
     const group = groups[row.periodMs / limits.segmentListPeriodMs]
-    const summary = row.segmentCount === FILLED ? openIfValid(row) : undefined
+    const summary = row.segmentCount === FILLED ? unlessDamaged(() => openSummary(row.list)) : undefined
     group?.rows.push(row)
     if (group !== undefined && summary?.group === group.group && summary.seq <= seq) group.summary = summary
   }
@@ -76,15 +76,6 @@ export const readGroups = Effect.fnUntraced(function* ({ store, shard, log }: Su
   yield* forEachListPage(store, range, (rows) => Effect.sync(() => rows.forEach(take)))
   return groups
 })
-
-const openIfValid = ({ list }: SegmentList): StoredSummary | undefined => {
-  try {
-    return openSummary(list)
-  } catch (error) {
-    if (error instanceof EntryError) return undefined
-    throw error
-  }
-}
 
 interface Update {
   readonly group: Group

@@ -11,7 +11,7 @@
  * Numbers without a size are varints (entry-bytes.ts).
  */
 import { Effect } from "effect"
-import { CRC_BYTES, EntryError, EntryWriter, openSealed } from "#core/log/format/entry-bytes.ts"
+import { CRC_BYTES, EntryWriter, openSealed, unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
@@ -101,7 +101,7 @@ export const readTasks = Effect.fnUntraced(function* ({ store, shard }: TaskQueu
   const next = listReader(store, { shard, bucketSet: TASKS })
   const tasks: Array<Task> = []
   for (let rows = yield* next; rows.length > 0; rows = yield* next) {
-    for (const row of rows) tasks.push(...decodeIfValid(row))
+    tasks.push(...rows.flatMap((row) => unlessDamaged(() => decodeTask(row)) ?? []))
     if (tasks.length >= gcLimits.gcTasksMax) break
   }
   return tasks
@@ -120,14 +120,9 @@ const rowOf = (shard: number, { kind, unitMs, fromMs, beforeMs, atMs, seq }: Tas
   return { shard, bucketSet: TASKS, periodMs, throughSeq, segmentCount: 1, list }
 }
 
-const decodeIfValid = ({ list }: SegmentList): ReadonlyArray<Task> => {
-  try {
-    const reader = openSealed(list, "garbage collection task", [TASK_VERSION])
-    const kind = KINDS[reader.u8("kind")] ?? reader.fail("its kind is unknown to this release")
-    const range = { unitMs: reader.varint("unit"), fromMs: reader.varint("start"), beforeMs: reader.varint("end") }
-    return [{ kind, ...range, atMs: reader.varint("time"), seq: reader.varint("seq") }]
-  } catch (error) {
-    if (error instanceof EntryError) return []
-    throw error
-  }
+const decodeTask = ({ list }: SegmentList): Task => {
+  const reader = openSealed(list, "garbage collection task", [TASK_VERSION])
+  const kind = KINDS[reader.u8("kind")] ?? reader.fail("its kind is unknown to this release")
+  const range = { unitMs: reader.varint("unit"), fromMs: reader.varint("start"), beforeMs: reader.varint("end") }
+  return { kind, ...range, atMs: reader.varint("time"), seq: reader.varint("seq") }
 }

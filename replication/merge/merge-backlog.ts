@@ -3,7 +3,7 @@ import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { frontierOf, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
-import { type RewriteTools } from "../rewrite/rewrite-kind.ts"
+import { type RewriteTools, type WantedRuns } from "../rewrite/rewrite-kind.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export const FIRST_GENERATION = 1
@@ -85,11 +85,7 @@ export const recentShareOf = (
   return total === 0 ? undefined : residentBytesOf(partitions) / total
 }
 
-export interface WaitingRange {
-  readonly partition: PartitionState
-  readonly fromOffset: number
-  readonly toOffset: number
-}
+export type WaitingRange = Pick<WantedRuns, "partition" | "fromOffset" | "toOffset">
 
 /**
  * Returns the offsets that the next plan for this generation may take. Returns undefined if there are none, if the

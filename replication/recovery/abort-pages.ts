@@ -7,13 +7,13 @@
  */
 import { Effect } from "effect"
 import { encodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { AbortList, abortsStartOf, TransactionLog } from "#core/log/state/transaction-log.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
-import { type OffsetRange } from "./index-walk.ts"
 
 type Store = Pick<MetadataStore["Service"], "findIndexPage" | "writeIndexPages">
 

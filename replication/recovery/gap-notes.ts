@@ -13,19 +13,17 @@
 import { Effect } from "effect"
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
 import { readLosses } from "#core/log/tail/log-history.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type Bucket } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
-import { type BucketSets } from "#regions/topology/topology.ts"
 import { isMemberOf } from "../quorum/expected-buckets.ts"
 import { readExpectations } from "../scrub/expectations.ts"
+import { type Stores } from "./segment-loader.ts"
 import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 
 type Store = MetadataStore["Service"]
@@ -99,11 +97,7 @@ export const lateAddressOf = ({ segmentId, bucketSet }: SegmentAddress, createdA
   return { segmentId: segmentId.slice(0, -1) + lastDigit.toString(16), createdAtMs, bucketSet }
 }
 
-export interface LeftOutParts {
-  readonly store: Store
-  readonly state: LogState & { readonly shard: number }
-  readonly bucketSets: BucketSets
-  readonly buckets: ReadonlyArray<Bucket>
+export interface LeftOutParts extends Stores {
   /** The recorded time ranges that this invocation searches again. */
   readonly notedGaps: ReadonlyArray<TimeRange>
   /** Garbage collection may have deleted segments that were created at or before this time. */

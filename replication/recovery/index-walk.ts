@@ -9,12 +9,7 @@ import { runsOfRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { generationAt, LAST_MERGE_GENERATION, pageKeyOf } from "#core/log/state/generations.ts"
 import { currentPart } from "#core/log/tail/current-pages.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { partitionKeyOf } from "#core/log/format/partition.ts"
-
-export interface OffsetRange {
-  readonly baseOffset: number
-  readonly nextOffset: number
-}
+import { type OffsetRange, partitionKeyOf } from "#core/log/format/partition.ts"
 
 export const overlap = (left: OffsetRange, right: OffsetRange): boolean =>
   left.baseOffset < right.nextOffset && right.baseOffset < left.nextOffset

@@ -16,8 +16,8 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { decodeFooter, SEGMENT_TAIL_BYTES, SegmentFormatError, type SegmentRun } from "#core/segment/segment-format.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
-import { type OffsetRange, overlap } from "./index-walk.ts"
-import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { overlap } from "./index-walk.ts"
+import { type OffsetRange, partitionKeyOf } from "#core/log/format/partition.ts"
 
 /** The fields that are needed to read a run. */
 export type StoredRun = Omit<RunRef, "segment"> & {

@@ -2,6 +2,7 @@
  * Counts what a recovery does with each segment and batch, and formats the report [pure]. A dry run uses the same
  * ledger.
  */
+import { Tally } from "#core/model/collections/tally.ts"
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction, type TransactionPart } from "./ended-transactions.ts"
@@ -38,7 +39,7 @@ const REPROCESSING =
 export class RecoveryLedger {
   readonly #state: LogState
   readonly #segments = { restored: 0, duplicate: 0, refused: 0, leftOut: 0 }
-  readonly #batches = new Map<Verdict, number>()
+  readonly #batches = new Tally<Verdict>()
   readonly #topics = new Map<string, (isDryRun: boolean) => string>()
   /** The topics that this invocation has created or undeleted. */
   readonly #restored = new Set<Uuid>()
@@ -64,17 +65,17 @@ export class RecoveryLedger {
    * neither restored nor duplicates.
    */
   committed(key: string, { runs }: CommitBatches, verdicts: ReadonlyArray<ReadonlyArray<Verdict>>): string {
-    const counts = new Map<Verdict, number>()
+    const counts = new Tally<Verdict>()
     for (const [run, { batches }] of runs.entries()) {
       for (const [batch, { offsetCount }] of batches.entries()) {
         const verdict = verdicts[run]![batch]!
-        add(counts, verdict, 1)
+        counts.add(verdict, 1)
         if (verdict === "restored") this.#records += offsetCount
       }
     }
-    for (const [verdict, count] of counts) add(this.#batches, verdict, count)
+    for (const [verdict, count] of counts.entries()) this.#batches.add(verdict, count)
     const refusals = refusalsIn(counts)
-    if (counts.has("restored")) this.#segments.restored += 1
+    if (counts.of("restored") > 0) this.#segments.restored += 1
     else this.#segments[refusals.length === 0 ? "duplicate" : "refused"] += 1
     return refusals.map((text) => `refused: ${key}: ${text}\n`).join("")
   }
@@ -191,7 +192,7 @@ export class RecoveryLedger {
 
   summary(isDryRun: boolean): string {
     const { restored, duplicate, refused, leftOut } = this.#segments
-    const duplicates = this.#batches.get("duplicate") ?? 0
+    const duplicates = this.#batches.of("duplicate")
     return [
       ...Array.from(this.#topics.values(), (text) => text(isDryRun)),
       ...this.#state.topics().flatMap((topic) => unconfirmedProblem(topic) ?? []),
@@ -211,7 +212,7 @@ export class RecoveryLedger {
   #transactionLines(isDryRun: boolean): ReadonlyArray<string> {
     const { partial, incomplete, aborted, unmarked } = this.#transactions
     const restored = this.#transactions.restored + partial
-    const omitted = this.#batches.get("omitted") ?? 0
+    const omitted = this.#batches.of("omitted")
     const abortedCount = incomplete + aborted + unmarked
     const reasons = [
       [aborted, "had been aborted before the failure"],
@@ -231,11 +232,8 @@ export class RecoveryLedger {
   }
 }
 
-const add = (counts: Map<Verdict, number>, verdict: Verdict, more: number): void =>
-  void counts.set(verdict, (counts.get(verdict) ?? 0) + more)
-
-const refusalsIn = (counts: ReadonlyMap<Verdict, number>): ReadonlyArray<string> =>
-  [...counts].flatMap(([verdict, count]) =>
+const refusalsIn = (counts: Tally<Verdict>): ReadonlyArray<string> =>
+  [...counts.entries()].flatMap(([verdict, count]) =>
     verdict === "restored" || verdict === "duplicate" || verdict === "omitted"
       ? []
       : [`${count} batches are ${REFUSALS[verdict]}`]

@@ -1,7 +1,6 @@
 /** Makes the segment lists and garbage lists in the database agree with the recovered log. */
 import { Effect } from "effect"
 import { encodeSegmentList, type ListedSegment } from "#core/log/format/segment-list.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import {
@@ -15,12 +14,9 @@ import {
 } from "../garbage-collection/garbage-lists.ts"
 import { markLive } from "../garbage-collection/mark.ts"
 import { type IndexUnreadable } from "../garbage-collection/page-walk.ts"
-import { type LoaderParts } from "./segment-loader.ts"
+import { type Stores } from "./segment-loader.ts"
 
-interface ListParts extends Pick<LoaderParts, "bucketSets"> {
-  readonly store: MetadataStore["Service"]
-  readonly state: LogState & { readonly shard: number }
-}
+type ListParts = Omit<Stores, "buckets">
 
 /**
  * Deletes the segment lists that belong to the lost log entries after a hole in the log.

@@ -7,28 +7,27 @@
  */
 import { Effect } from "effect"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isMirrored, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
-import { mirrorsOf } from "../mirror/mirrors-in-log.ts"
-import { abortMarkers, buildCopy } from "../mirror/copy/copied-batches.ts"
+import { buildAborts } from "../mirror/copy/copied-batches.ts"
 import { type BackupFacts } from "./backup-facts.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { listedAs } from "../mirror/forward/copied-sequences.ts"
 import { clientProducerIdOf } from "../mirror/source/source-producer-ids.ts"
 import { recoveryLimits } from "./limits.ts"
 import { copiedRunFrom, type FoundSegment, nextOffsetOf, NO_PRODUCER } from "./found-segment.ts"
-import { type OffsetRange, type PartsAt } from "./index-walk.ts"
+import { type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
-import { type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
+import { type Checking, type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
 
@@ -53,8 +52,6 @@ export interface CopyParts extends LoaderParts, BackupFacts {
 
 export type FirstCopyParts = Pick<CopyParts, "state" | "copiedTopics" | "firstCrcs">
 
-type Copying<A> = Effect.fn.Return<A, MetadataError | ObjectStoreError | RecoveryFailed>
-
 /**
  * Decides the author of a segment that either producers or a mirror may have written. A mirror wrote it if each run is
  * the first batch of its partition, or a repetition of that batch. A topic that is not a mirror topic now may have been
@@ -64,7 +61,7 @@ type Copying<A> = Effect.fn.Return<A, MetadataError | ObjectStoreError | Recover
 export const resolveAuthor = Effect.fnUntraced(function* (
   parts: CopyParts,
   segment: FoundSegment
-): Copying<FoundSegment> {
+): Checking<FoundSegment> {
   const { state, firstCrcs, copiedTopics, order } = parts
   if (segment.author === "producers") return segment
   const partitions = segment.runs.map(({ topicId, partition }) => state.topicById(topicId)?.partitions[partition])
@@ -121,11 +118,6 @@ export const mayBeFirstCopy = (parts: FirstCopyParts, partition: PartitionState,
   mayHaveCopies(parts, partition) &&
   (parts.firstCrcs.has(partition) ? parts.firstCrcs.get(partition) === crc : partition.logStartOffset === 0)
 
-export const promotedTopicIdsOf = (state: MutableLogState): Set<Uuid> =>
-  new Set(
-    mirrorsOf(state).flatMap(({ document }) => promotedTopicsOf(state, document.name).map(({ topic }) => topic.topicId))
-  )
-
 const asFirstCopy = (run: RunSummary): RunSummary => {
   const { transaction, ...batch } = run.batches[0]!
   const begun = { kind: "begun", producerId: batch.producerId, offset: 0 } as const
@@ -136,7 +128,7 @@ const asFirstCopy = (run: RunSummary): RunSummary => {
 const readFirstCrc = Effect.fnUntraced(function* (
   { partsAt, buckets, firstCrcs, copiedTopics }: CopyParts,
   partition: PartitionState
-): Copying<number | undefined> {
+): Checking<number | undefined> {
   if (!firstCrcs.has(partition) && partition.logStartOffset === 0) {
     const [first] = yield* partsAt(partition, 0)
     const batches = first?.run === undefined ? undefined : yield* readRunBatches(buckets, first.run)
@@ -157,7 +149,7 @@ export const findDisplacedOffsets = Effect.fnUntraced(function* (
   { partsAt }: CopyParts,
   partition: PartitionState,
   run: RunSummary
-): Copying<OffsetRange | undefined> {
+): Checking<OffsetRange | undefined> {
   const { topic, logStartOffset, highWatermark } = partition
   const endOffset = Math.min(nextOffsetOf(run), highWatermark)
   let offset = run.copied!.expectedOffset
@@ -189,7 +181,7 @@ export const fitCopies = Effect.fnUntraced(function* (
   parts: CopyParts,
   segment: FoundSegment,
   mayFollowGap: (partition: PartitionState) => Effect.Effect<boolean, ObjectStoreError | RecoveryFailed>
-): Copying<{ readonly fitted: FoundSegment; readonly holes: ReadonlyArray<Hole> }> {
+): Checking<{ readonly fitted: FoundSegment; readonly holes: ReadonlyArray<Hole> }> {
   const { state } = parts
   const runs: Array<RunSummary> = []
   const holes: Array<Hole> = []
@@ -215,7 +207,7 @@ const wasCutOff = Effect.fnUntraced(function* (
   parts: CopyParts,
   partition: PartitionState,
   { copied }: RunSummary
-): Copying<boolean> {
+): Checking<boolean> {
   if (isMirrored(partition.topic) || copied!.expectedOffset < partition.logStartOffset) return false
   const { run } = (yield* parts.partsAt(partition, copied!.expectedOffset))[0]!
   return run !== undefined && run.segment.seq <= parts.firstBackupSeq
@@ -250,25 +242,26 @@ const withForwardedSequences = (
  * Aborts the open transactions of all topics that are not mirror topics. No mirror will end them, so `read_committed`
  * consumers would wait forever. From format level 5 on, `fenceProducers` has already aborted them with inline markers.
  */
-export const abortOpenTransactions = Effect.fnUntraced(function* (parts: CopyParts): Copying<void> {
+export const abortOpenTransactions = Effect.fnUntraced(function* (parts: CopyParts): Checking<void> {
   const { state } = parts
-  for (const { topicId, configs, partitions } of state.topics()) {
-    for (const { partition, highWatermark, transactions } of isMirrored({ configs }) ? [] : partitions) {
-      const producers = [...(transactions?.open.keys() ?? [])]
-      if (producers.length === 0) continue
-      const markers = abortMarkers(producers, { baseOffset: highWatermark, timestampMs: state.timeMs })
-      yield* commitBatch(parts, buildCopy({ topicId, partition, expectedOffset: highWatermark }, markers).batch)
-    }
+  for (const partition of state.topics().flatMap((topic) => (isMirrored(topic) ? [] : topic.partitions))) {
+    const batch = buildAborts(partition, state.timeMs)
+    if (batch === undefined) continue
+    const address = { segmentId: parts.entropy.uuid(), createdAtMs: state.timeMs, bucketSet: QUORUM_SET }
+    yield* parts.recovery.commit((yield* writeBatch(parts, address, batch)).command)
   }
 })
 
-/** Writes a segment with only this batch, and commits it at the log's time. */
-const commitBatch = Effect.fnUntraced(function* (parts: CopyParts, batch: SegmentBatch): Copying<void> {
-  const { state, recovery, entropy } = parts
+/** Writes a segment with only this batch. Returns its bytes, and the command that commits it. */
+export const writeBatch = Effect.fnUntraced(function* (
+  parts: LoaderParts,
+  address: SegmentAddress,
+  batch: SegmentBatch
+) {
   const builder = new SegmentBuilder()
   builder.add(batch)
-  const address = { segmentId: entropy.uuid(), createdAtMs: state.timeMs, bucketSet: QUORUM_SET }
   const { chunks, segmentBytes, blockOffsets, runs } = builder.seal(address)
   const ackedBuckets = yield* makeDurable(parts, { address, bytes: chunks[0], validBuckets: [] })
-  yield* recovery.commit({ kind: "commit-segment", ...address, ackedBuckets, segmentBytes, blockOffsets, runs })
+  const command = { kind: "commit-segment", ...address, ackedBuckets, segmentBytes, blockOffsets, runs } as const
+  return { bytes: chunks[0], command }
 })

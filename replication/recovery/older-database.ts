@@ -54,10 +54,7 @@ export const refuseOlderDatabase = Effect.fnUntraced(function* (
   const proofs = yield* Effect.forEach(buckets, check, { concurrency: "unbounded" })
   const bucket = buckets[proofs.indexOf(true)]?.name
   if (bucket === undefined) return
-  yield* logEvent("database.older_than_buckets", {
-    bucket,
-    endsAt: state.seq
-  })
+  yield* logEvent("database.older_than_buckets", { bucket, endsAt: state.seq })
   // If this write fails, the next agent finds the same evidence in the buckets, and records the loss.
   yield* Effect.ignore(openLoss(store, state.shard))
   return yield* new CommitLogError({ reason: "LogStopped", outcome: "definite", cause: lossError(state) })

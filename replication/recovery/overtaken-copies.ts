@@ -19,12 +19,12 @@ import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-owne
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildLateBatch } from "../mirror/carry-over/late-records.ts"
 import { hasTransactions } from "../mirror/copy/copied-batches.ts"
+import { shiftBatches } from "../mirror/copy/shifted-source.ts"
 import { untranslatedIdOf } from "../mirror/source/source-producer-ids.ts"
 import { carriedOffsetOf, type CarryParts, planRemainder, REJECTED_STEP, takeMissing } from "./carried-steps.ts"
 import { offsetsText, reportDoubt } from "./doubts.ts"
 import { bytesOfRun, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
-import { readAgain } from "./segment-loader.ts"
-import { type Checking } from "./sequence-check.ts"
+import { type Checking, readAgain } from "./segment-loader.ts"
 import { copiedOffsetOf, lastShiftOf, promotionNotesOf } from "./source-records.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
@@ -139,7 +139,7 @@ const carry = Effect.fnUntraced(function* <E>(
   const mirror = promotionNotesOf(state).get(partition.topic)?.mirror ?? ""
   // The copy's forwarded writes may have been acknowledged, so only their proven retries are left out.
   const promotion = { term: promotionOf(state, partition.topic)?.term ?? 0, isUndrained: true } as const
-  // The sequences of an id that two producers may share are no proof. If the records are equal, carried-review.ts lists them.
+  // The sequences of an id that two producers may share are no proof. If the records are equal, carried-steps.ts lists them.
   const compared = new Map<number, boolean>()
   batchHeader.walkBatches(batches, (at) => {
     if (isAmbiguousId(state, untranslatedIdOf(state, batchHeader.producerId(batches, at))))
@@ -172,8 +172,7 @@ const readSourceBatches = Effect.fnUntraced(function* (
   const batches: Array<Buffer> = []
   batchHeader.walkBatches(bytes, (at, length) => {
     if (batchHeader.nextOffset(bytes, at) <= fromOffset || replaced?.has(run, bytes, at) === true) return
-    batchHeader.writeInt64(bytes, batchHeader.baseOffset(bytes, at) - shift, at + batchHeader.AT_BASE_OFFSET)
-    batches.push(bytes.subarray(at, at + length))
+    batches.push(shiftBatches(bytes.subarray(at, at + length), -shift))
   })
   return Buffer.concat(batches)
 })

@@ -17,7 +17,7 @@ import { Effect } from "effect"
 import { isMovedOutId } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
@@ -43,7 +43,7 @@ import { type Pinned, type RecoveryLedger } from "./ledger.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type RunSummary } from "#core/log/format/run.ts"
 import { recoveryLimits } from "./limits.ts"
-import { type NextSegments, openListing } from "./unknown-segments.ts"
+import { type NextSegments, openListing, type StoredSegment } from "./unknown-segments.ts"
 
 export type TopicNames = ReadonlyMap<Uuid, string>
 
@@ -137,7 +137,7 @@ export const restoreTopic = Effect.fnUntraced(function* (
     : recovery.submit({ kind: "create-topic", topicId, name, partitions, configs: KEEP_ALL_RECORDS })
   if (result === "created" || result === "restored") return
   const fix = result === "full" ? "" : `; choose another name with --topic-name ${topicId}=NAME`
-  return yield* Effect.fail(new RecoveryFailed({ message: `topic ${name} cannot be restored: ${result}${fix}` }))
+  return yield* new RecoveryFailed({ message: `topic ${name} cannot be restored: ${result}${fix}` })
 })
 
 /**
@@ -206,7 +206,7 @@ const pauseOpposingMirror = Effect.fnUntraced(function* (
   const document = mirrorIn(before)?.document
   if (document === undefined || (document.settings?.[PLACEMENT_CONFIG] ?? placement) === placement) return undefined
   const after = mirrorConfigs(document, pauseIn(before) ?? `${topicId}/${state.seq}`, before)
-  yield* recovery.submit({ kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) })
+  yield* recovery.submit(buildConfigure(resource, before, after))
   return document.name
 })
 
@@ -214,10 +214,8 @@ export const replaceTopicConfigs = (
   { recovery }: Pick<TopicParts, "recovery">,
   { topicId, configs }: TopicState,
   changed: ReadonlyMap<string, string>
-): Effect.Effect<unknown, RecoveryFailed> => {
-  const [before, after] = [sortedConfigs(configs), sortedConfigs(changed)]
-  return recovery.submit({ kind: "configure", resource: { type: "topic", name: topicId }, before, after })
-}
+): Effect.Effect<unknown, RecoveryFailed> =>
+  recovery.submit(buildConfigure({ type: "topic", name: topicId }, configs, changed))
 
 /** The calls must be in the order in which the segments are committed, because each set is searched only once. */
 export type WasPlacedAfter = (topic: TopicState, createdAtMs: number) => Effect.Effect<boolean, ObjectStoreError>
@@ -247,20 +245,17 @@ export const makePlacementSearch = (buckets: ReadonlyArray<Bucket>): WasPlacedAf
         ({ address }) => address.bucketSet === set && (set !== QUORUM_SET || isMovedOutId(address.segmentId))
       )
       if (proofs === undefined) return false
-      const footers = yield* Effect.forEach(
-        proofs,
-        ({ key, copies }) =>
-          readFooter(
-            copies.map(({ bucket }) => bucket),
-            key
-          ),
-        {
-          concurrency: recoveryLimits.recoverySegmentsAtOnce
-        }
-      )
+      const footers = yield* Effect.forEach(proofs, readStoredFooter, {
+        concurrency: recoveryLimits.recoverySegmentsAtOnce
+      })
       for (const [index, { address }] of proofs.entries())
         for (const run of footers[index] ?? []) provenAtMs.set(run.topicId, address.createdAtMs)
     }
     return true
   })
+}
+
+const readStoredFooter = ({ key, copies }: StoredSegment) => {
+  const buckets = copies.map(({ bucket }) => bucket)
+  return readFooter(buckets, key)
 }

@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -134,9 +134,8 @@ export const admitRegions = Effect.fnUntraced(function* (
   }
   if (blindSpots.length > 0) yield* recovery.noteGaps
   const configs = state.configsOf(REGIONS_RESOURCE)
-  const before = sortedConfigs(configs)
-  const after = sortedConfigs(withBucketMembers(configs, membersWith(declared, state, admitted)))
-  const { result } = yield* recovery.submit({ kind: "configure", resource: REGIONS_RESOURCE, before, after })
+  const after = withBucketMembers(configs, membersWith(declared, state, admitted))
+  const { result } = yield* recovery.submit(buildConfigure(REGIONS_RESOURCE, configs, after))
   if (result === "configured") return
-  return yield* Effect.fail(new RecoveryFailed({ message: `the log rejects the new write quorum: ${result}` }))
+  return yield* new RecoveryFailed({ message: `the log rejects the new write quorum: ${result}` })
 })

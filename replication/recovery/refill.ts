@@ -15,18 +15,18 @@
 import { Effect } from "effect"
 import { takeWhile } from "effect/Array"
 import { outputIdOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type MutableLogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
+import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { type BucketSets } from "#regions/topology/topology.ts"
 import { markLive } from "#replication/garbage-collection/mark.ts"
 import { sweepRange } from "#replication/garbage-collection/sweep.ts"
 import { ALL_TIME } from "#replication/garbage-collection/time-range.ts"
@@ -36,19 +36,16 @@ import { OutputBuilder } from "../rewrite/output-builder.ts"
 import { deleteHiddenPages, pagesOfRewrite, writeVerifiedPages } from "../rewrite/swap-pages.ts"
 import { recordOldCopies } from "../move/old-copy-pages.ts"
 import { AbortScan, findMissingAbortPages } from "./abort-pages.ts"
-import { type IndexPart, makeIndexWalker, type OffsetRange, overlap } from "./index-walk.ts"
+import { offsetsText } from "./doubts.ts"
+import { type IndexPart, makeIndexWalker, overlap } from "./index-walk.ts"
 import { isAnyCompacted, type LaterRun, readRunBatches, type Source, sourcesOf } from "./later-outputs.ts"
 import { pinnedText, restoredText } from "./ledger.ts"
 import { regionToPinOf, restoreTopic, setPin, showsPlacement, type TopicParts } from "./recovered-topics.ts"
-import { putOrReplace } from "./segment-loader.ts"
+import { putOrReplace, type Stores } from "./segment-loader.ts"
 import { type PartitionLoss, type SurveyParts } from "./survey.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
-export interface RefillParts extends PinParts {
-  readonly store: MetadataStore["Service"]
-  readonly bucketSets: BucketSets
-  /** The available buckets. */
-  readonly buckets: ReadonlyArray<Bucket>
+export interface RefillParts extends Stores, PinParts {
   readonly entropy: Entropy["Service"]
 }
 
@@ -94,9 +91,9 @@ const endPlans = Effect.fnUntraced(function* ({ store, state, recovery }: Refill
   for (const rewrite of state.rewrites.open) {
     const { planId, sealedSeq } = rewrite
     if (sealedSeq > 0 && (yield* writeVerifiedPages(store, pagesOfRewrite(state, rewrite))).length > 0) {
-      return yield* Effect.fail(
-        new RecoveryFailed({ message: `an index page of plan ${planId} does not read back as it was written` })
-      )
+      return yield* new RecoveryFailed({
+        message: `an index page of plan ${planId} does not read back as it was written`
+      })
     }
     if (sealedSeq > 0 && rewrite.plan.kind === "move") yield* recordOldCopies(store, state, rewrite)
     yield* recovery.step({ name: sealedSeq > 0 ? "swapped" : "dropped", planId })
@@ -249,11 +246,11 @@ const readPartBatches = Effect.fnUntraced(function* (refiller: Refiller, part: I
       source.nextOffset <= partition.logStartOffset ||
       unreadable.some((range) => !range.isRecoverable && overlap(range, source))
     if (bytes === undefined && !isAcceptedLoss)
-      return yield* Effect.fail(failure(partition, source, "no available bucket has a valid copy of them"))
+      return yield* failure(partition, source, "no available bucket has a valid copy of them")
     const within = batchesWithin(bytes ?? Buffer.alloc(0), source)
     if (source.run !== undefined && !within.every((batch) => fits(batch, part))) {
       const why = `${segmentKey(source.run.segment)} has other records at these offsets, from a log that continued from an earlier backup`
-      return yield* Effect.fail(failure(partition, source, why))
+      return yield* failure(partition, source, why)
     }
     found.push(...within)
   }
@@ -288,7 +285,7 @@ const fits = (batch: Buffer, { run }: IndexPart): boolean =>
 
 const failure = ({ topic, partition }: PartitionState, { baseOffset, nextOffset }: OffsetRange, why: string) =>
   new RecoveryFailed({
-    message: `${topic.name}/${partition} offsets ${baseOffset} to ${nextOffset - 1} cannot be rewritten: ${why}`
+    message: `${topic.name}/${partition} ${offsetsText(baseOffset, nextOffset)} cannot be rewritten: ${why}`
   })
 
 /** A generation grows without gaps, so runs that cannot be read enter it through a join, which needs no bucket. */
@@ -335,17 +332,13 @@ const swapIn = Effect.fnUntraced(function* (refiller: Refiller, open: OpenPiece)
   const { chunks, written } = builder.seal(open.appendTimeMs)
   const set = refiller.bucketSets.get(plan.bucketSet)
   if (set === undefined) {
-    return yield* Effect.fail(
-      failure(refiller.loss.partition, open, `the topology has no bucket set ${plan.bucketSet}`)
-    )
+    return yield* failure(refiller.loss.partition, open, `the topology has no bucket set ${plan.bucketSet}`)
   }
   const { should } = bucketsOf(set, plan.createdAtMs, yield* store.now)
   const buckets = refiller.buckets.filter(({ name }) => should.includes(name))
   const needed = Math.min(set.writes, should.length)
   if (buckets.length < needed) {
-    return yield* Effect.fail(
-      new RecoveryFailed({ message: `${needed} of the buckets ${should.join(", ")} must be available` })
-    )
+    return yield* new RecoveryFailed({ message: `${needed} of the buckets ${should.join(", ")} must be available` })
   }
   const key = segmentKey({ ...plan, segmentId: output.segmentId })
   yield* Effect.forEach(buckets, (bucket) => putOrReplace(bucket, key, chunks), { concurrency: "unbounded" })

@@ -10,16 +10,14 @@ import { Effect } from "effect"
 import { type RunSummary } from "#core/log/format/run.ts"
 import { outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type Uuid, withVersion } from "#core/model/uuid.ts"
-import { type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
 import { bytesOfRun, type FoundSegment, withReplaced } from "./found-segment.ts"
 import { isInGap } from "./gap-notes.ts"
-import { readValidCopy, type ReplacedOriginals } from "./segment-loader.ts"
+import { readValidCopy, type ReplacedOriginals, type Stores } from "./segment-loader.ts"
 import { committableRange, listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 
 export const standInIdOf = (digits: Uuid): Uuid => withVersion(digits, "4ddddddddd")
@@ -35,10 +33,7 @@ interface Replaced extends TimeRange {
   readonly batches: Map<string, MovedBatches>
 }
 
-interface ReplacedParts {
-  readonly store: MetadataStore["Service"]
-  readonly state: LogState
-  readonly buckets: ReadonlyArray<Bucket>
+interface ReplacedParts extends Omit<Stores, "bucketSets"> {
   readonly heapBytes?: number
 }
 

@@ -17,6 +17,7 @@
  */
 import { Effect } from "effect"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -27,8 +28,7 @@ import { bucketSetOfTopic, pinnedRegionOf } from "#core/model/topic-placement.ts
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { utcText } from "#core/segment/utc-text.ts"
-import { reviewCarried } from "./carried-review.ts"
-import { type CarryParts, planCarriedSteps, withStepsOfCopies } from "./carried-steps.ts"
+import { type CarryParts, planCarriedSteps, reviewCarried, withStepsOfCopies } from "./carried-steps.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { offsetsText, reportDoubt, restartAdvice } from "./doubts.ts"
 import { type EarlierAttempts, makeEarlierAttempts } from "./earlier-attempts.ts"
@@ -44,7 +44,7 @@ import {
   noteSettled
 } from "./gap-notes.ts"
 import { commitGroup } from "./group-commit.ts"
-import { makeIndexWalker, type OffsetRange, type PartsAt } from "./index-walk.ts"
+import { makeIndexWalker, type PartsAt } from "./index-walk.ts"
 import { RecoveryLedger, type Verdict } from "./ledger.ts"
 import { InlineCommits, openInlineCommits } from "./inline-commits.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -54,7 +54,6 @@ import {
   findDisplacedOffsets,
   fitCopies,
   isAuthorUnproven,
-  promotedTopicIdsOf,
   resolveAuthor,
   withProvenAuthor
 } from "./mirror-copies.ts"
@@ -73,7 +72,7 @@ import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
 import { amendSequences, ProducerHistory } from "./sequence-check.ts"
-import { copiedOffsetOf } from "./source-records.ts"
+import { copiedOffsetOf, promotionNotesOf } from "./source-records.ts"
 import {
   abortEmptyTransactions,
   batchesWantedBefore,
@@ -159,7 +158,7 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     ledger,
     partsAt: makeReportingWalker(parts, ledger),
     firstCrcs: new Map(),
-    copiedTopics: promotedTopicIdsOf(state),
+    copiedTopics: new Set(Array.from(promotionNotesOf(state).keys(), ({ topicId }) => topicId)),
     gapFromMs: recovery.hasGaps() || unsearched !== undefined ? 0 : Infinity,
     segmentsRead: 0,
     passedGaps: notedGaps.map(({ fromMs, untilMs }) => ({ fromMs, untilMs: Math.min(untilMs, state.timeMs) }))

@@ -6,8 +6,9 @@
  * record too.
  */
 import { Effect, Result } from "effect"
+import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
+import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -22,10 +23,16 @@ import { bytesOf, type StoredSegment } from "./unknown-segments.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type RunSummary } from "#core/log/format/run.ts"
 
-export interface LoaderParts {
+/** What the steps of a recovery read and change. */
+export interface Stores {
+  readonly store: MetadataStore["Service"]
+  readonly state: MutableLogState
   readonly bucketSets: BucketSets
   /** The buckets that are available. */
   readonly buckets: ReadonlyArray<Bucket>
+}
+
+export interface LoaderParts extends Pick<Stores, "bucketSets" | "buckets"> {
   /** A dry run writes nothing. */
   readonly isDryRun: boolean
   readonly replaced?: ReplacedOriginals
@@ -42,7 +49,8 @@ export interface ReplacedOriginals {
   readonly findUncompared: (segment: FoundSegment) => Effect.Effect<ReadonlyArray<RunSummary>, MetadataError>
 }
 
-type Loading<A> = Effect.fn.Return<A, ObjectStoreError | RecoveryFailed>
+export type Reading<A> = Effect.fn.Return<A, ObjectStoreError | RecoveryFailed>
+export type Checking<A> = Effect.fn.Return<A, MetadataError | ObjectStoreError | RecoveryFailed>
 
 /**
  * Returns the segment, or the reason why it cannot be restored. If `as` is given, the function writes a copy under that
@@ -52,7 +60,7 @@ export const loadSegment = Effect.fnUntraced(function* (
   parts: LoaderParts,
   stored: StoredSegment,
   as?: SegmentAddress
-): Loading<OrProblem<FoundSegment>> {
+): Reading<OrProblem<FoundSegment>> {
   const set = parts.bucketSets.get(stored.address.bucketSet)
   if (set === undefined) return `the topology file has no bucket set ${stored.address.bucketSet}`
   const read = yield* readOrBuild(stored)
@@ -106,11 +114,9 @@ export const readValidCopy = Effect.fnUntraced(function* ({ key, copies }: Store
 })
 
 /** Reads a segment again that `loadSegment` has already found valid. */
-export const readAgain = Effect.fnUntraced(function* (stored: StoredSegment): Loading<Buffer> {
+export const readAgain = Effect.fnUntraced(function* (stored: StoredSegment): Reading<Buffer> {
   const read = yield* readOrBuild(stored)
-  return typeof read === "string"
-    ? yield* Effect.fail(new RecoveryFailed({ message: `${stored.key}: ${read}` }))
-    : read.bytes
+  return typeof read === "string" ? yield* new RecoveryFailed({ message: `${stored.key}: ${read}` }) : read.bytes
 })
 
 /**
@@ -130,7 +136,7 @@ const isDurable = (set: TopologyBucketSet, validBuckets: ReadonlyArray<Bucket>):
 export const makeDurable = Effect.fnUntraced(function* (
   { bucketSets, buckets, isDryRun }: LoaderParts,
   segment: { readonly address: SegmentAddress; readonly bytes: Buffer; readonly validBuckets: ReadonlyArray<Bucket> }
-): Loading<ReadonlyArray<string>> {
+): Reading<ReadonlyArray<string>> {
   const set = bucketSets.get(segment.address.bucketSet)!
   const key = segmentKey(segment.address)
   const validBuckets = [...segment.validBuckets]
@@ -142,7 +148,7 @@ export const makeDurable = Effect.fnUntraced(function* (
   }
   if (isDurable(set, validBuckets)) return validBuckets.map(({ name }) => name).filter((name) => isMemberOf(set, name))
   const need = `${set.writes} of the buckets ${set.buckets.join(", ")} must be available`
-  return yield* Effect.fail(new RecoveryFailed({ message: `${key} cannot be made durable: ${need}` }))
+  return yield* new RecoveryFailed({ message: `${key} cannot be made durable: ${need}` })
 })
 
 /**

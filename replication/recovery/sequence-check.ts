@@ -20,9 +20,8 @@ import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, NUMBERS_PER_BATCH, sequenceAfter, sequenceCountOf } from "#core/log/state/producer-states.ts"
-import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type LogRecovery } from "#core/log/upkeep/log-recovery.ts"
+import { type Bucket } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type FoundSegment, NO_PRODUCER, recordCrcOf } from "./found-segment.ts"
 import { type PartsAt } from "./index-walk.ts"
@@ -30,6 +29,7 @@ import { readRunBatches } from "./later-outputs.ts"
 import { type RecoveryLedger } from "./ledger.ts"
 import { recoveryLimits } from "./limits.ts"
 import { isSameBatch, type Retries, type SentBatch } from "./retries.ts"
+import { type Checking } from "./segment-loader.ts"
 import { type SegmentQueue } from "./segment-queue.ts"
 import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
@@ -48,14 +48,15 @@ export interface SequenceParts {
   readonly report: (text: string) => Effect.Effect<void>
 }
 
-interface RejectedBatch extends SentBatch {
+export interface FoundBatch extends SentBatch {
   readonly segment: FoundSegment
   readonly run: RunSummary
   readonly partition: PartitionState
-  readonly outcome: CommitSegmentResult["runs"][number][number]
 }
 
-export type Checking<A> = Effect.fn.Return<A, MetadataError | ObjectStoreError | RecoveryFailed>
+interface RejectedBatch extends FoundBatch {
+  readonly outcome: CommitSegmentResult["runs"][number][number]
+}
 
 /**
  * Returns the command to commit, given the log's result for the unchanged segment. In the returned command, rejected
@@ -140,7 +141,7 @@ const isRecutBatch = (partition: PartitionState, batch: BatchSummary): boolean =
 /** Returns whether the producer sent the batch again, later in its segment or in a segment that is not committed yet. */
 export const findRetry = Effect.fnUntraced(function* (
   { retries, queue }: SequenceParts,
-  rejected: Omit<RejectedBatch, "outcome">
+  rejected: FoundBatch
 ): Checking<boolean> {
   const { segment, run, batch } = rejected
   const crcs = segment.recordCrcs[segment.runs.indexOf(run)]!

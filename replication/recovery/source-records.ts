@@ -15,8 +15,8 @@ import { type PromotedTopic } from "../mirror/promotion/promoted-topics.ts"
 import { recordFingerprintOf } from "./batch-fingerprints.ts"
 import { type DoubtParts, offsetsText, reportDoubt } from "./doubts.ts"
 import { readRunBatches } from "./later-outputs.ts"
-import { readAgain } from "./segment-loader.ts"
-import { type Checking, type SequenceParts } from "./sequence-check.ts"
+import { type Checking, readAgain } from "./segment-loader.ts"
+import { type SequenceParts } from "./sequence-check.ts"
 import { type StoredSegment } from "./unknown-segments.ts"
 
 export interface ReaderParts extends Pick<SequenceParts, "state" | "partsAt" | "buckets">, DoubtParts {

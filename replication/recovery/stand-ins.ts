@@ -21,7 +21,7 @@ import { Effect } from "effect"
 import { readInlineId } from "#core/log/features/inline/inline-id.ts"
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { isMovedOutId } from "#core/log/features/rewrites/format.ts"
-import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { type OffsetRange, partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { hasOwnRange, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
@@ -29,7 +29,6 @@ import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
@@ -43,7 +42,7 @@ import { fingerprintOf, MovedBatchBudget, MovedBatches } from "./batch-fingerpri
 import { offsetsText } from "./doubts.ts"
 import { storedPartitionOf } from "./ended-transactions.ts"
 import { bytesOfRun } from "./found-segment.ts"
-import { type OffsetRange, overlap } from "./index-walk.ts"
+import { overlap } from "./index-walk.ts"
 import {
   locateAll,
   type OutputSearch,
@@ -56,7 +55,7 @@ import {
 import { recoveryLimits } from "./limits.ts"
 import { isPurged } from "./recovered-topics.ts"
 import { receiptIdOf, standInCountNameOf, standInIdOf } from "./replaced-originals.ts"
-import { groupLengthOf, type LoaderParts, makeDurable, readValidCopy } from "./segment-loader.ts"
+import { groupLengthOf, type LoaderParts, makeDurable, type Reading, readValidCopy } from "./segment-loader.ts"
 import {
   committableRange,
   listSegments,
@@ -94,8 +93,6 @@ interface Draft extends Pick<RunPlace, "segment" | "byteOffset"> {
   crc: number
   batchCount: number
 }
-
-type Reading<A> = Effect.fn.Return<A, ObjectStoreError | RecoveryFailed>
 
 /**
  * Changes nothing. The log must end where the backup does, and `bucketSets` must be the available sets. Outputs up to
@@ -201,10 +198,7 @@ const addOriginals = Effect.fnUntraced(function* (
 
 const addOriginalRun = (moved: Moved, address: SegmentAddress, bytes: Buffer): void => {
   const isPack = isPackId(address.segmentId)
-  let isCopy = false
-  batchHeader.walkBatches(bytes, (at) => {
-    isCopy ||= !isPack && batchHeader.baseOffset(bytes, at) > 0
-  })
+  const isCopy = !isPack && batchHeader.someBatch(bytes, (_, at) => batchHeader.baseOffset(bytes, at) > 0)
   batchHeader.walkBatches(bytes, (at) => {
     if (isPack && batchHeader.isControl(bytes, at)) return
     const { createdAtMs } = isPack ? readInlineId(bytes, at) : address

@@ -16,14 +16,14 @@ import { type MutableLogState, type PartitionState, type SegmentRef } from "#cor
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
 import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { type BackupFacts } from "./backup-facts.ts"
-import { makeIndexWalker, readJoinedRuns, type OffsetRange, type PartsAt } from "./index-walk.ts"
+import { makeIndexWalker, type PartsAt, readJoinedRuns } from "./index-walk.ts"
 import {
   isAnyCompacted,
   type LaterRun,
@@ -39,8 +39,9 @@ import {
 } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
 import { isPurged, showsPlacement } from "./recovered-topics.ts"
+import { type Stores } from "./segment-loader.ts"
 import { listSegments, type StoredSegment } from "./unknown-segments.ts"
-import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type OffsetRange, partitionKeyOf } from "#core/log/format/partition.ts"
 import { type Visibility } from "./witnesses.ts"
 
 export interface Unreadable extends OffsetRange {
@@ -79,12 +80,7 @@ export interface Losses {
   readonly added: ReadonlyArray<NewPartitionLoss>
 }
 
-export interface SurveyParts extends Pick<Visibility, "lostSets">, Pick<BackupFacts, "backupSeq"> {
-  readonly store: MetadataStore["Service"]
-  readonly state: MutableLogState
-  readonly bucketSets: BucketSets
-  /** The available buckets. */
-  readonly buckets: ReadonlyArray<Bucket>
+export interface SurveyParts extends Stores, Pick<Visibility, "lostSets">, Pick<BackupFacts, "backupSeq"> {
   /** Segments that were created after this time still exist, and so do the segments that they replaced. */
   readonly collectedUntilMs: number
   /** Receives the progress lines. */
@@ -320,12 +316,8 @@ const findUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, partition
       if (run !== undefined && (isStranded(parts, run.segment) || continuesStranded(run.segment, offset))) {
         join(ranges, { baseOffset: offset, nextOffset, why: "stranded", isRecoverable: false })
       } else if (run === undefined || isGone(run.segment)) {
-        join(ranges, {
-          baseOffset: offset,
-          nextOffset,
-          why: run === undefined ? "pages" : "segments",
-          isRecoverable: false
-        })
+        const why = run === undefined ? "pages" : "segments"
+        join(ranges, { baseOffset: offset, nextOffset, why, isRecoverable: false })
       }
       offset = nextOffset
     }

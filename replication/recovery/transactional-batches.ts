@@ -33,9 +33,10 @@ import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { openRangeOf } from "./ended-transactions.ts"
 import { type FoundSegment } from "./found-segment.ts"
 import { isSameBatch, type SentBatch } from "./retries.ts"
-import { type Checking, doSequencesOverlap, findRetry, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
+import { type Checking } from "./segment-loader.ts"
+import { doSequencesOverlap, findRetry, type FoundBatch, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 export interface TransactionalPlan {
   /** The transactions that must be aborted before the segment is committed, and right after it in the same entry. */
@@ -55,12 +56,6 @@ interface Producer {
   /** The batches of this run that will be appended. */
   appended: Array<SentBatch>
   hasRival: boolean
-}
-
-interface FoundBatch extends SentBatch {
-  readonly segment: FoundSegment
-  readonly run: RunSummary
-  readonly partition: PartitionState
 }
 
 export const planTransactionalBatches = Effect.fnUntraced(function* (

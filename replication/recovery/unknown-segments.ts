@@ -64,18 +64,18 @@ export const bytesOf = ({ copies, unwritten }: StoredSegment): number =>
   unwritten?.bytes ?? Math.max(...copies.map(({ bytes }) => bytes))
 
 /** The numbers of segments that the buckets have in the committable range. */
-export interface SegmentCounts {
-  committed: number
-  rewritten: number
-  pack: number
+export class SegmentCounts {
+  committed = 0
+  rewritten = 0
+  pack = 0
   /** The creation time of the last pack. */
-  lastPackMs: number
-  abandoned: number
-  unknown: number
-  unknownBytes: number
+  lastPackMs = 0
+  abandoned = 0
+  unknown = 0
+  unknownBytes = 0
   /** The creation times of the first and the last unknown segment. */
-  firstMs: number
-  lastMs: number
+  firstMs = Infinity
+  lastMs = 0
 }
 
 export const countSegments = (
@@ -83,17 +83,7 @@ export const countSegments = (
   state: Pick<LogState, "segments" | "abandoned">
 ): Effect.Effect<Readonly<SegmentCounts>, ObjectStoreError> =>
   Effect.suspend(() => {
-    const counts = {
-      committed: 0,
-      rewritten: 0,
-      pack: 0,
-      lastPackMs: 0,
-      abandoned: 0,
-      unknown: 0,
-      unknownBytes: 0,
-      firstMs: Infinity,
-      lastMs: 0
-    }
+    const counts = new SegmentCounts()
     const count = (segment: StoredSegment): void => {
       const status = segmentStatusOf(state, segment.address)
       counts[status] += 1
@@ -107,9 +97,7 @@ export const countSegments = (
     return Effect.as(listed, counts)
   })
 
-interface Copy {
-  readonly address: SegmentAddress
-  readonly key: string
+interface Copy extends Pick<StoredSegment, "address" | "key"> {
   readonly bucket: Bucket
   readonly bytes: number
 }

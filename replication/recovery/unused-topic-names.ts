@@ -1,25 +1,17 @@
 /** Finds the values of `--topic-name` whose topic id is in no segment, so that a mistyped id stops the command before it writes. */
 import { Effect } from "effect"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type FoundSegment } from "./found-segment.ts"
 import { type LeftOutParts, listLeftOut } from "./gap-notes.ts"
 import { isPurged, type TopicNames } from "./recovered-topics.ts"
 import { pinChangesOf, type PinParts } from "./refill.ts"
 import { type PartitionLoss } from "./survey.ts"
-import { type LoaderParts, loadSegment } from "./segment-loader.ts"
+import { loadSegment } from "./segment-loader.ts"
 import { openInlineCommits } from "./inline-commits.ts"
 import { makeSegmentQueue } from "./segment-queue.ts"
 import { committableRange, openListing, type StoredSegment } from "./unknown-segments.ts"
 
-interface SearchParts
-  extends
-    Omit<LoaderParts, "isDryRun">,
-    Pick<LeftOutParts, "notedGaps" | "collectedUntilMs">,
-    Pick<PinParts, "lostSets"> {
-  readonly store: MetadataStore["Service"]
-  readonly state: MutableLogState
+interface SearchParts extends LeftOutParts, Pick<PinParts, "lostSets"> {
   readonly topicNames: TopicNames
 }
 

@@ -32,12 +32,12 @@ import {
   type CopyEngineOptions,
   copySegment,
   makeCopyEngine,
-  noteResult
+  noteResult,
+  recordMissing
 } from "../copies/copy-engine.ts"
 import { Pauses } from "../copies/pauses.ts"
 import { distanceOf } from "../quorum/bucket-distance.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
-import { recordMissing } from "../scrub/bucket-scrub.ts"
 import { repairLimits } from "./limits.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "submit" | "nowMs">

@@ -9,6 +9,7 @@
  * Repair logs the start and the end of each bucket's backlog, and each segment that cannot be repaired.
  */
 import { Context, Effect, type Scope, Layer } from "effect"
+import { chunksOf } from "effect/Array"
 import { limits } from "#core/model/limits.ts"
 import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
@@ -171,9 +172,8 @@ const scanRows = Effect.fnUntraced(function* (
   backlog.startScan()
   do {
     const { mine, last } = yield* readRowsAfter(repairer, worker, after)
-    for (let at = 0; at < mine.length; at += repairLimits.repairRowsPerPage) {
-      const done = yield* repairRows(repairer, worker, mine.slice(at, at + repairLimits.repairRowsPerPage))
-      hasRepaired ||= done > 0
+    for (const rows of chunksOf(mine, repairLimits.repairRowsPerPage)) {
+      if ((yield* repairRows(repairer, worker, rows)) > 0) hasRepaired = true
     }
     for (const key of mine.map(rowKeyOf)) if (worker.lost.has(key)) stillLost.set(key, worker.lost.get(key)!)
     after = last
@@ -229,9 +229,7 @@ const repairRows = Effect.fnUntraced(function* (
     concurrency: limits.repairsPerBucket
   })
   const done = rows.filter((_, index) => isRepaired[index])
-  if (done.length > 0) {
-    yield* repairer.engine.store.forgetMissingCopies(done)
-  }
+  if (done.length > 0) yield* repairer.engine.store.forgetMissingCopies(done)
   worker.backlog.forgotten(done.length)
   for (const row of done) worker.lost.delete(rowKeyOf(row))
   yield* logReplaced(worker)
@@ -344,9 +342,7 @@ const logLost = (engine: CopyEngine, row: MissingCopy, event: EventName): Effect
 const logUnknownBuckets = (engine: CopyEngine, rows: ReadonlyArray<MissingCopy>): Effect.Effect<void> =>
   Effect.forEach(
     new Set(rows.map(({ bucket }) => bucket).filter((bucket) => engine.counters[bucket] === undefined)),
-    (bucket) => {
-      return logOnce(engine, `bucket ${bucket}`, logEvent("repair.unknown_bucket", { bucket }))
-    },
+    (bucket) => logOnce(engine, `bucket ${bucket}`, logEvent("repair.unknown_bucket", { bucket })),
     { discard: true }
   )
 

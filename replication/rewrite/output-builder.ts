@@ -119,10 +119,4 @@ export class OutputBuilder {
   }
 }
 
-const emptyRun = () => ({
-  byteLength: 0,
-  batchCount: 0,
-  crc: 0,
-  maxTimestampMs: -1,
-  nextOffset: -1
-})
+const emptyRun = () => ({ byteLength: 0, batchCount: 0, crc: 0, maxTimestampMs: -1, nextOffset: -1 })

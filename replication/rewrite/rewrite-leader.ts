@@ -16,9 +16,11 @@ import { type JoinedPiece, type RewriteStep, spansOf } from "#core/log/features/
 import { type HiddenPages, type OpenRewrite, outputsOf, standingOf } from "#core/log/features/rewrites/rewrites.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
+import { type MissingCopy } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { countFailureDomains } from "#regions/topology/topology.ts"
+import { recordMissing } from "../copies/copy-engine.ts"
 import { recordOldCopies } from "../move/old-copy-pages.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
@@ -93,7 +95,7 @@ const advance = Effect.fnUntraced(function* (leader: Leader, planId: string) {
   if (sealed === undefined || sealed.sealedSeq === 0) return
   const wrong = yield* writeVerifiedPages(leader.store, pagesOfRewrite(state, sealed))
   if (wrong.length > 0) return yield* unfit(`an index page of plan ${planId} does not read back as it was written`)
-  yield* recordMissing(leader, sealed)
+  yield* recordMissing(leader.store, missingCopiesOf(leader, sealed))
   if (sealed.plan.kind === "move") yield* recordOldCopies(leader.store, state, sealed)
   yield* submit(leader, { name: "swapped", planId })
 })
@@ -136,16 +138,13 @@ const isWritten = (leader: Leader, { planId, plan, buckets }: OpenRewrite, nowMs
   return !isAwaited || nowMs - sinceMs >= rewriteLimits.rewritePatienceMs
 }
 
-const recordMissing = Effect.fnUntraced(function* ({ store, bucketSets }: Leader, rewrite: OpenRewrite) {
+const missingCopiesOf = ({ bucketSets }: Leader, rewrite: OpenRewrite): ReadonlyArray<MissingCopy> => {
   const lacking =
     bucketSets.get(rewrite.plan.bucketSet)?.buckets.filter((name) => !rewrite.buckets.includes(name)) ?? []
-  const copies = outputsOf(rewrite).flatMap((output) =>
+  return outputsOf(rewrite).flatMap((output) =>
     lacking.map((bucket) => ({ segmentId: output.segmentId, objectKey: segmentKey(output), bucket }))
   )
-  while (copies.length > 0) {
-    yield* store.recordMissingCopies(copies.splice(0, limits.missingCopiesPerBatch))
-  }
-})
+}
 
 // --- after the swap -----------------------------------------------------------------------------------------------
 

@@ -55,13 +55,7 @@ interface Worker extends RewriteContext {
 export const makeWorker = (context: RewriteContext, kind: RewritePlan["kind"]): Effect.Effect<void, RewriteFailed> => {
   const backoff = { firstMs: rewriteLimits.rewriteCheckMs, maxMs: rewriteLimits.rewritePatienceMs }
   const pauses = new Pauses(backoff, logLimits.rewritesOpenMax)
-  return work({
-    ...context,
-    kind,
-    pauses,
-    takeTurn: makeTurns(),
-    acknowledged: { planId: "", copies: new Set() }
-  })
+  return work({ ...context, kind, pauses, takeTurn: makeTurns(), acknowledged: { planId: "", copies: new Set() } })
 }
 
 const work = Effect.fnUntraced(function* (worker: Worker) {

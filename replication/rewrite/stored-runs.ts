@@ -8,7 +8,7 @@
  */
 import { Effect } from "effect"
 import { type DecodedPage, decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { EntryError } from "#core/log/format/entry-bytes.ts"
+import { unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { generationAt, type GenerationSpan, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
@@ -98,14 +98,7 @@ const addPages = (load: Load, rows: ReadonlyArray<IndexPage>, span: GenerationSp
   return decodedRuns
 }
 
-export const decodeIfValid = (row: IndexPage): DecodedPage | undefined => {
-  try {
-    return decodeIndexPage(row)
-  } catch (error) {
-    if (error instanceof EntryError) return undefined
-    throw error
-  }
-}
+export const decodeIfValid = (row: IndexPage): DecodedPage | undefined => unlessDamaged(() => decodeIndexPage(row))
 
 const addPageFromCache = (source: PageSource, load: Load): Effect.Effect<void, RewriteFailed> =>
   source.loadPage(load.wanted.partition, load.offset).pipe(

@@ -20,7 +20,7 @@ import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type TokenBucket } from "#core/model/token-bucket.ts"
 import { paced, withReserved } from "#core/runtime/limiting.ts"
-import { type CopyEngine, type CopyResult, copySegment } from "../copies/copy-engine.ts"
+import { type CopyEngine, type CopyResult, copySegment, recordMissing } from "../copies/copy-engine.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { replaceCopy, verifyCopy } from "../copies/copy-replacement.ts"
 import { allBucketsOf, bucketsOf } from "../quorum/expected-buckets.ts"
@@ -286,14 +286,6 @@ const record = (
   })
   return recordMissing(store, rows)
 }
-
-export const recordMissing = (
-  store: CopyEngine["store"],
-  rows: ReadonlyArray<MissingCopy>
-): Effect.Effect<void, MetadataError> =>
-  Effect.forEach(Arr.chunksOf(rows, limits.missingCopiesPerBatch), (some) => store.recordMissingCopies(some), {
-    discard: true
-  })
 
 /** Retries a request, because a long walk should not fail on one lost request. */
 export const withRetries = <A>(call: Effect.Effect<A, ObjectStoreError>): Effect.Effect<A, ObjectStoreError> =>

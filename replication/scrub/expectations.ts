@@ -20,7 +20,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { garbageSetOf, decodeList } from "#replication/garbage-collection/garbage-lists.ts"
+import { decodeList, garbageSetOf, listReader } from "#replication/garbage-collection/garbage-lists.ts"
 import { scrubLimits } from "./limits.ts"
 import { type ExpectedSegment, type TimeRange, expectedSegments } from "./scrub-plan.ts"
 
@@ -72,7 +72,7 @@ export const readExpectations = Effect.fnUntraced(function* (
   })
   const garbage = new Set(found.listed.map(({ segmentId }) => segmentId))
   const timeRange = { ...from, beforeMs: found.beforeMs }
-  const listed = lists.listed.filter(({ createdAtMs }) => createdAtMs < (found.beforeMs ?? END_MS))
+  const listed = lists.listed.filter(({ createdAtMs }) => createdAtMs < (found.beforeMs ?? Infinity))
   for (const segment of residents.segments.values()) {
     const { bucketSet, createdAtMs } = segment
     if (bucketSet === timeRange.bucketSet && isWithin(timeRange, createdAtMs)) listed.push(segment)
@@ -125,8 +125,6 @@ export const areListsComplete = Effect.fnUntraced(function* (store: MetadataStor
   return (yield* store.segmentLists(query)).length > 0
 })
 
-const END_MS = Number.MAX_SAFE_INTEGER
-
 /**
  * Reads the segment lists of the range. After `scrubLimits.scrubRangeSegments` segments, it stops at the next period,
  * whose start it returns as `beforeMs`.
@@ -134,24 +132,16 @@ const END_MS = Number.MAX_SAFE_INTEGER
 export const readLists = Effect.fnUntraced(function* (store: MetadataStore["Service"], shard: number, from: TimeRange) {
   const listed: Array<ListedSegment> = []
   let last: SegmentList | undefined
-  while (true) {
-    const query = {
-      shard,
-      bucketSet: from.bucketSet,
-      fromMs: from.fromMs,
-      beforeMs: from.beforeMs ?? END_MS,
-      ...(last === undefined ? {} : { after: { periodMs: last.periodMs, throughSeq: last.throughSeq } }),
-      limit: portLimits.segmentListsPerRead
-    }
-    const lists = yield* store.segmentLists(query)
+  const next = listReader(store, { ...from, shard, listsPerRead: portLimits.segmentListsPerRead })
+  for (let lists = yield* next; lists.length > 0; lists = yield* next) {
     for (const list of lists) {
       const isFull = last !== undefined && listed.length >= scrubLimits.scrubRangeSegments
       if (isFull && list.periodMs > last!.periodMs) return { listed, beforeMs: list.periodMs }
       for (const segment of yield* decodeList(list)) listed.push(segment)
       last = list
     }
-    if (lists.length === 0) return { listed, beforeMs: from.beforeMs }
   }
+  return { listed, beforeMs: from.beforeMs }
 })
 
 /**

@@ -133,12 +133,7 @@ const scrubOne = Effect.fnUntraced(function* (
     report.failure = "it could not be opened"
     return NONE
   }
-  const scrubber: BucketScrubber = {
-    ...scrub,
-    set,
-    counters: report.counters,
-    listRate: scrub.listRateOf(report.bucket)
-  }
+  const scrubber = { ...scrub, set, counters: report.counters, listRate: scrub.listRateOf(report.bucket) }
   const scrubbed = yield* Effect.result(scrubBucket(scrubber, bucket, expectations))
   if (Result.isSuccess(scrubbed)) return scrubbed.success
   const { failure } = scrubbed

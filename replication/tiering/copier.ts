@@ -22,7 +22,7 @@ import { assert } from "#core/model/assert.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -36,15 +36,15 @@ import {
   noteResult
 } from "../copies/copy-engine.ts"
 import { verifyCopy } from "../copies/copy-replacement.ts"
-import { decodeList } from "#replication/garbage-collection/garbage-lists.ts"
+import { decodeList, listReader } from "#replication/garbage-collection/garbage-lists.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Budget } from "#core/model/budget.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
 import { areListsComplete } from "../scrub/expectations.ts"
 import { type ExpectedSegment } from "../scrub/scrub-plan.ts"
 import { tieringLimits } from "./limits.ts"
+import { findReferenced } from "./source-cleaner.ts"
 import { type MovingSet, emptiedName, movedName } from "./tiering-plan.ts"
-import { findReferenced } from "./verify-copies.ts"
 import { type Tiering } from "./tiering-parts.ts"
 
 export class Copier {
@@ -135,19 +135,11 @@ const restart = (copier: Copier): void => {
 }
 
 const copyListed = Effect.fnUntraced(function* (tiering: Tiering, copier: Copier, beforeMs: number) {
-  const { shard } = tiering
-  const { store } = copier.engine
-  const { set, name } = copier
-  let after: SegmentList | undefined
+  const { set, name, engine, walkedMs: fromMs } = copier
+  const range = { shard: tiering.shard, bucketSet: set.name, fromMs, beforeMs }
+  const next = listReader(engine.store, { ...range, listsPerRead: tieringLimits.moveListsPerRead })
   while (name !== undefined && tiering.isMine(set, name)) {
-    const lists: ReadonlyArray<SegmentList> = yield* store.segmentLists({
-      shard,
-      bucketSet: set.name,
-      fromMs: copier.walkedMs,
-      beforeMs,
-      ...(after === undefined ? {} : { after }),
-      limit: tieringLimits.moveListsPerRead
-    })
+    const lists = yield* next
     for (const list of lists) {
       if (!(yield* copyNew(tiering, copier, yield* decodeList(list), copier.listedDone))) return
       // More lists of the same period may follow, so only the segments created before this period are done.
@@ -159,7 +151,6 @@ const copyListed = Effect.fnUntraced(function* (tiering: Tiering, copier: Copier
       copier.residentDone.clear()
       return
     }
-    after = lists.at(-1)
     yield* recordProgress(copier)
   }
 })
@@ -375,8 +366,6 @@ export class StuckSegments {
 
   /** The creation time of the oldest stuck segment, or Infinity if there is none. */
   get oldestMs(): number {
-    let oldestMs = Infinity
-    for (const { segment } of this.#byId.values()) oldestMs = Math.min(oldestMs, segment.createdAtMs)
-    return oldestMs
+    return this.#byId.values().reduce((oldestMs, { segment }) => Math.min(oldestMs, segment.createdAtMs), Infinity)
   }
 }

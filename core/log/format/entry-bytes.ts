@@ -271,3 +271,13 @@ export class EntryReader {
     if (this.at + count > this.end) this.fail(`${field} is truncated`)
   }
 }
+
+/** Returns undefined if `decode` finds that its bytes are damaged, or have an unknown format. */
+export const unlessDamaged = <A>(decode: () => A): A | undefined => {
+  try {
+    return decode()
+  } catch (error) {
+    if (error instanceof EntryError) return undefined
+    throw error
+  }
+}

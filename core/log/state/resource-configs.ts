@@ -20,6 +20,13 @@ export const isReservationResource = ({ type, name }: ConfigResource): boolean =
 export const sortedConfigs = (configs: ReadonlyMap<string, string>): Configs =>
   [...configs].sort(([a], [b]) => (a < b ? -1 : 1))
 
+/** Builds the command that replaces the configs of a resource, if they still equal `before`. */
+export const buildConfigure = (
+  resource: ConfigResource,
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>
+) => ({ kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) }) as const
+
 /** Both arguments must be sorted by key. */
 export const areSameConfigs = (left: Configs, right: Configs): boolean =>
   left.length === right.length &&

@@ -7,7 +7,7 @@
  */
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { mirrorResource } from "../mirrors-in-log.ts"
 import { type LateRange } from "./late-ranges.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
@@ -45,8 +45,7 @@ const buildNote = (log: LogState, mirror: string, key: string, text: string): Co
   const resource = resourceOf(mirror)
   const before = log.configsOf(resource)
   const after = new Map(before).set(key, text)
-  if (sizeProblem(after) !== undefined) return undefined
-  return { kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) }
+  return sizeProblem(after) === undefined ? buildConfigure(resource, before, after) : undefined
 }
 
 /** Sorts the ranges, and joins those that overlap or are adjacent. */

@@ -13,6 +13,7 @@ import { buildMarker, markerOf } from "#core/records/transaction-marker.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type TransactionStep } from "#core/log/format/run.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
 
 export interface CopyPlace {
   readonly topicId: Uuid
@@ -48,13 +49,7 @@ export const splitBatches = ({ fromOffset, batches }: SourceBatches, bytes: numb
   return pieces
 }
 
-export const hasTransactions = (batches: Buffer): boolean => {
-  let found = false
-  batchHeader.walkBatches(batches, (at) => {
-    found ||= batchHeader.isTransactional(batches, at)
-  })
-  return found
-}
+export const hasTransactions = (batches: Buffer): boolean => batchHeader.someBatch(batches, batchHeader.isTransactional)
 
 /** `batches` must be complete, valid and sorted by offset. The first batch must end after `expectedOffset`. */
 export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, batches: Buffer): Copy => {
@@ -134,6 +129,14 @@ export const isPromotionMarker = (batches: Buffer, at: number): boolean =>
   batchHeader.isControl(batches, at) &&
   batchHeader.leaderEpoch(batches, at) < 0 &&
   batchHeader.maxTimestamp(batches, at) >= 0
+
+/** Builds the markers that abort a partition's open transactions at its end. Returns undefined if none is open. */
+export const buildAborts = (state: PartitionState, timestampMs: number): SegmentBatch | undefined => {
+  const producers = [...(state.transactions?.open.keys() ?? [])]
+  if (producers.length === 0) return undefined
+  const place = { topicId: state.topic.topicId, partition: state.partition, expectedOffset: state.highWatermark }
+  return buildCopy(place, abortMarkers(producers, { baseOffset: state.highWatermark, timestampMs })).batch
+}
 
 /** Builds consecutive markers that abort the transactions of these producers. */
 export const abortMarkers = (

@@ -378,7 +378,7 @@ const skipDeleted = Effect.fnUntraced(function* (following: Following, follower:
  * Updates `follower.contactAtMs` from the reader. Returns the time since that contact, or `Infinity` if there has been
  * none.
  */
-export const updateContact = ({ reader, clock }: Following, follower: Follower): number => {
+const updateContact = ({ reader, clock }: Following, follower: Follower): number => {
   const { topic, partition } = follower.place
   follower.contactAtMs = Math.max(follower.contactAtMs, reader.confirmedAtMs(topic, partition) ?? -Infinity)
   return monotonicMsOf(clock) - follower.contactAtMs

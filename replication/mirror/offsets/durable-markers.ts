@@ -71,12 +71,9 @@ const hasMarkers = (pack: HeldPack): boolean => {
 const searchForMarkers = (pack: Buffer): boolean => {
   const footer = decodeFooter(pack, pack.length)
   assert(footer.kind === "index", "a deferred pack has no complete footer")
-  let isFound = false
-  for (const { byteOffset, byteLength } of footer.index.runs) {
-    const run = pack.subarray(byteOffset, byteOffset + byteLength)
-    batchHeader.walkBatches(run, (at) => void (isFound ||= batchHeader.isControl(run, at)))
-  }
-  return isFound
+  return footer.index.runs.some(({ byteOffset, byteLength }) =>
+    batchHeader.someBatch(pack.subarray(byteOffset, byteOffset + byteLength), batchHeader.isControl)
+  )
 }
 
 /** Gives the packer time to write the markers that have been appended so far. */

@@ -4,7 +4,7 @@ import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { linkOf, promotionOf, shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
@@ -13,7 +13,7 @@ import { awaitCondition } from "../ownership/holds.ts"
 import { listSourceTopics } from "../source/source-cluster.ts"
 import { type CommitOrder, type Comparison, type Latest } from "./commit-order.ts"
 import { toSourceOffset } from "./translation.ts"
-import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
+import { hasDiverged, isOwnedHere, isTwoWay, recordedIdOf, sourceTopicOf } from "./two-way-topics.ts"
 
 /**
  * Returns the topics whose name belongs to another topic at the source. Committed offsets refer to a topic by its name,
@@ -32,7 +32,7 @@ export const findRecreated = Effect.fnUntraced(function* (
   for (const { name, topicId, partitions } of found) {
     const topic = byName.get(name)
     if (topic === undefined) continue
-    const recordedId = (linkOf(topic) ?? promotionOf(state, topic))?.sourceTopicId
+    const recordedId = recordedIdOf(state, topic)
     if (!hasNewId(recordedId, topicId)) recreated.delete(topic)
     if (recordedId === undefined) withoutId.push(topic.partitions.slice(0, partitions))
   }
@@ -94,14 +94,12 @@ const findUnrecognized = Effect.fnUntraced(function* (
   partitions: ReadonlyArray<PartitionState>
 ): Effect.fn.Return<ReadonlyArray<TopicState>, Failure> {
   if (partitions.length === 0) return []
-  const places = partitions.map((state) => {
-    return {
-      topic: sourceTopicOf(log, state.topic),
-      partition: state.partition,
-      state,
-      position: positionOf(log, state)
-    }
-  })
+  const places = partitions.map((state) => ({
+    topic: sourceTopicOf(log, state.topic),
+    partition: state.partition,
+    state,
+    position: positionOf(log, state)
+  }))
   const ends = offsetsByPlace(yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs))
   const observed = places.map((place) => ({ ...place, endOffset: ends.get(placeText(place))! }))
   const topics = [...Map.groupBy(observed, ({ state }) => state.topic)]

@@ -185,12 +185,7 @@ export const pageOffsetMaps = Effect.fnUntraced(function* (
           )
         : undefined
       const { topicId, partition } = map
-      return {
-        topicId,
-        partition,
-        firstPage: needed?.number ?? map.firstPage,
-        nextPage
-      }
+      return { topicId, partition, firstPage: needed?.number ?? map.firstPage, nextPage }
     }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }
   )

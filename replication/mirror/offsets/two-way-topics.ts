@@ -14,7 +14,7 @@
  */
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { fedBackTopicsOf, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { fedBackTopicsOf, linkOf, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { divergedOf, sourceNameOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
@@ -33,6 +33,10 @@ export const syncedTopicsOf = (state: LogState, mirror: string): ReadonlyArray<T
 /** Returns the source's name for a mirror topic or a topic that is fed back. */
 export const sourceTopicOf = (state: LogState, topic: TopicState): string =>
   promotionOf(state, topic)?.sourceTopic ?? sourceNameOf(topic)
+
+/** Returns the id that the source's topic had when it was mirrored or promoted, if the source has topic ids. */
+export const recordedIdOf = (state: LogState, topic: TopicState): string | undefined =>
+  (linkOf(topic) ?? promotionOf(state, topic))?.sourceTopicId
 
 /** Returns whether the source no longer has the records that the partition's offsets refer to. */
 export const hasDiverged = (state: LogState, place: Pick<PartitionState, "topic" | "partition">): boolean =>

@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, linkOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { promotedTopicsOf } from "../carry-over/late-ranges.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
@@ -18,7 +18,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { COPY_ADVICE, hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { sharedEndOf, toSourceRanges } from "../offsets/translation.ts"
-import { hasDiverged, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
+import { hasDiverged, recordedIdOf, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
 import { findSourceGaps } from "./deleted-at-source.ts"
 import { findAbsentTopics, listSourceTopics } from "../source/source-cluster.ts"
 import { isIncluded, isSelected } from "../document/topic-patterns.ts"
@@ -85,7 +85,7 @@ export const findRecoverable = Effect.fnUntraced(function* (
   const recoverable = new Set(unlisted.filter((topic) => !absent.has(nameOf(topic))))
   const places = affected.flatMap((topic) => {
     const original = there.get(nameOf(topic))
-    const knownId = (linkOf(topic) ?? promotionOf(log.state, topic))?.sourceTopicId
+    const knownId = recordedIdOf(log.state, topic)
     if (original === undefined || hasNewId(knownId, original.topicId)) return []
     const shared = topic.partitions.slice(0, original.partitions)
     return shared.map((state) => ({ topic: original.name, partition: state.partition, state }))

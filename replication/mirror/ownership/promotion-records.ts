@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import {
   encodePromotion,
   lastPromotionOf,
@@ -104,5 +104,5 @@ export const buildPromotionRecord = (
     aborted
   })
   const resource = promotionResourceOf(topicId)
-  return { kind: "configure", resource, before: sortedConfigs(state.configsOf(resource)), after: sortedConfigs(record) }
+  return buildConfigure(resource, state.configsOf(resource), record)
 }

@@ -6,6 +6,7 @@
  * therefore compared record by record, as a `read_committed` consumer sees them, through the partition's offset map.
  */
 import { Effect } from "effect"
+import { constTrue } from "effect/Function"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -101,17 +102,13 @@ export const compareTranslated = (
     log.state.abandoned.lastRangeIn({ topicId: topic.topicId, partition, baseOffset: local, nextOffset: local + 1 }) ===
       undefined
   let [records, differsAt] = [0, Infinity]
-  eachCommittedRecord(
-    there.batches,
-    () => true,
-    (record) => {
-      const local = there.localOffsetOf(record.offset)
-      if (local === undefined || !isWithin(local) || (!unmatched.has(local) && mayBeCompacted(local))) return
-      if (unmatched.get(local) === digestOf(record)) records += 1
-      else differsAt = Math.min(differsAt, local)
-      unmatched.delete(local)
-    }
-  )
+  eachCommittedRecord(there.batches, constTrue, (record) => {
+    const local = there.localOffsetOf(record.offset)
+    if (local === undefined || !isWithin(local) || (!unmatched.has(local) && mayBeCompacted(local))) return
+    if (unmatched.get(local) === digestOf(record)) records += 1
+    else differsAt = Math.min(differsAt, local)
+    unmatched.delete(local)
+  })
   if (!isCompacted) differsAt = Math.min(differsAt, unmatched.keys().next().value ?? Infinity)
   return {
     records,

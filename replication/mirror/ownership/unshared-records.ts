@@ -7,6 +7,7 @@
  * Invariant: a record that could not be compared counts as unshared.
  */
 import { Effect } from "effect"
+import { constTrue } from "effect/Function"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
@@ -110,13 +111,9 @@ const compareFrom = Effect.fnUntraced(function* (
   const readThere = Effect.fnUntraced(function* (offset: number) {
     const bounds = { partitionBytes: bytesMax, timeoutMs, isReadCommitted: true }
     const { batches, nextOffset } = (yield* fetchOnce(mirror.source, [{ ...place, offset }], bounds))[0]!
-    yield* visitRecords(
-      batches,
-      () => true,
-      (record) => {
-        if (record.offset >= offset) match(record, there, here)
-      }
-    )
+    yield* visitRecords(batches, constTrue, (record) => {
+      if (record.offset >= offset) match(record, there, here)
+    })
     // An open transaction hides the remaining records.
     return nextOffset > offset ? nextOffset : sourceEnd
   })

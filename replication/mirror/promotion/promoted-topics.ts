@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { changeConfigs, sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import {
   lastPromotionsOf,
   type PromotionRecord,
@@ -163,12 +163,7 @@ export const buildPromotionNote = (
 ): Configure => {
   const resource = resourceOf(mirror, partOf(topic.sourceTopic))
   const notes = state.configsOf(resource)
-  return {
-    kind: "configure",
-    resource,
-    before: sortedConfigs(notes),
-    after: sortedConfigs(withNotes(notes, [topic], state))
-  }
+  return buildConfigure(resource, notes, withNotes(notes, [topic], state))
 }
 
 const withNotes = (

@@ -15,7 +15,7 @@ import { Effect } from "effect"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type SegmentBuffer } from "#core/produce/segment-buffer.ts"
-import { abortMarkers, buildCopy } from "../copy/copied-batches.ts"
+import { buildAborts } from "../copy/copied-batches.ts"
 import { failureOf } from "../copy/partition-copier.ts"
 import { LACKS_ABANDONED, lacksSharedRecords } from "../ownership/abandoned-copies.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
@@ -66,7 +66,7 @@ type Mirror = Omit<OpenMirror, "source">
  * Whether the command must keep watching the source for active clients. A dry run waits for the whole quiet period even
  * if the promotion is refused, so that it can list all active clients.
  */
-export const isWatching = ({ watch, refusals }: Promotion, isDryRun: boolean): boolean =>
+const isWatching = ({ watch, refusals }: Promotion, isDryRun: boolean): boolean =>
   watch !== undefined && watch.leftMs > 0 && (isDryRun || refusals.length === 0)
 
 /**
@@ -247,13 +247,11 @@ export const isInProgress = (promotion: Promotion, isDryRun: boolean): boolean =
  */
 export const abortOpenTransactions = (
   buffer: Pick<SegmentBuffer["Service"], "append">,
-  { topic, partition, highWatermark, transactions }: PartitionState,
+  state: PartitionState,
   timestampMs: number
 ): Effect.Effect<string | undefined> => {
-  const producers = [...(transactions?.open.keys() ?? [])]
-  if (producers.length === 0) return Effect.succeed(undefined)
-  const place = { topicId: topic.topicId, partition, expectedOffset: highWatermark }
-  const { batch } = buildCopy(place, abortMarkers(producers, { baseOffset: highWatermark, timestampMs }))
+  const batch = buildAborts(state, timestampMs)
+  if (batch === undefined) return Effect.succeed(undefined)
   return Effect.callback((resume) => {
     buffer.append([batch], ([outcome]) => resume(Effect.succeed(failureOf(outcome!))))
   })

@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import {
   encodePromotion,
   holdOf,
@@ -49,6 +49,5 @@ const endFeed = Effect.fnUntraced(function* (log: CommitLog["Service"], topic: T
 
 export const buildFeedEnd = (state: Pick<LogState, "configsOf">, promotion: PromotionRecord): Configure => {
   const resource = promotionResourceOf(promotion.topicId)
-  const [before, after] = [state.configsOf(resource), encodePromotion({ ...promotion, isFedBack: false })]
-  return { kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) }
+  return buildConfigure(resource, state.configsOf(resource), encodePromotion({ ...promotion, isFedBack: false }))
 }

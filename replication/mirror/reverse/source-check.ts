@@ -9,7 +9,7 @@ import { Effect, Semaphore } from "effect"
 import { type View } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { leaderIn } from "#core/client/leaders.ts"
-import { fetchLeaderEpoch, listOffsetsAt } from "#core/client/admin/list-offsets.ts"
+import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { createPartitions, offsetAt } from "#core/client/admin/topics.ts"
 import { type FeedPosition, feedProgressOf, type FeedStop } from "#core/log/features/feeds/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -20,7 +20,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, isUnreadable, MirrorError } from "../mirror-error.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
-import { compareOldest } from "../source/source-history.ts"
+import { compareOldest, hasFirstLeader } from "../source/source-history.ts"
 import { confirmSourceTopic } from "../source/source-identity.ts"
 import { mirrorStartOf } from "../verify/verify.ts"
 import { readCommitted } from "./committed-reads.ts"
@@ -191,11 +191,10 @@ const findRecreation = Effect.fnUntraced(function* (
   if (verdict === "other") return recreatedStop(sourceTopic)
   // The caller checks the end offset of its own partition only.
   if (sample === state) return undefined
-  const [{ source }, { mirrorQueryMs }] = [checking, mirrorLimits]
   const place = { topic: sourceTopic, partition: sample.partition }
-  if ((yield* offsetAt(source, place, "latest", mirrorQueryMs)) >= sourceOffset) return undefined
-  // Only a new leader truncates. A recreated topic can start with the same records, if it is loaded again.
-  if ((yield* fetchLeaderEpoch(source, place, mirrorQueryMs)) === 0) return recreatedStop(sourceTopic)
+  if ((yield* offsetAt(checking.source, place, "latest", mirrorLimits.mirrorQueryMs)) >= sourceOffset) return undefined
+  // A recreated topic can start with the same records, if it is loaded again.
+  if (yield* hasFirstLeader(checking.source, place)) return recreatedStop(sourceTopic)
   return verdict === "same" ? undefined : recreatedOrTruncatedStop(place)
 })
 

@@ -7,7 +7,7 @@
  */
 import { Effect } from "effect"
 import { constTrue } from "effect/Function"
-import { fetchLeaderEpoch, offsetsSince } from "#core/client/admin/list-offsets.ts"
+import { fetchLeaderEpoch, offsetsSince, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
@@ -121,10 +121,14 @@ const compareStarts = Effect.fnUntraced(function* (
   const createdAtMs = isInitial ? linkOf(topic)?.createdAtMs : undefined
   const [newer] = createdAtMs === undefined ? [] : yield* offsetsSince(source, [place], createdAtMs, mirrorQueryMs)
   const mayBeSkipped = isInitial && newer?.offset !== fromOffset
-  if (!mayBeSkipped && (yield* fetchLeaderEpoch(source, place, mirrorQueryMs)) === 0) return "other"
+  if (!mayBeSkipped && (yield* hasFirstLeader(source, place))) return "other"
   yield* logEvent("mirror.source_start_decreased", { mirror: document.name, ...place, fromOffset, nextOffset })
   return "unknown"
 })
+
+/** Only a new leader can truncate a partition or lower its start. Under the first leader, either proves a recreation. */
+export const hasFirstLeader = (source: OpenMirror["source"], place: PartitionPlace): Effect.Effect<boolean, Failure> =>
+  Effect.map(fetchLeaderEpoch(source, place, mirrorLimits.mirrorQueryMs), (epoch) => epoch === 0)
 
 const visitRecords = (batches: Buffer, visit: (record: RecordCursor) => void): Effect.Effect<void, DataUnreadable> =>
   Effect.try({

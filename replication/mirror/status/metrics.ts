@@ -1,5 +1,5 @@
 /** Publishes metrics about the mirrors that this agent works on. */
-import { Effect } from "effect"
+import { Effect, Record } from "effect"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
@@ -25,36 +25,6 @@ export const observeMirrors = Effect.gen(function* () {
     each(({ control, mirror }) => (control === undefined ? [] : read(control, mirror)))
   const missed = (kind: "lost" | "expired") =>
     controlled((_, mirror) => [{ value: sumsOf(missedOf(log.state, mirror))[kind] }])
-  yield* observe("mirrorLag", each(lagIn("records")))
-  yield* observe("mirrorLagBytes", each(lagIn("bytes")))
-  yield* observe("mirrorLagSeconds", each(lagIn("seconds")))
-  yield* observe("mirrorUnknownLag", each(unknownLags))
-  yield* observe(
-    "mirrorContactAge",
-    each((report) => contactAge(report, log.databaseMs()))
-  )
-  yield* observe(
-    "mirrorBytes",
-    each(({ bytesCopied }) => [{ value: bytesCopied }])
-  )
-  yield* observe("mirrorForwardedRecords", each(forwardedIn("records")))
-  yield* observe("mirrorForwardedBytes", each(forwardedIn("bytes")))
-  yield* observe("mirrorForwardFailures", each(forwardedIn("failedBatches")))
-  yield* observe("mirrorLost", missed("lost"))
-  yield* observe("mirrorExpired", missed("expired"))
-  yield* observe(
-    "mirrorGroups",
-    controlled(({ groups }) => groupStates(groups))
-  )
-  yield* observe(
-    "mirrorFedGroups",
-    controlled(({ fedGroups = [] }) => groupStates(fedGroups))
-  )
-  yield* observe(
-    "mirrorGroupAge",
-    controlled((control) => syncAges(control, log.databaseMs()))
-  )
-  yield* observe("mirrorLate", controlled(lateRecords))
   const fed = (read: (partitions: FedPartitions) => Observations) =>
     each((report) => {
       if (report.feed === undefined) return []
@@ -65,14 +35,29 @@ export const observeMirrors = Effect.gen(function* () {
         )
       )
     })
-  yield* observe("mirrorFeedLag", fed(byTopic((total, { lagRecords }) => total + lagRecords)))
-  yield* observe("mirrorFeedLagSeconds", fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))))
-  yield* observe("mirrorFeedStopped", fed(stoppedFeeds))
-  yield* observe(
-    "mirrorFedBytes",
-    each(({ feed }) => (feed === undefined ? [] : [{ value: feed.bytesFed }]))
-  )
-  yield* observe("mirrorProblems", each(problemCount))
+  const readers = {
+    mirrorLag: each(lagIn("records")),
+    mirrorLagBytes: each(lagIn("bytes")),
+    mirrorLagSeconds: each(lagIn("seconds")),
+    mirrorUnknownLag: each(unknownLags),
+    mirrorContactAge: each((report) => contactAge(report, log.databaseMs())),
+    mirrorBytes: each(({ bytesCopied }) => [{ value: bytesCopied }]),
+    mirrorForwardedRecords: each(forwardedIn("records")),
+    mirrorForwardedBytes: each(forwardedIn("bytes")),
+    mirrorForwardFailures: each(forwardedIn("failedBatches")),
+    mirrorLost: missed("lost"),
+    mirrorExpired: missed("expired"),
+    mirrorGroups: controlled(({ groups }) => groupStates(groups)),
+    mirrorFedGroups: controlled(({ fedGroups = [] }) => groupStates(fedGroups)),
+    mirrorGroupAge: controlled((control) => syncAges(control, log.databaseMs())),
+    mirrorLate: controlled(lateRecords),
+    mirrorFeedLag: fed(byTopic((total, { lagRecords }) => total + lagRecords)),
+    mirrorFeedLagSeconds: fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))),
+    mirrorFeedStopped: fed(stoppedFeeds),
+    mirrorFedBytes: each(({ feed }) => (feed === undefined ? [] : [{ value: feed.bytesFed }])),
+    mirrorProblems: each(problemCount)
+  }
+  for (const [name, read] of Record.toEntries(readers)) yield* observe(name, read)
 })
 
 /**

@@ -246,10 +246,7 @@ const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
   for (const late of controller.lateWrites.filter(isLoss)) {
     if (known.has(late.topic)) continue
     known.add(late.topic)
-    yield* logEvent("mirror.source_still_written", {
-      mirror: controller.document.name,
-      ...late
-    })
+    yield* logEvent("mirror.source_still_written", { mirror: controller.document.name, ...late })
   }
   const problem = `the source has truncated or recreated these promoted topics, and may have records that \`carry-over\` cannot find: ${namesText(diverged)}: if you need those records, copy them with another mirror and topics.rename`
   return {

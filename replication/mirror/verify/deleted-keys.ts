@@ -10,6 +10,7 @@
  */
 import { hash } from "node:crypto"
 import { Effect } from "effect"
+import { constTrue } from "effect/Function"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -138,11 +139,7 @@ const keysOf = ({
   readonly isCommitted: IsCommitted
 }): Pick<RangeKeys, "settled" | "orphaned"> => {
   const atSource = new Set<number | undefined>()
-  eachCommittedRecord(
-    source.batches,
-    () => true,
-    ({ offset }) => atSource.add(source.localOffsetOf(offset))
-  )
+  eachCommittedRecord(source.batches, constTrue, ({ offset }) => atSource.add(source.localOffsetOf(offset)))
   const [settled, orphaned] = [new Set<number>(), new Map<number, number>()]
   eachCommittedRecord(batches, isCommitted, (record, isCarried) => {
     if (record.offset < range.offset || record.offset >= range.endOffset || record.key() === null) return
@@ -153,16 +150,12 @@ const keysOf = ({
     else orphaned.set(key, record.offset)
   })
   // Compaction at the source removes a key's earlier records in favor of a stale write too.
-  eachCommittedRecord(
-    stale,
-    () => true,
-    (record) => {
-      const key = record.key() === null ? undefined : hashOf(record.key()!)
-      if (key === undefined || (orphaned.get(key) ?? -1) > (source.localOffsetOf(record.offset) ?? -1)) return
-      orphaned.delete(key)
-      settled.add(key)
-    }
-  )
+  eachCommittedRecord(stale, constTrue, (record) => {
+    const key = record.key() === null ? undefined : hashOf(record.key()!)
+    if (key === undefined || (orphaned.get(key) ?? -1) > (source.localOffsetOf(record.offset) ?? -1)) return
+    orphaned.delete(key)
+    settled.add(key)
+  })
   return { settled: [...settled], orphaned: [...orphaned] }
 }
 

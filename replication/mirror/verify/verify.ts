@@ -14,7 +14,7 @@ import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { linkOf, promotionOf, shiftOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { shiftOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type AbortSearch, abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
@@ -27,7 +27,7 @@ import { hasNewId, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { missedOf } from "../mirrors-in-log.ts"
 import { type MissedRange } from "../copy/missed-offsets.ts"
 import { toLocalOffset } from "../offsets/translation.ts"
-import { sourceTopicOf } from "../offsets/two-way-topics.ts"
+import { recordedIdOf, sourceTopicOf } from "../offsets/two-way-topics.ts"
 import { compareTranslated, type IsCommitted, readTranslated, type SourceRead } from "../ownership/translated-ranges.ts"
 import { shiftBatches } from "../copy/shifted-source.ts"
 
@@ -91,7 +91,7 @@ export const verifyPartition = Effect.fnUntraced(function* (
 
 const isOtherTopic = ({ log, source }: OpenMirror, { topic }: PartitionState): boolean => {
   const topicId = source.view()?.topics.get(sourceTopicOf(log.state, topic))?.topicId ?? UUID_ZERO
-  return hasNewId((linkOf(topic) ?? promotionOf(log.state, topic))?.sourceTopicId, topicId)
+  return hasNewId(recordedIdOf(log.state, topic), topicId)
 }
 
 const staleRangesOf = (

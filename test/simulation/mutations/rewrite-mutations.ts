@@ -100,10 +100,10 @@ export const REWRITE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: LEADER,
-        find: "  yield* recordMissing(leader, sealed)\n",
+        find: "  yield* recordMissing(leader.store, missingCopiesOf(leader, sealed))\n",
         replace: `  const spans = [...spansOf(sealed.plan).values()]
   yield* deleteHiddenPages(leader.store, spans.map((span) => ({ ...span, generations: [0], offset: span.nextOffset })))
-  yield* recordMissing(leader, sealed)\n`
+  yield* recordMissing(leader.store, missingCopiesOf(leader, sealed))\n`
       }
     ],
     scenario: "storage-parallel",

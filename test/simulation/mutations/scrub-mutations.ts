@@ -22,7 +22,10 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "orphans-without-horizon",
     doc: "what is not referred to is an orphan at once, though it may still be committed",
-    edits: [...SWEEP_TO_NOW, { file: EXPECTATIONS, find: DECIDED, replace: "orphansToMs: isListed ? END_MS : -1" }],
+    edits: [
+      ...SWEEP_TO_NOW,
+      { file: EXPECTATIONS, find: DECIDED, replace: "orphansToMs: isListed ? Number.MAX_SAFE_INTEGER : -1" }
+    ],
     scenario: "scrub",
     firstSeed: 5,
     caughtBy: ["referred-kept", "durable-before-log", "acknowledged-lost", "healthy", "healed"]

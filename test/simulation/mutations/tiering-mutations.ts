@@ -5,17 +5,15 @@ const COPIER = "replication/tiering/copier.ts"
 const SOURCE_CLEANER = "replication/tiering/source-cleaner.ts"
 const TIERING = "replication/tiering/tiering.ts"
 
-const LOOK = "replication/tiering/verify-copies.ts"
-
 /** Without it a wrong note does no harm, and would not be noticed. */
 const NO_VERIFY_COPIES: Mutation["edits"] = [
   {
-    file: LOOK,
+    file: SOURCE_CLEANER,
     find: '(finding.kind === "missing" || finding.kind === "wrong-size")',
     replace: '(finding.kind === "wrong-size")'
   },
   {
-    file: LOOK,
+    file: SOURCE_CLEANER,
     find: "if (yield* hasObject(target, head)) continue",
     replace: "if ((yield* hasObject(target, head)) || true) continue"
   }

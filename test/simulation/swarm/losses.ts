@@ -10,7 +10,7 @@ import { type AbandonResponse } from "#replication/buckets/region-requests.ts"
 import { INLINE } from "../checkers/timeline.ts"
 import type { Fault } from "../faults/fault.ts"
 import type { Stored } from "./model.ts"
-import { contentsAtSource, nameOf, namesIn, type Place, type SentRecord } from "./records.ts"
+import { contentsAtSource, nameOf, namesIn, type SentRecord } from "./records.ts"
 import type { Swarm } from "./swarm.ts"
 
 type Abandonment = Extract<LogEffect, { kind: "region-abandoned" }>["abandonment"]
@@ -75,29 +75,24 @@ export class Losses {
 
   /** Is called with the output of a recovery. A second recovery cannot fill the gaps that it lists in mirror topics. */
   gapsAccepted(printed: string, away: string | undefined): void {
-    for (const [, name, partition, first, last] of printed.matchAll(
-      /^(\S+)\/(\d+) offsets (\d+) to (\d+) are missing/gm
-    )) {
-      const topicId = this.#swarm.model.state.topicByName(name!)?.topicId
-      for (const { record, offset } of this.#delayed.filter((each) => each.topicId === topicId)) {
-        if (record.partition === Number(partition) && Number(first) <= offset && offset <= Number(last))
-          record.excuses.add("lost with the database")
-      }
-      for (const [offset, record] of this.#findUncopied({ topic: name!, partition: Number(partition) }, away))
-        if (Number(first) <= offset && offset <= Number(last) && record?.mustSurvive !== true)
-          record?.excuses.add("lost with the database")
-    }
-  }
-
-  /** Returns the source's records, by offset, that no available bucket has. The lost log may have waited for their copy. */
-  #findUncopied({ topic, partition }: Place, away: string | undefined) {
     const { model, source } = this.#swarm
+    const gaps = [...printed.matchAll(/^(\S+)\/(\d+) offsets (\d+) to (\d+) are missing/gm)]
+    if (gaps.length === 0) return
     const available = new Set(
       [...model.bodies].flatMap(([key, body]) => (this.#survives(key, away) ? namesIn(body) : []))
     )
-    return [...contentsAtSource(source.topics.get(topic)?.partitions[partition])]
-      .filter(([, name]) => !available.has(name))
-      .map(([offset, name]) => [offset, model.records.get(name)] as const)
+    for (const [, topic, partition, first, last] of gaps) {
+      const topicId = model.state.topicByName(topic!)?.topicId
+      const delayed = this.#delayed.filter(
+        (each) => each.topicId === topicId && each.record.partition === Number(partition)
+      )
+      // The lost log may have waited for the copy of a record of the source that no available bucket has.
+      const uncopied = [...contentsAtSource(source.topics.get(topic!)?.partitions[Number(partition)])]
+        .map(([offset, name]) => ({ offset, record: available.has(name) ? undefined : model.records.get(name) }))
+        .filter(({ record }) => record?.mustSurvive !== true)
+      for (const { record, offset } of [...delayed, ...uncopied])
+        if (Number(first) <= offset && offset <= Number(last)) record?.excuses.add("lost with the database")
+    }
   }
 
   /** Is called with the output of a recovery, which keeps both a carried record and what may be its retry. */
@@ -150,9 +145,7 @@ export class Losses {
     const surviving = this.#findSurviving(unreachable)
     const listed = topics.flatMap(({ topicId, ranges }) =>
       ranges.flatMap(({ partition, baseOffset, nextOffset }) =>
-        model
-          .stored({ topicId, partition })
-          .flatMap((each) => (baseOffset <= each.offset && each.offset < nextOffset ? { ...each, topicId } : []))
+        model.stored({ topicId, partition }).filter(({ offset }) => baseOffset <= offset && offset < nextOffset)
       )
     )
     for (const { record, topicId, offset, isCommitted } of listed) {

@@ -44,16 +44,16 @@ export const createSourceTopic = ({ source, staging, model, topics, world }: Swa
 }
 
 /**
- * Sends a deletion of the mirror or a file with a wrong source, unless a command of the other kind may still take effect.
+ * Sends a deletion of the mirror or a file with a wrong source, and counts it while it may still take effect. The callers
+ * send no command of the other kind meanwhile.
  * If the file arrived after the deletion, it would create a new mirror, whose source no check can recognize as wrong.
  */
-const sendApart = Effect.fnUntraced(function* <Kind extends "delete" | "apply">(
+const sendCounted = Effect.fnUntraced(function* <Kind extends "delete" | "apply">(
   user: SwarmUser,
   kind: Kind,
   args = {}
 ) {
   const { unanswered } = user.swarm
-  if (unanswered[kind === "delete" ? "apply" : "delete"] > 0) return undefined
   unanswered[kind]++
   const response = yield* sendMirror(user, kind, args, () => unanswered[kind]--)
   if (response !== undefined) unanswered[kind]--
@@ -77,7 +77,7 @@ export const applyFile = Effect.fnUntraced(function* (user: SwarmUser, fields: o
   }
   // The operator confirms the placement of the correct file, but not that of a file which is applied by mistake.
   const allowsUnpin = Object.keys(fields).length === 0
-  const sendFile = "source" in fields ? sendApart : sendMirror
+  const sendFile = "source" in fields ? sendCounted : sendMirror
   return (yield* sendFile(user, "apply", { document, allowsUnpin }))?.applied !== undefined
 })
 
@@ -164,7 +164,8 @@ const endFeed: Action = Effect.fnUntraced(function* (user, topic) {
 })
 
 const deleteMirror: Action = Effect.fnUntraced(function* (user) {
-  if (yield* sendApart(user, "delete")) user.swarm.coverage.observe("delete-mirror")
+  if (user.swarm.unanswered.apply === 0 && (yield* sendCounted(user, "delete")))
+    user.swarm.coverage.observe("delete-mirror")
 })
 
 /** The operator takes these steps if the status or the plan prints them. They are no consent to the loss of a record. */
