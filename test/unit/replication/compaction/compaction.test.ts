@@ -65,7 +65,7 @@ class Partition {
       topics: () => [this.topic],
       topicById: () => this.topic,
       configsOf: ({ name }: { name: string }) => (name.startsWith("promoted/") ? this.promotion : defaults),
-      feeds: { get: () => undefined },
+      feeds: { find: () => undefined },
       rewrites: { open: [] },
       snapshots: this.snapshots
     }
