@@ -105,7 +105,7 @@ const needsOperator = ({ reason }: ObjectStoreError, { location }: TopologyBucke
  * then stay in use, and the new ones are retried. After a switch, the old connections stay open for
  * `limits.putStuckMs`, so that their calls can finish.
  *
- * `opened.scope` owns the open store. Returns at once if the bucket has no secrets in files.
+ * `opened.scope` owns the open store. Starts no task if the bucket has no secrets in files.
  */
 const followSecrets = Effect.fnUntraced(function* (
   bucket: TopologyBucket,

@@ -250,7 +250,8 @@ class Routed implements PendingBatch {
     const { laneAppend } = this
     if (laneAppend === undefined) return this.finish(outcome)
     this.outcome = outcome
-    if (--laneAppend.unresolved > 0) return
+    // After a defect, a lane fails all batches of a segment, including those that it has resolved.
+    if (--laneAppend.unresolved !== 0) return
     laneAppend.listener?.()
     laneAppend.onResolved()
   }

@@ -112,10 +112,8 @@ export class SegmentLane implements Lane {
 const append = (lane: SegmentLane, batches: ReadonlyArray<PendingBatch>): void => {
   const nowMs = monotonicMsOf(lane.services.clock)
   if (isStalled(lane, nowMs) && lane.options.hasNeighbours()) {
-    return refuse(
-      batches,
-      notCommitted(`the buckets of placement ${placementText(lane.options.placement)} are failing`)
-    )
+    const placement = placementText(lane.options.placement)
+    return refuse(batches, notCommitted(`the buckets of placement ${placement} are failing`))
   }
   let joined: PendingBatch | undefined
   for (const pending of batches) {

@@ -163,7 +163,7 @@ const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: Rewri
 
 const outputsFor = ({ log, kind, entropy }: Planning, pieces: ReadonlyArray<RewritePiece>): RewritePlan["outputs"] => {
   const leavesRegion = ({ topicId }: RewritePiece): boolean =>
-    log.state.moves.get(topicId)?.sources.some((set) => isLocalSet(set)) === true
+    log.state.moves.get(topicId)?.sources.some(isLocalSet) === true
   const idOf = kind === "move" && pieces.some(leavesRegion) ? movedOutIdOf : outputIdOf
   return layOut(log.state, pieces).map((some) => ({ segmentId: idOf(entropy.uuid()), pieces: some }))
 }

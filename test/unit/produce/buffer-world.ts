@@ -144,7 +144,7 @@ export const setUp = (options: SetUp) =>
     }
     const committedIds = () => commits.map(({ command }) => command.segmentId)
     const seen = { writes, kept, commits, committedIds }
-    return { ...seen, ...steps, append, place, makeInline, markLost: buffer.markLost, settle, settleNow, written }
+    return { ...seen, ...steps, append, place, makeInline, buffer, settle, settleNow, written }
   })
 
 export const quorumNotReached = ({ segmentId }: Write): QuorumNotReached =>

@@ -9,6 +9,7 @@ import { type CommitPath, QuorumLanePath } from "#core/produce/commit-path.ts"
 import { LaneRouter } from "#core/produce/lanes.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { DECLINED } from "#core/produce/produced-batch.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 import { BATCH, offsetsOf, pending, setUp, TOPIC } from "./buffer-world.ts"
 
 const LOGS = "b".repeat(32)
@@ -149,6 +150,17 @@ it.effect("an agent with one placement lets batches wait for slow buckets", () =
     yield* Effect.all([settle, TestClock.adjust(produceLimits.laneStalledMs)])
     assert.equal(append(pending(1)).value, undefined)
   })
+)
+
+it.effect("a defect in the response to one request does not repeat it, or leave the segment's others waiting", () =>
+  Effect.gen(function* () {
+    const { buffer, send, write, commit } = yield* twoPlacements
+    let calls = 0
+    buffer.append([pending(0)], () => assert.fail(`defect ${++calls}`))
+    const other = yield* send(pending(0))
+    yield* Effect.all([write(0), commit(0)])
+    assert.deepEqual([calls, other.value?.[0].outcome], [1, "indefinite"])
+  }).pipe(Effect.provide(new LogCollector().layer))
 )
 
 const recordingLane = (defersHeld = false) => {

@@ -222,8 +222,8 @@ describe("a producer's batch gets a retriable error", () => {
 
   it.effect("behind a batch that the admission has refused, until that batch is retried", () =>
     Effect.gen(function* () {
-      const { append, markLost } = yield* setUp({})
-      markLost(ofProducer(7, 0))
+      const { append, buffer } = yield* setUp({})
+      buffer.markLost(ofProducer(7, 0))
       assert.instanceOf(append(ofProducer(7, 1)).value![0], CommitLogError)
       assert.isUndefined(append(ofProducer(7, 0)).value)
       assert.isUndefined(append(ofProducer(7, 1)).value, "it joins a segment after the retry")
