@@ -11,6 +11,7 @@ import { openToRead } from "../metadata/metadata.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { hasTopology } from "../../process/topology-source.ts"
+import { WantsJson } from "../shared/output.ts"
 import { drillLimits } from "./limits.ts"
 import { type Target } from "./target.ts"
 import { type TargetPlan, type DrillPlan } from "./plan.ts"
@@ -54,10 +55,11 @@ export const openDeployment = Effect.fnUntraced(function* (
  * The command cannot be interrupted. If the cut command were still running while the restore command ran, the region
  * could stay down.
  */
-const runCommand = (flag: string, command: string, region: string): Effect.Effect<void, CommandFailed> =>
-  Effect.callback<void, CommandFailed>((resume) => {
+const runCommand = Effect.fnUntraced(function* (flag: string, command: string, region: string) {
+  const output = (yield* WantsJson) ? process.stderr.fd : "inherit"
+  yield* Effect.callback<void, CommandFailed>((resume) => {
     const child = spawn("/bin/sh", ["-c", command], {
-      stdio: ["ignore", "inherit", "inherit"],
+      stdio: ["ignore", output, "inherit"],
       env: { ...process.env, MERIDIAN_DRILL_REGION: region },
       timeout: drillLimits.drillCommandMs,
       killSignal: "SIGKILL"
@@ -69,7 +71,8 @@ const runCommand = (flag: string, command: string, region: string): Effect.Effec
         : `failed with ${signal ?? `exit code ${code}`}`
       resume(code === 0 ? Effect.void : failed(`${flag} ${why}`))
     })
-  }).pipe(Effect.uninterruptible)
+  })
+}, Effect.uninterruptible)
 
 /** Asks the operator to do something, and waits for Enter. Exported for tests. */
 export const promptOperator = (

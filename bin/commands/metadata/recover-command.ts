@@ -38,7 +38,7 @@ export const recover = Effect.fnUntraced(function* (
   const secondPrimary = flags.accept ? yield* Effect.mapError(store.verifyPrimary, explainMetadata) : undefined
   if (secondPrimary !== undefined) return yield* failed(secondPrimary)
   const log = yield* openLog(store, "up to a hole")
-  const found = yield* openAll(declared, log, false)
+  const found = yield* openAll(declared, log, !flags.accept)
   for (const { name, problem } of found)
     if (problem !== undefined) yield* report(`bucket ${name} is skipped: ${problem}\n`)
   const buckets = found.flatMap(({ bucket }) => bucket ?? [])

@@ -1,6 +1,6 @@
 /**
- * Goal: whatever stops a drill, a deployment is never left half cut, and only an answer is an answer.
- * Method: real shell commands that write down what they did, and an operator who types into a stream.
+ * Goal: a stopped drill never leaves a region down, and only input after a prompt confirms that prompt.
+ * Method: real shell commands that record what they did, and an operator who types into a stream.
  */
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -12,25 +12,30 @@ import { promptOperator, openDeployment } from "../../../../../bin/commands/dril
 import { drillLimits } from "../../../../../bin/commands/drill/limits.ts"
 import { type DrillPlan } from "../../../../../bin/commands/drill/plan.ts"
 import { Screen } from "../../../../../bin/commands/drill/screen.ts"
+import { WantsJson } from "../../../../../bin/commands/shared/output.ts"
 import { untilEffect } from "../../../../support/until.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
-describe("a command that takes the region away", () => {
-  it.effect("has ended before the region is brought back, also where the drill is stopped meanwhile", () =>
+const deploymentWith = (commands: { readonly cut: string; readonly restore: string }) =>
+  openDeployment(
+    { kind: "deployment", regions: [], config: undefined, commands },
+    { region: "west" } as DrillPlan,
+    new Screen(process.stdout)
+  )
+
+describe("the command that takes a region down", () => {
+  it.effect("writes its output to standard error if standard output is reserved for JSON", () =>
+    Effect.flatMap(deploymentWith({ cut: "[ /dev/fd/1 -ef /dev/fd/2 ]", restore: "true" }), ({ cut }) => cut).pipe(
+      Effect.provideService(WantsJson, true)
+    )
+  )
+
+  it.effect("ends before the region is restored, even if the drill is stopped meanwhile", () =>
     Effect.gen(function* () {
       const directory = temporaryDirectory()
       const [state, gate] = [join(directory, "state"), join(directory, "gate")]
       const cut = `while [ -d ${directory} ] && [ ! -e ${gate} ]; do sleep 0.01; done; echo away >> ${state}`
-      const target = yield* openDeployment(
-        {
-          kind: "deployment",
-          regions: [],
-          config: undefined,
-          commands: { cut, restore: `echo back >> ${state}` }
-        },
-        { region: "west" } as DrillPlan,
-        new Screen(process.stdout)
-      )
+      const target = yield* deploymentWith({ cut, restore: `echo back >> ${state}` })
       const cutting = yield* Effect.forkChild(target.cut, { startImmediately: true })
       const stopping = yield* Effect.forkChild(Fiber.interrupt(cutting), { startImmediately: true })
       yield* TestClock.adjust(1_000)
@@ -45,12 +50,7 @@ describe("a command that takes the region away", () => {
 
 it.effect("keeps the text of commands out of the report, because it may contain secrets", () =>
   Effect.gen(function* () {
-    const commands = { cut: "API_TOKEN=hunter2 true", restore: "API_TOKEN=hunter2 false" }
-    const target = yield* openDeployment(
-      { kind: "deployment", regions: [], config: undefined, commands },
-      { region: "west" } as DrillPlan,
-      new Screen(process.stdout)
-    )
+    const target = yield* deploymentWith({ cut: "API_TOKEN=hunter2 true", restore: "API_TOKEN=hunter2 false" })
     assert.deepStrictEqual(yield* target.cut, ["whatever --cut-command takes down"])
     assert.strictEqual((yield* Effect.flip(target.restore)).message, "--restore-command failed with exit code 1")
   })

@@ -2,7 +2,7 @@
  * Goal: after a database has lost acknowledged rows, one command says so, brings the records back from the buckets, and lets agents
  * go on. Method: the real command on directories and an SQLite file, which a test fills through the adapters and puts back.
  */
-import { copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
+import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { DatabaseSync } from "node:sqlite"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
@@ -88,9 +88,12 @@ const clusterOf = async (onTestFinished, wasLost, settings = "") => {
 const noted = (store) => noteLoss(store, 0, { found: 0, accepted: 0 })
 
 describe("meridian metadata recover", () => {
-  it("says what is lost and changes nothing, until it is accepted", async ({ onTestFinished }) => {
-    const { recover, state } = await clusterOf(onTestFinished, noted)
+  it("reports what is lost and changes nothing without --accept", async ({ onTestFinished }) => {
+    const { recover, state, directory } = await clusterOf(onTestFinished, noted)
+    const temporaries = join(directory, "b1", ".tmp")
+    rmSync(temporaries, { recursive: true })
     const told = await recover()
+    assert.isFalse(existsSync(temporaries))
     assert.strictEqual(told.exitCode, 1)
     assert.match(told.stdout, /ends at row 3, but agents have seen later rows/)
     assert.match(told.stdout, /the buckets hold 3 segments \(\d+ bytes\) that the log does not know/)
