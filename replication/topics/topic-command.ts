@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { bucketSetOfTopic, isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { sizeOfTopic } from "../garbage-collection/storage-report.ts"
@@ -15,12 +16,10 @@ export const topicHandlers = Effect.gen(function* () {
   return implement(TopicCommand, {
     describe: Effect.fnUntraced(function* ({ name }) {
       yield* Effect.mapError(log.barrier, unavailable)
-      const state = stateIn(yield* status.cluster, name)
+      const cluster = yield* status.cluster
+      const names = log.state.topics().flatMap((each) => (isInternalTopic(each.name) ? [] : each.name))
       const topic = log.state.topicByName(name)
-      if (topic === undefined) {
-        const names = log.state.topics().map((each) => each.name)
-        return yield* invalid(`there is no topic ${showValue(name)}${didYouMean(name, names)}`)
-      }
+      if (topic === undefined) return yield* invalid(`there is no topic ${showValue(name)}${didYouMean(name, names)}`)
       const { topicId, configs } = topic
       return {
         name,
@@ -30,7 +29,7 @@ export const topicHandlers = Effect.gen(function* () {
         placement: placementText(placementOf(configs)),
         bucketSet: bucketSetOfTopic(configs),
         isInline: isInline(configs),
-        state,
+        state: stateIn(cluster, name, names),
         move: movesOf(log.state).find((move) => move.topicId === topicId) ?? null
       }
     })
@@ -39,10 +38,15 @@ export const topicHandlers = Effect.gen(function* () {
 
 /**
  * The status lists the topics that have a problem first, so the topics that it omits after an available one are
- * available too. It is cached, and may not have a topic that has just been created.
+ * available too. That holds only while the cached status counts all current `names`, which exclude internal topics.
  */
-const stateIn = ({ topics: { total, shown } }: ClusterStatus, name: string): string | null => {
+const stateIn = (
+  { topics: { total, shown } }: ClusterStatus,
+  name: string,
+  names: ReadonlyArray<string>
+): string | null => {
   const listed = shown.find((topic) => topic.name === name)
   if (listed !== undefined) return listed.state ?? null
-  return shown.length < total && shown.at(-1)?.state === "available" ? "available" : null
+  const isCounted = total === names.length && names.includes(name)
+  return isCounted && shown.length < total && shown.at(-1)?.state === "available" ? "available" : null
 }

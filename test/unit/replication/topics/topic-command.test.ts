@@ -1,0 +1,29 @@
+/**
+ * Goal: `meridian topic describe` never reports a topic as available if the status does not cover it.
+ * Method: the command's handler on a log in memory, with a cached status that lists one of two topics.
+ */
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { AgentStatus } from "#replication/status/agent-status.ts"
+import { topicHandlers } from "#replication/topics/topic-command.ts"
+import { runCommand } from "../../../support/cluster-commands.ts"
+import { createTopicOf } from "../../log/log-builders.ts"
+import { agentOf, inTime, makeWorld, setClock } from "../../log/log-harness.ts"
+
+it.effect("the state of an unlisted topic is unknown if the topic is internal, or newer than the status", () =>
+  Effect.gen(function* () {
+    yield* setClock
+    const { log } = yield* inTime(agentOf(yield* makeWorld))
+    const cluster = Effect.succeed({ topics: { total: 2, shown: [{ name: "listed", state: "available" }] } })
+    const handlers = yield* topicHandlers.pipe(
+      Effect.provideService(CommitLog, log),
+      Effect.provideService(AgentStatus, { cluster } as never)
+    )
+    const states = { listed: "available", __consumer_offsets: null, unlisted: "available", newer: null }
+    for (const [index, [name, state]] of Object.entries(states).entries()) {
+      yield* inTime(log.submit(createTopicOf(name, index + 1)))
+      assert.include(yield* inTime(runCommand(handlers, "topic", { action: "describe", name })), { name, state })
+    }
+  })
+)
