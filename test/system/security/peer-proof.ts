@@ -80,7 +80,7 @@ export const peerProof: SystemTest = {
     write("other", oldSecret)
     await statusSays(/given by all agents; safe to require/)
     for (const agent of [first, second]) agent.edit(securityOf("require"))
-    await statusSays(/healthy\n.*\n.*between agents: required/)
+    await statusSays(/: healthy\n.*between agents: required/s)
     await requireStrangersRefused(cluster)
 
     for (const file of ["secret", "other"]) write(file, `${oldSecret}\n${newSecret}\n`)
@@ -91,7 +91,7 @@ export const peerProof: SystemTest = {
     await allLog("certificate.reloaded")
     write("other", newSecret)
     await third.restart({ version: "present", end: "killed", security: securityOf("require", "other") })
-    await statusSays(/healthy\n.*\n.*between agents: required/)
+    await statusSays(/: healthy\n.*between agents: required/s)
 
     await requireTokenNeeded(context, first)
     await decide(context, cluster, streams, [...cluster.bootstrap.keys()])
