@@ -160,10 +160,8 @@ export const assembleStatus = Effect.fnUntraced(function* (
     const collected = collect(source)
     return Effect.isEffect(collected) ? collected : Effect.succeed(collected)
   })
-  const overview = withProblems(
-    source.overview,
-    sections.flatMap(({ problems = [] }) => problems)
-  )
+  const added = sections.flatMap(({ problems = [] }) => problems)
+  const overview = withProblems(source.overview, added)
   return Object.assign({}, overview, ...sections, { problems: overview.problems })
 })
 

@@ -107,11 +107,8 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
   }
   // One usable server is enough, because the others may be standbys.
   const isUsable = servers.some(({ problem }) => problem === undefined)
-  const reported = yield* report(
-    { isUsable, weakness, servers },
-    () => "",
-    weakness && `the metadata database: ${weakness}`
-  )
+  const warning = weakness && `the metadata database: ${weakness}`
+  const reported = yield* report({ isUsable, weakness, servers }, () => "", warning)
   if (isUsable) return reported
   return yield* invalid(servers.map(({ problem }) => `the metadata database: ${problem}`).join("; "))
 })

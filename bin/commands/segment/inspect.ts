@@ -13,9 +13,6 @@ export const run = Effect.fnUntraced(function* (options: { readonly file: string
   })
   const inspected = inspectSegment(bytes, { records: options.records })
   const { length } = inspected.problems
-  return yield* report(
-    inspected,
-    formatReport,
-    length > 0 ? `${options.file}: ${length} of its checks failed` : undefined
-  )
+  const problem = length > 0 ? `${options.file}: ${length} of its checks failed` : undefined
+  return yield* report(inspected, formatReport, problem)
 })

@@ -42,17 +42,12 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
     paragraphs.push([...before, ...blocks.flatMap((block) => linesOf(block, paint))])
     followsNotes = hasOnlyNotes
   }
+  const losses = ifRegionLost.map((loss) => [loss.region, lossCell(loss)] as const)
   paragraphs.push(
     problems.length === 0
       ? ["no problems"]
       : ["problems:", ...problems.flatMap((each) => problemLines(each, time, paint))],
-    linesOf(
-      facts(
-        "if one more region fails",
-        ifRegionLost.map((loss) => [loss.region, lossCell(loss)])
-      ),
-      paint
-    )
+    linesOf(facts("if one more region fails", losses), paint)
   )
   return paragraphs.map((lines) => `${lines.join("\n")}\n`).join("\n")
 }

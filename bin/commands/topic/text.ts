@@ -27,11 +27,9 @@ const locationRows = ({ bucketSet, move }: TopicDescription): ReadonlyArray<Line
   const { phase, fromSets, startedAtMs, remainingBytes, totalBytes } = move
   const from = fromSets.join(", ")
   if (phase === "cleaning") return [inPlace, ["old copies", `in ${from}, until garbage collection deletes them`]]
+  const copied = `${bytesText(totalBytes - remainingBytes)} of ${bytesText(totalBytes)} copied`
   return [
     ["records", `${bytesText(remainingBytes)} only in the bucket set ${from}, and the rest in ${bucketSet}`],
-    [
-      "move",
-      `${bytesText(totalBytes - remainingBytes)} of ${bytesText(totalBytes)} copied since ${isoSeconds(startedAtMs)}`
-    ]
+    ["move", `${copied} since ${isoSeconds(startedAtMs)}`]
   ]
 }

@@ -54,12 +54,8 @@ export const create = Effect.fnUntraced(function* (flags: CreateFlags) {
 })
 
 /** Returns the configs that the flags set. */
-const configsOf = ({
-  placement,
-  region,
-  inline,
-  topicConfigs
-}: CreateFlags): OrProblem<ReadonlyMap<string, string>> => {
+const configsOf = (flags: CreateFlags): OrProblem<ReadonlyMap<string, string>> => {
+  const { placement, region, inline, topicConfigs } = flags
   if (region !== undefined && ![undefined, "local", `local:${region}`].includes(placement))
     return `--region pins the topic, so it excludes --placement ${placement}: give only one of them`
   const chosen = region === undefined ? placement?.trim() : `local:${region}`

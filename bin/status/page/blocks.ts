@@ -12,17 +12,14 @@ import { type Child, type Markup, tag } from "./markup.ts"
 import { pageOf, ROWS_PER_PAGE } from "./paging.ts"
 
 /** The place where blocks are shown: a panel, or the details of a row. It outlives the updates of the status. */
-export class Place {
+interface Place {
   readonly title: string
   readonly redraw: () => void
   /** What the user has chosen in each table, by the head of its first column. */
-  readonly choices = new Map<string, Choices>()
-
-  constructor(title: string, redraw: () => void) {
-    this.title = title
-    this.redraw = redraw
-  }
+  readonly choices: Map<string, Choices>
 }
+
+export const makePlace = (title: string, redraw: () => void): Place => ({ title, redraw, choices: new Map() })
 
 interface Choices {
   readonly search: string
@@ -101,7 +98,7 @@ const renderTable = (table: Table, place: Place): Markup => {
   const body = page.rows.flatMap((row) => {
     const selected = choices.selected?.title === row.name ? choices.selected : undefined
     return renderRow(table, row, selected, () =>
-      choose({ selected: selected ? undefined : new Place(row.name, place.redraw) })
+      choose({ selected: selected ? undefined : makePlace(row.name, place.redraw) })
     )
   })
   const turns =

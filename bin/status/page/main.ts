@@ -5,7 +5,7 @@
  */
 import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
 import { type Block, blocksFor } from "#replication/status/view.ts"
-import { Place, renderBlocks } from "./blocks.ts"
+import { makePlace, renderBlocks } from "./blocks.ts"
 import { byId, patch } from "./dom.ts"
 import { renderFigure } from "./figures.ts"
 import { type Headline, headlineOf } from "./headline.ts"
@@ -37,7 +37,7 @@ const changePreview = (changes: Preview): void => {
   redraw()
 }
 
-const places = SECTIONS.map(({ title }) => new Place(title, redraw))
+const places = SECTIONS.map(({ title }) => makePlace(title, redraw))
 
 const renderPanel = (blocks: ReadonlyArray<Block>, index: number): Child => {
   const { title, isWide } = SECTIONS[index]!
@@ -77,13 +77,8 @@ const show = (status: ClusterStatus): void => {
   document.documentElement.className = "current"
   setText("cluster", status.cluster)
   showHeadline(headlineOf(status))
-  patch(
-    byId("figures"),
-    shown.views
-      .flat()
-      .filter((block) => block.kind === "figure")
-      .map(renderFigure)
-  )
+  const figures = shown.views.flat().filter((block) => block.kind === "figure")
+  patch(byId("figures"), figures.map(renderFigure))
   patch(byId("problems"), renderProblems(status))
   setText("problems-count", String(status.problems.length || ""))
   const { advice = "", command = "" } = suggestionOf(status) ?? {}

@@ -31,56 +31,42 @@ export const section = defineSection(
     const { buckets } = yield* QuorumStatus
     const database = yield* LogCheck
     const clock = yield* Clock.Clock
-    return makeCollector(
-      () => clock.currentTimeMillisUnsafe(),
-      [
-        watch("agent", allMembers, ({ session, name }) => [session, name], {
-          added: ["info", (agents) => `${agents} joined the cluster`],
-          removed: ["warning", (agents) => `${agents} left the cluster`]
-        }),
-        watch(
-          "sequencer",
-          () => (state.holder ? [state.holder.name] : []),
-          (name) => [state.epoch, name],
-          {
-            added: ["info", (sequencer) => `${sequencer} took over the log`]
-          }
-        ),
-        watch("region", () => [...drainedRegions(state)], named, {
-          added: ["info", (regions, was) => `${regions} ${was} drained`],
-          removed: ["info", (regions) => `${regions} returned to service`]
-        }),
-        watch("bucket", () => buckets().flatMap(({ name, writes }) => (writes === "healthy" ? [] : name)), named, {
-          added: ["warning", (failed) => `${failed} stopped accepting writes from ${self.name}`],
-          removed: ["info", (failed) => `${failed} accepted writes from ${self.name} again`]
-        }),
-        watch("database", () => (database.silentMs() < statusLimits.readinessStaleMs ? [] : ["silent"]), named, {
-          added: ["warning", () => `the metadata database stopped responding to ${self.name}`],
-          removed: ["info", () => `the metadata database responded to ${self.name} again`]
-        }),
-        watch(
-          "topic",
-          () => state.topics(),
-          ({ topicId, name }) => (isInternalTopic(name) ? undefined : [topicId, name]),
-          {
-            added: ["info", (topics, was) => `${topics} ${was} created`],
-            removed: ["info", (topics, was) => `${topics} ${was} deleted`]
-          }
-        ),
-        watch(
-          "snapshot",
-          () => state.snapshots.taken,
-          ({ snapshotId, name }) => [snapshotId, name],
-          {
-            added: ["info", (snapshots, was) => `${snapshots} ${was} taken`],
-            removed: ["info", (snapshots, was) => `${snapshots} ${was} removed`]
-          }
-        ),
-        watch("format", () => [`level ${state.formatLevel}`], named, {
-          added: ["info", (level) => `the log reached ${level}`]
-        })
-      ]
-    )
+    const sequencers = () => (state.holder ? [state.holder.name] : [])
+    const snapshots = () => state.snapshots.taken
+    const topics = () => state.topics()
+    const watches = [
+      watch("agent", allMembers, ({ session, name }) => [session, name], {
+        added: ["info", (agents) => `${agents} joined the cluster`],
+        removed: ["warning", (agents) => `${agents} left the cluster`]
+      }),
+      watch("sequencer", sequencers, (name) => [state.epoch, name], {
+        added: ["info", (sequencer) => `${sequencer} took over the log`]
+      }),
+      watch("region", () => [...drainedRegions(state)], named, {
+        added: ["info", (regions, was) => `${regions} ${was} drained`],
+        removed: ["info", (regions) => `${regions} returned to service`]
+      }),
+      watch("bucket", () => buckets().flatMap(({ name, writes }) => (writes === "healthy" ? [] : name)), named, {
+        added: ["warning", (failed) => `${failed} stopped accepting writes from ${self.name}`],
+        removed: ["info", (failed) => `${failed} accepted writes from ${self.name} again`]
+      }),
+      watch("database", () => (database.silentMs() < statusLimits.readinessStaleMs ? [] : ["silent"]), named, {
+        added: ["warning", () => `the metadata database stopped responding to ${self.name}`],
+        removed: ["info", () => `the metadata database responded to ${self.name} again`]
+      }),
+      watch("topic", topics, ({ topicId, name }) => (isInternalTopic(name) ? undefined : [topicId, name]), {
+        added: ["info", (subject, was) => `${subject} ${was} created`],
+        removed: ["info", (subject, was) => `${subject} ${was} deleted`]
+      }),
+      watch("snapshot", snapshots, ({ snapshotId, name }) => [snapshotId, name], {
+        added: ["info", (subject, was) => `${subject} ${was} taken`],
+        removed: ["info", (subject, was) => `${subject} ${was} removed`]
+      }),
+      watch("format", () => [`level ${state.formatLevel}`], named, {
+        added: ["info", (level) => `the log reached ${level}`]
+      })
+    ]
+    return makeCollector(() => clock.currentTimeMillisUnsafe(), watches)
   })
 )
 

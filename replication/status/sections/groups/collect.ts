@@ -33,10 +33,8 @@ export const makeCollector = (pages: Pages): Collector<GroupsFields> => ({
     const known = new Map(coordinated?.map((group) => [truncate(group.name), group]))
     const all = yield* rankGroups(log.state)
     const listed = yield* withPartitions(log.state, all.slice(0, statusLimits.statusListedMax))
-    const pagedTimes = yield* readCommitTimes(
-      pages,
-      listed.flatMap(({ backlog }) => backlog?.paged ?? [])
-    )
+    const pagedRecords = listed.flatMap(({ backlog }) => backlog?.paged ?? [])
+    const pagedTimes = yield* readCommitTimes(pages, pagedRecords)
     const shown = listed.map(({ name, lag, backlog }): GroupStatus => {
       const { state = null, members = null } = known.get(name) ?? {}
       if (backlog === undefined) return { name, state, members, lag }

@@ -20,13 +20,8 @@ export const collect = ({ reports, members, overview }: StatusSource): Collected
       .filter(({ name: agent }) => scope === "agent" || agent === overview.sequencer.agent)
       .flatMap(({ name: agent, report: { limits } }) => (name in limits ? { agent, usage: limits[name]! } : []))
       .toSorted((left, right) => right.usage - left.usage)
-    return {
-      name,
-      title,
-      usage: highest?.usage ?? null,
-      agent: scope === "agent" ? (highest?.agent ?? null) : null,
-      fix
-    }
+    const { usage = null, agent = null } = highest ?? {}
+    return { name, title, usage, agent: scope === "agent" ? agent : null, fix }
   }
   const all = LIMIT_NAMES.filter((name) => name !== "database_connections" || overview.database.kind === "postgres")
     .map(limitOf)

@@ -95,10 +95,6 @@ const detailsOf = (row: Row): ReadonlyArray<Block> => {
     ["next step", STEP_WORDS[step].advice],
     ["command", command && { text: command, tone: "command" as const }]
   ] as const
-  return [
-    facts(
-      undefined,
-      entries.flatMap(([term, value]) => (value ? [[term, value] as const] : []))
-    )
-  ]
+  const known = entries.flatMap(([term, value]) => (value ? [[term, value] as const] : []))
+  return [facts(undefined, known)]
 }

@@ -42,11 +42,8 @@ export const section = defineSection(
   })
 )
 
-export const collect = ({
-  log: { state, databaseMs },
-  reports,
-  nowMs
-}: StatusSource): Collected<TransactionsFields> => {
+export const collect = ({ log, reports, nowMs }: StatusSource): Collected<TransactionsFields> => {
+  const { state, databaseMs } = log
   // The log records times by the database's clock.
   const ageOf = (atMs = Infinity): number => Math.max(0, databaseMs() - atMs)
   const producers = state.transactions.openValues()
