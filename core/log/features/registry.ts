@@ -44,7 +44,7 @@ export const collectKinds = <Name extends string, Kind>(part: "commands" | "effe
 export const uniqueMap = <Key, Value>(what: string, pairs: ReadonlyArray<readonly [Key, Value]>): Map<Key, Value> => {
   const map = new Map<Key, Value>()
   for (const [key, value] of pairs) {
-    assert(!map.has(key), `two log features declare the same ${what}: ${key}`)
+    assert(!map.has(key), `two log features declare the same ${what}: ${String(key)}`)
     map.set(key, value)
   }
   return map

@@ -21,7 +21,7 @@ import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import * as faultyMetadata from "../../fakes/faulty-metadata-store.ts"
 import { REGIONS, settingsOf, startAgent, startCluster, type TestAgent } from "../cluster.ts"
-import { KafkaClient } from "../kafka-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
 import { connected } from "../connected-clients.ts"
 
 const SETTINGS = { "membership.ttl.ms": 1_000 }

@@ -15,7 +15,7 @@ import { regionLimits } from "#regions/limits.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { settingsOf, startCluster, startStoppable } from "../cluster.ts"
-import { KafkaClient } from "../kafka-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
 import { connected } from "../connected-clients.ts"
 
 const SETTINGS = { "membership.ttl.ms": 1_000 }

@@ -19,7 +19,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { until } from "../../support/until.ts"
 import { startCluster } from "../cluster.ts"
-import { KafkaClient } from "../kafka-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
 import { connected } from "../connected-clients.ts"
 
 const PARTITIONS = 4

@@ -16,7 +16,7 @@ import { RecordCursor } from "#core/records/record-cursor.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { startCluster, type TestCluster } from "../cluster.ts"
-import { type FetchOptions, KafkaClient } from "../kafka-client.ts"
+import { type FetchOptions, type KafkaClient } from "../kafka-client.ts"
 import { connected } from "../connected-clients.ts"
 
 const batchOf = (values: ReadonlyArray<string>, more: Partial<Parameters<typeof buildBatch>[0]> = {}) =>

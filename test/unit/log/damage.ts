@@ -16,7 +16,7 @@ const flipped = (bytes: Uint8Array, at: number, mask: number): Uint8Array =>
 /** `subject` is the name of the format in error messages. */
 export const itRefusesDamage = (subject: string, bytes: Uint8Array, decode: (bytes: Uint8Array) => unknown): void => {
   const assertRefused = (damaged: Uint8Array, message = new RegExp(`^${subject}: `)): void =>
-    void assert.throws(() => decode(damaged), EntryError, message)
+    assert.throws(() => decode(damaged), EntryError, message)
 
   it("truncation and trailing bytes are detected, even under a valid checksum", () => {
     for (let length = 0; length < bytes.length; length += 1) {

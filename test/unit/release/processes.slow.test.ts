@@ -30,7 +30,11 @@ it("the reporter prints every kind of skip, but not the tests that were not sele
     it("other", () => {})`
   )
   const vitest = [process.execPath, join(root, "node_modules/vitest/vitest.mjs"), "run", "--globals"]
-  const flags = [`--root=${directory}`, `--reporter=${root}/test/runner/quiet-reporter.ts`, "--testNamePattern=selected"]
+  const flags = [
+    `--root=${directory}`,
+    `--reporter=${root}/test/runner/quiet-reporter.ts`,
+    "--testNamePattern=selected"
+  ]
   const { exit, output } = await execute([...vitest, ...flags], join(directory, "vitest.log"), DEADLINE_MS)
   assert.equal(exit, 0, output)
   assert.deepEqual(

@@ -146,8 +146,14 @@ const openContents = record({
 const RESTORED = -1
 
 const openField: Field<OpenTransaction> = {
-  write: (writer, open, topicIds) =>
-    openContents.write(writer, { ...open, partitions: open.partitions(), groups: open.groups() }, topicIds),
+  write: (writer, open, topicIds) => {
+    const { startedAtMs, startedSeq } = open
+    openContents.write(
+      writer,
+      { startedAtMs, startedSeq, partitions: open.partitions(), groups: open.groups() },
+      topicIds
+    )
+  },
   read: (reader, topicIds) => {
     const { startedAtMs, startedSeq, partitions, groups } = openContents.read(reader, topicIds)
     const open = new OpenTransaction({ seq: startedSeq, atMs: startedAtMs }, RESTORED)

@@ -1,6 +1,6 @@
 /** Opens the S3 adapter on the in-process S3 fake, and has the error assertions that the adapter's unit tests share. */
 import { assert } from "@effect/vitest"
-import { Effect, type Scope } from "effect"
+import { type Effect, type Scope } from "effect"
 import * as s3 from "#backends/object/s3/store.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type S3Fake, type S3FakeOptions, startS3Fake } from "../../../peers/object-stores/s3-fake.ts"

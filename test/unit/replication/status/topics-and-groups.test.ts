@@ -30,7 +30,7 @@ type Commit = readonly [topic: string, partition: number, offset: number]
 
 const statusWith = (
   commits: Record<string, ReadonlyArray<Commit>>,
-  { topics = [topicOf("orders", 300)], answers = {}, load = undefined } = {}
+  { topics = [topicOf("orders", 300)], answers = {}, load } = {}
 ) => {
   const find = (name: string) => topics.find((topic) => topic.name === name)
   const groups = Object.entries(commits).map(([groupId, own]) => ({
