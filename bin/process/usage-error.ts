@@ -1,8 +1,11 @@
 /** Describes mistakes in the command line, each in one line [pure]. */
 import { type CliError } from "effect/cli"
 
-export const mistakesText = (errors: ReadonlyArray<CliError.NonShowHelpErrors>): string =>
-  errors.map(mistakeText).join("; ")
+/** An unknown command is reported alone, because the parser then takes even valid flags for unknown ones. */
+export const mistakesText = (errors: ReadonlyArray<CliError.NonShowHelpErrors>): string => {
+  const unknownCommand = errors.find(({ _tag }) => _tag === "UnknownSubcommand")
+  return unknownCommand === undefined ? errors.map(mistakeText).join("; ") : mistakeText(unknownCommand)
+}
 
 const mistakeText = (error: CliError.NonShowHelpErrors): string => {
   if (error._tag === "UnrecognizedOption") return unknownText("flag", error.option, error.suggestions)

@@ -100,7 +100,7 @@ export const config = topologyFile("Topology file, the same for all agents (defa
 export const bootstrapServerGiven = text("bootstrap-server").pipe(
   Flag.withMetavar("LIST"),
   Flag.withDescription(
-    `Comma-separated Kafka addresses of agents; the first one that responds is used (default: ${PLAYGROUND_SERVERS})`
+    `Comma-separated Kafka addresses of agents; the first one that responds is used (default: ${PLAYGROUND_SERVERS.replaceAll(",", ", ")})`
   )
 )
 

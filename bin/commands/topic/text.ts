@@ -11,7 +11,7 @@ export const descriptionText = (topic: TopicDescription, configs: ReadonlyArray<
     ["size", bytesText(topic.bytes)],
     ["placement", topic.placement],
     ["inline writes", topic.isInline ? "on" : "off"],
-    ["state", topic.state ?? "not known yet: see `meridian status`"],
+    ["state", topic.state === "available" ? topic.state : `${topic.state ?? "not known yet"}: see \`meridian status\``],
     ...locationRows(topic)
   ]
   const rows = configs.map(({ name, value, from }) => [name, value ?? "", from])

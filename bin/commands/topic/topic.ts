@@ -27,6 +27,10 @@ interface CreateFlags extends ClusterFlags {
 
 const CLUSTER_DEFAULT = -1
 
+/** An earlier attempt may have created the topic, even if the last attempt reached no agent. */
+const RETRY_FIX =
+  "Check the agents and --bootstrap-server with `meridian status`, then run the command again, which is safe even if it has taken effect"
+
 /** The command succeeds for an existing topic that has everything that the flags ask for. */
 export const create = Effect.fnUntraced(function* (flags: CreateFlags) {
   const { name, partitions = CLUSTER_DEFAULT } = flags
@@ -68,6 +72,9 @@ const configsOf = (flags: CreateFlags): OrProblem<ReadonlyMap<string, string>> =
     const [, config, value = ""] = /^([^=]+)=(.*)$/s.exec(written) ?? []
     if (config === undefined) return `--topic-config ${written}: write NAME=VALUE, such as retention.ms=86400000`
     if (configs.has(config)) return `--topic-config ${written}: another flag also sets ${config}: remove one of them`
+    // Flags take durations with a unit, but Kafka's configs do not.
+    if (config.endsWith(".ms") && /\d\s*[a-z]+$/i.test(value))
+      return `--topic-config ${written}: write milliseconds without a unit, such as 86400000 for one day`
     configs.set(config, value.trim())
   }
   return configs
@@ -87,9 +94,10 @@ export const describe = Effect.fnUntraced(function* (
 const withAdmin = Effect.fnUntraced(
   function* <A>(flags: ClusterFlags, use: (cluster: Cluster) => Effect.Effect<A, ClusterError>) {
     const { addresses: bootstrap, security } = yield* readClusterTarget(flags)
-    return yield* Effect.mapError(use(yield* makeCluster({ bootstrap, security, clientId: "meridian" })), (error) =>
-      (error.reason === "Refused" ? invalid : failed)(`${error.operation}: ${failureText(error)}`)
-    )
+    return yield* Effect.mapError(use(yield* makeCluster({ bootstrap, security, clientId: "meridian" })), (error) => {
+      const text = `${error.operation}: ${failureText(error)}`
+      return error.reason === "Refused" ? invalid(text) : failed(`${text}. ${RETRY_FIX}`)
+    })
   },
   Effect.provide(TcpConnector.layer),
   quietly

@@ -8,6 +8,7 @@ import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { create as createByCommand } from "../../../bin/commands/topic/topic.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { freePort } from "../../support/free-ports.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
@@ -95,6 +96,9 @@ it.effect("meridian topic create succeeds only if the topic has the requested pl
     assert.include(yield* refusalOf({ placement: "local" }), "--placement: must be")
     assert.include(yield* refusalOf({ placement: "async", region: "eu-west-1" }), "give only one of them")
     assert.include(yield* refusalOf({ topicConfigs: ["retention.ms"] }), "write NAME=VALUE")
+    assert.include(yield* refusalOf({ topicConfigs: ["retention.ms=7d"] }), "write milliseconds without a unit")
+    const stopped = `127.0.0.1:${yield* Effect.promise(() => freePort())}`
+    assert.match(yield* refusalOf({ bootstrapServer: stopped }), /refused\. Check .*--bootstrap-server.* again/)
     assert.include(yield* refusalOf({ region: "eu-west-2" }), "eu-west-1")
     yield* run({ region: "eu-west-1", topicConfigs: ["retention.ms=5000"] })
     yield* run({ placement: "local:eu-west-1" })

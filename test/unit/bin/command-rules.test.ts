@@ -34,12 +34,12 @@ it("lists every top-level command in a group", () => {
 })
 
 describe.each(commandsBelow("meridian", meridian))("%s", (path, command) => {
-  it.effect("has a help with an example, which fits into 80 columns and loses no word", () =>
+  it.effect("has a help with an example, which fits into 60 columns and loses no word", () =>
     Effect.gen(function* () {
       const help = yield* parse(command, ["--help"])
-      const text = helpText(help, 80)
+      const text = helpText(help, 60)
       assert.include(text, `EXAMPLES\n  ${path}`)
-      for (const line of text.split("\n")) assert.isAtMost(line.length, 80, line)
+      for (const line of text.split("\n")) assert.isAtMost(line.length, 60, line)
       for (const { description } of help.flags)
         assert.include(text.replace(/\s+/g, " "), Option.getOrThrow(description))
     })

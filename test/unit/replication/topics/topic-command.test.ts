@@ -7,6 +7,7 @@ import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
 import { topicHandlers } from "#replication/topics/topic-command.ts"
+import { descriptionText } from "../../../../bin/commands/topic/text.ts"
 import { runCommand } from "../../../support/cluster-commands.ts"
 import { createTopicOf } from "../../log/log-builders.ts"
 import { agentOf, inTime, makeWorld, setClock } from "../../log/log-harness.ts"
@@ -27,3 +28,8 @@ it.effect("the state of an unlisted topic is unknown if the topic is internal, o
     }
   })
 )
+
+it("the description of an unavailable topic refers to the status for the reason", () => {
+  const topic = { name: "t", topicId: "1", placement: "local:far", bytes: 0, state: "unavailable", move: null }
+  assert.include(descriptionText(topic as never, []), "unavailable: see `meridian status`")
+})
