@@ -8,7 +8,7 @@
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { Cause, Effect, Exit, Option } from "effect"
 import { CliConfig, CliError, CliOutput, Command, GlobalFlag } from "effect/cli"
-import { meridian } from "./commands/all-commands.ts"
+import { meridian } from "./commands/root-command.ts"
 import { settingsHelp } from "./commands/config/flags.ts"
 import { running } from "./commands/shared/command.ts"
 import { helpText, helpWidthOf } from "./commands/shared/help.ts"

@@ -1,5 +1,5 @@
 /**
- * The table of cluster commands, which the `meridian` program sends to any agent (core/agent/cluster-commands.ts).
+ * Serves the cluster commands of all-handlers.ts, which the `meridian` program sends to any agent.
  *
  * The listeners open before the services that these commands need have started, and close after those services have
  * stopped. So the listeners do not call the handlers directly, but through a switch (the "gate") that is open only
@@ -7,16 +7,11 @@
  * report to other agents.
  */
 import { Context, Effect, Layer } from "effect"
-import { type Handler, implement } from "#core/agent/cluster-commands.ts"
+import { type Handler } from "#core/agent/cluster-commands.ts"
 import { encodeReport } from "#regions/status/agent-report.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
-import { StatusCommand } from "#replication/status/status-request.ts"
-import { regionHandlers } from "#replication/buckets/region-command.ts"
-import { storageHandlers } from "#replication/garbage-collection/storage-command.ts"
-import { mirrorHandlers } from "#replication/mirror/commands.ts"
-import { snapshotHandlers } from "#replication/snapshots/snapshot-command.ts"
-import { topicHandlers } from "#replication/topics/topic-command.ts"
+import * as all from "./all-handlers.ts"
 
 export class ControlPlane extends Context.Service<
   ControlPlane,
@@ -27,18 +22,8 @@ export class ControlPlane extends Context.Service<
   }
 >()("meridian/bin/agent/ControlPlane") {}
 
-type CommandParts = Parameters<typeof regionHandlers>[0] & Parameters<typeof storageHandlers>[0]
-
-/** To add a cluster command, add its handlers to this list. */
-const makeHandlers = (parts: CommandParts) =>
-  Effect.all([
-    mirrorHandlers,
-    regionHandlers(parts),
-    snapshotHandlers,
-    storageHandlers(parts),
-    topicHandlers,
-    AgentStatus.useSync((status) => implement(StatusCommand, { show: () => status.cluster }))
-  ])
+/** What the handlers need besides the agent's services. */
+type CommandParts = Parameters<typeof all.regionHandlers>[0] & Parameters<typeof all.storageHandlers>[0]
 
 /**
  * Creates the gate between the listeners and the command handlers. The listeners use `handlers` and `report`. The gate
@@ -48,7 +33,8 @@ export const makeControlPlaneGate = (parts: CommandParts) => {
   let running: { readonly handlers: ReadonlyArray<Handler>; readonly status: AgentStatus["Service"] } | undefined
   const open = Effect.gen(function* () {
     const status = yield* AgentStatus
-    const handlers = (yield* makeHandlers(parts)).flat()
+    const starts = Object.values(all).map((each) => (typeof each === "function" ? each(parts) : each))
+    const handlers = (yield* Effect.all(starts)).flat()
     yield* Effect.acquireRelease(
       Effect.sync(() => (running = { handlers, status })),
       () => Effect.sync(() => (running = undefined))

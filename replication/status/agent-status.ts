@@ -1,5 +1,6 @@
 /** The status of a running agent: whether it is ready, what is degraded, its report for other agents, and the status of the cluster. */
 import { Context, Effect, Layer } from "effect"
+import { implement } from "#core/agent/cluster-commands.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -18,6 +19,7 @@ import { IndexPages } from "#core/fetch/index-pages.ts"
 import { type ClusterStatus, SECTIONS } from "./cluster-status.ts"
 import { type Collector } from "./collector.ts"
 import { makeStatusBoard } from "./status-board.ts"
+import { StatusCommand } from "./status-request.ts"
 import { makeOwnReport } from "./own-report.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { watchInlineOnly } from "./inline-only.ts"
@@ -35,6 +37,8 @@ export class AgentStatus extends Context.Service<
     readonly clusterOverHttp: Effect.Effect<ClusterStatus>
   }
 >()("meridian/replication/status/AgentStatus") {}
+
+export const statusHandlers = AgentStatus.useSync((status) => implement(StatusCommand, { show: () => status.cluster }))
 
 /** The objects that manage a change of the topology file. They outlive the restart that the change causes. */
 export interface TopologyChanges {

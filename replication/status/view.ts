@@ -14,6 +14,8 @@ import { type Overview, type Shortened, type Traffic } from "#regions/status/ove
 export interface SectionView<Fields = unknown> {
   /** The heading of the section's panel on the page. */
   readonly title: string
+  /** The terminal and the page show the sections in the order of their positions. */
+  readonly position: number
   /** Whether the panel needs the whole width of the page. */
   readonly isWide?: boolean
   /** A section without blocks is not shown. */

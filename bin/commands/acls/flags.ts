@@ -1,5 +1,5 @@
 /** The flags and help of `meridian acls`. */
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import { clusterFlags, optional, text } from "../shared/common-flags.ts"
 
 const denials = command("denials", {
@@ -13,4 +13,4 @@ const denials = command("denials", {
 
 export const acls = commandGroup("acls", "Shows which requests the ACLs deny (use kafka-acls.sh to change ACLs)", [
   denials
-])
+]).pipe(listedIn("access", 2))

@@ -4,7 +4,7 @@ import { limits } from "#core/model/limits.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { version } from "../../version.ts"
 import { HEALTH_DEFAULTS } from "../health/probe.ts"
-import { processCommand } from "../shared/command.ts"
+import { listedIn, processCommand } from "../shared/command.ts"
 import {
   config,
   defaulted,
@@ -104,4 +104,4 @@ export const agent = processCommand("agent", {
   },
   isEndless: () => true,
   run: async (flags) => (await import("../../agent/main.ts")).run({ ...flags, version })
-})
+}).pipe(listedIn("run", 2))

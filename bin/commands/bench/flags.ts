@@ -1,6 +1,6 @@
 /** The flags and help of `meridian bench`. */
 import { Argument } from "effect/cli"
-import { processCommand } from "../shared/command.ts"
+import { listedIn, processCommand } from "../shared/command.ts"
 import { argument } from "../shared/common-flags.ts"
 
 export const bench = processCommand("bench", {
@@ -9,4 +9,4 @@ export const bench = processCommand("bench", {
   examples: ["meridian bench"],
   flags: { names: argument("benchmark", "Benchmarks to run").pipe(Argument.variadic()) },
   run: async (flags) => (await import("./bench.ts")).run(flags.names)
-})
+}).pipe(listedIn("develop", 2))

@@ -1,5 +1,5 @@
 /** The flags and help of `meridian buckets`. */
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import { config } from "../shared/common-flags.ts"
 
 const check = command("check", {
@@ -10,4 +10,6 @@ const check = command("check", {
   run: async (flags) => (await import("./check.ts")).check(flags.config)
 })
 
-export const buckets = commandGroup("buckets", "Checks the buckets that store the segments", [check])
+export const buckets = commandGroup("buckets", "Checks the buckets that store the segments", [check]).pipe(
+  listedIn("prepare", 3)
+)

@@ -1,7 +1,7 @@
 /** The flags and help of `meridian config`. */
 import { Effect } from "effect"
 import { Argument } from "effect/cli"
-import { command } from "../shared/command.ts"
+import { command, listedIn } from "../shared/command.ts"
 import { argument, config, settingFlags } from "../shared/common-flags.ts"
 
 export const configCommand = command("config", {
@@ -14,7 +14,7 @@ export const configCommand = command("config", {
     settings: settingFlags
   },
   run: async (flags) => (await import("./config.ts")).run(flags)
-})
+}).pipe(listedIn("prepare", 2))
 
 /** Prints the settings reference after the help of `meridian config`. The lazy import keeps other commands fast. */
 export const settingsHelp = (width: number): Effect.Effect<void> =>

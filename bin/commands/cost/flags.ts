@@ -1,7 +1,7 @@
 /** The flags and help of `meridian cost`. */
 import { Flag } from "effect/cli"
 import { programLimits } from "../../limits.ts"
-import { command } from "../shared/command.ts"
+import { command, listedIn } from "../shared/command.ts"
 import { config, defaulted, duration, olderSpelling, optional, text, toggle } from "../shared/common-flags.ts"
 
 const HOUR_MS = 3_600_000
@@ -69,4 +69,4 @@ export const cost = command("cost", {
       flushIntervalMs: flags.flushIntervalMs ?? intervalMs,
       retentionHours: flags.retentionHours ?? retentionMs / HOUR_MS
     })
-})
+}).pipe(listedIn("prepare", 5))

@@ -2,7 +2,7 @@
 import { Flag } from "effect/cli"
 import { version } from "../../version.ts"
 import { drillLimits } from "./limits.ts"
-import { command } from "../shared/command.ts"
+import { command, listedIn } from "../shared/command.ts"
 import {
   commandConfig,
   defaulted,
@@ -68,4 +68,4 @@ export const drill = command("drill", {
     reports: defaulted(text("reports"), ".meridian/drills", "The directory for the reports (default .meridian/drills)")
   },
   run: async (flags) => (await import("./drill.ts")).run({ ...flags, version })
-})
+}).pipe(listedIn("operate", 5))

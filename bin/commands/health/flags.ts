@@ -2,7 +2,7 @@
 import { Flag } from "effect/cli"
 import { report } from "../shared/output.ts"
 import { HEALTH_DEFAULTS, PROBES, queryHealth } from "./probe.ts"
-import { command } from "../shared/command.ts"
+import { command, listedIn } from "../shared/command.ts"
 import { defaulted, port, text } from "../shared/common-flags.ts"
 
 export const health = command("health", {
@@ -30,4 +30,4 @@ export const health = command("health", {
     const result = await queryHealth(flags)
     return result.isHealthy ? report(result, () => `${result.text}\n`) : report(result, () => "", result.text)
   }
-})
+}).pipe(listedIn("operate", 2))

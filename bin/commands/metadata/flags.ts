@@ -1,6 +1,6 @@
 /** The flags and help of `meridian metadata`. */
 import { Flag } from "effect/cli"
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import { config, dryRun, olderSpelling, repeated, text, toggle, topologyFile } from "../shared/common-flags.ts"
 
 const load = () => import("./metadata.ts")
@@ -81,4 +81,4 @@ export const metadata = commandGroup("metadata", "Manages and checks the metadat
   check,
   recover,
   sql
-])
+]).pipe(listedIn("prepare", 4))

@@ -1,6 +1,6 @@
 /** The flags and help of `meridian mirror`. */
 import { Flag } from "effect/cli"
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import { argument, clusterFlags, dryRun, optional, text, toggle, topicPatterns } from "../shared/common-flags.ts"
 
 const load = () => import("./mirror.ts")
@@ -218,4 +218,4 @@ export const mirror = commandGroup(
     confirmOwner,
     remove
   ]
-)
+).pipe(listedIn("topics", 4))

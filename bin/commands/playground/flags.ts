@@ -1,7 +1,7 @@
 /** The flags and help of `meridian playground`. */
 import { Effect } from "effect"
 import { programLimits } from "../../limits.ts"
-import { processCommand } from "../shared/command.ts"
+import { listedIn, processCommand } from "../shared/command.ts"
 import {
   defaulted,
   integerIn,
@@ -70,4 +70,4 @@ export const playground = processCommand("playground", {
     const { run } = await import("./playground.ts")
     return Effect.flatMap(logLevel, (level) => run({ ...flags, restart: !noRestart, logLevel: level }))
   }
-})
+}).pipe(listedIn("run", 1))

@@ -1,5 +1,5 @@
 /** The flags and help of `meridian scrub`. */
-import { command } from "../shared/command.ts"
+import { command, listedIn } from "../shared/command.ts"
 import { config, dryRun, optional, text, toggle } from "../shared/common-flags.ts"
 
 export const scrub = command("scrub", {
@@ -18,4 +18,4 @@ export const scrub = command("scrub", {
     set: optional(text("set"), "Bucket set to scrub (default: all)")
   },
   run: async (flags) => (await import("./scrub.ts")).run(flags)
-})
+}).pipe(listedIn("operate", 4))

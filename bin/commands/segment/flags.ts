@@ -1,5 +1,5 @@
 /** The flags and help of `meridian segment`. */
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import { argument, toggle } from "../shared/common-flags.ts"
 
 const inspect = command("inspect", {
@@ -13,4 +13,6 @@ const inspect = command("inspect", {
   run: async (flags) => (await import("./inspect.ts")).run(flags)
 })
 
-export const segment = commandGroup("segment", "Inspects segments, the objects that contain the records", [inspect])
+export const segment = commandGroup("segment", "Inspects segments, the objects that contain the records", [
+  inspect
+]).pipe(listedIn("develop", 1))

@@ -71,3 +71,18 @@ export const commandGroup = <const Subcommands extends ReadonlyArray<Command.Com
     Command.withExamples(subcommands.flatMap(({ examples }) => examples.slice(0, 1))),
     Command.withSubcommands(subcommands)
   )
+
+/** The headings of `meridian --help`, in their order. */
+export const HELP_GROUPS = {
+  run: "Run Meridian",
+  prepare: "Prepare a cluster",
+  topics: "Manage topics",
+  access: "Manage access",
+  operate: "Operate a cluster",
+  develop: "Develop Meridian"
+}
+
+/** Gives a top-level command its group in the help, and its position in that group. */
+export const listedIn =
+  (group: keyof typeof HELP_GROUPS, position: number) =>
+  <Listed>(listed: Listed) => ({ group, position, command: listed })

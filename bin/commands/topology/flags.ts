@@ -1,7 +1,7 @@
 /** The flags and help of `meridian topology`. */
 import { Option } from "effect"
 import { Argument } from "effect/cli"
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import { argument, config } from "../shared/common-flags.ts"
 
 const check = command("check", {
@@ -14,4 +14,4 @@ const check = command("check", {
 
 export const topology = commandGroup("topology", "Checks the file that describes the regions, buckets and database", [
   check
-])
+]).pipe(listedIn("prepare", 1))

@@ -2,7 +2,7 @@
 import { Option } from "effect"
 import { Flag } from "effect/cli"
 import { saslLimits } from "#core/security/sasl/limits.ts"
-import { command, commandGroup } from "../shared/command.ts"
+import { command, commandGroup, listedIn } from "../shared/command.ts"
 import {
   argument,
   bootstrapServerGiven,
@@ -87,4 +87,4 @@ export const users = commandGroup("users", "Manages the users who log in with a 
   list,
   remove,
   importUsers
-])
+]).pipe(listedIn("access", 1))

@@ -6,7 +6,7 @@ import { assert, it } from "vitest"
 import { DYNAMIC_CONFIGS } from "#core/config/broker-config.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
 import { collectKinds } from "#core/log/features/registry.ts"
-import { meridian } from "../../../bin/commands/all-commands.ts"
+import { meridian } from "../../../bin/commands/root-command.ts"
 import { DRAWS } from "../faults/generate.ts"
 import { COMMANDS, CONFIGS, EFFECTS, FAULTS, FEATURE_NAMES, FEATURES } from "./registry.ts"
 

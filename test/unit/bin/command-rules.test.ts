@@ -6,7 +6,7 @@ import * as NodeServices from "@effect/platform-node/NodeServices"
 import { assert, describe, it } from "@effect/vitest"
 import { Context, Effect, Option } from "effect"
 import { CliOutput, Command, type HelpDoc } from "effect/cli"
-import { meridian } from "../../../bin/commands/all-commands.ts"
+import { meridian } from "../../../bin/commands/root-command.ts"
 import { Changes } from "../../../bin/commands/shared/command.ts"
 import { helpText } from "../../../bin/commands/shared/help.ts"
 

@@ -23,6 +23,7 @@ const TERMINAL_ROWS = 5
 
 export const section: SectionView<EventsFields> = {
   title: "Recent events",
+  position: 40,
   view: ({ events, state, time, answeredBy }) => {
     if (events === undefined) return [onPage(note(undefined, OLDER_AGENT))]
     const ago = (event: ClusterEvent): string => `${agoText(event.time, time)} ago`

@@ -10,6 +10,7 @@ const LABEL = "format level"
 
 export const section: SectionView<FormatFields> = {
   title: "Log format",
+  position: 120,
   view: ({ format }) => {
     if (format === undefined) return [note(LABEL, OLDER_AGENT)]
     const { level, levelMax } = format

@@ -55,6 +55,7 @@ const NO_OFFSETS = "This group has no committed offsets."
 
 export const section: SectionView<GroupsFields> = {
   title: "Consumer groups",
+  position: 30,
   view: ({ groups }) =>
     groups.total === 0
       ? [onPage(note(undefined, "Consumer groups appear here with their lag after they commit offsets."))]

@@ -40,6 +40,7 @@ const LABEL = "produce latency"
 
 export const section: SectionView<LatencyFields> = {
   title: "Produce latency by region",
+  position: 90,
   view: ({ produceLatency: latency }) => {
     if (latency === undefined)
       return [figureOf({ requestsPerSecond: null, p50Ms: null, p99Ms: null }), note(LABEL, OLDER_AGENT)]

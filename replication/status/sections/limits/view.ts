@@ -40,6 +40,7 @@ export interface LimitStatus {
 
 export const section: SectionView<LimitsFields> = {
   title: "Limits",
+  position: 130,
   isWide: true,
   view: ({ limits }) => [
     note("nearest limit", ...(limits === undefined ? [OLDER_AGENT] : summaryOf(limits))),

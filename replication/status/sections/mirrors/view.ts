@@ -34,6 +34,7 @@ export interface MirrorsFields {
 /** In a terminal, `meridian mirror plan` shows the same information. */
 export const section: SectionView<MirrorsFields> = {
   title: "Mirrored topics",
+  position: 50,
   isWide: true,
   view: ({ mirrors = [] }) => {
     const shown = mirrors.flatMap(({ topics, time }) => topics.shown.map((each): Row => ({ ...each, time })))

@@ -27,6 +27,7 @@ import {
 
 export const agents: SectionView = {
   title: "Agents",
+  position: 70,
   view: (status) => [
     onPage(table(rowsOf(status), { nameOf, columns: COLUMNS })),
     inTerminal(table(status.agentGroups ?? [], { nameOf, columns: GROUP_COLUMNS })),

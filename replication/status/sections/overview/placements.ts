@@ -6,6 +6,7 @@ import { type Cell, type Column, note, READ, type SectionView, table, WRITTEN } 
 
 export const placements: SectionView = {
   title: "Placements",
+  position: 60,
   isWide: true,
   view: (status) =>
     usesPlacements(status)

@@ -21,6 +21,7 @@ import { agentsText } from "./agents.ts"
 
 export const regions: SectionView = {
   title: "Regions",
+  position: 10,
   view: ({ traffic, ...status }) => [
     rateFigure("Written", "written", [traffic.recordsWrittenPerSecond, traffic.bytesWrittenPerSecond]),
     rateFigure("Read", "read", [traffic.recordsReadPerSecond, traffic.bytesReadPerSecond]),
@@ -32,6 +33,7 @@ export const regions: SectionView = {
 
 export const buckets: SectionView = {
   title: "Buckets",
+  position: 80,
   view: (status) => [onPage(table(status.buckets, { nameOf, columns: bucketColumns(status.time) }))]
 }
 

@@ -28,6 +28,7 @@ const PEER_PROOF = {
 /** A cluster without any authentication has nothing to show. */
 export const section: SectionView<PeerProofFields> = {
   title: "Security",
+  position: 140,
   view: ({ peerProof: proof }) =>
     proof === undefined || (proof.state === "none" && !proof.clientsLogIn)
       ? []

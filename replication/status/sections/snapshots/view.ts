@@ -16,6 +16,7 @@ export interface SnapshotsFields {
 
 export const section: SectionView<SnapshotsFields> = {
   title: "Snapshots",
+  position: 110,
   view: ({ snapshots, time }) => {
     if (snapshots === undefined) return [note("snapshots", OLDER_AGENT)]
     if (snapshots.length === 0)

@@ -77,6 +77,7 @@ export interface Consumer {
 
 export const section: SectionView<TopicsFields> = {
   title: "Topics",
+  position: 20,
   isWide: true,
   view: ({ topics, regions }) => {
     if (topics.total === 0) return [onPage(firstStep(regions))]

@@ -48,6 +48,7 @@ const LABEL = "transactions"
 
 export const section: SectionView<TransactionsFields> = {
   title: "Transactions",
+  position: 100,
   view: ({ transactions, time }) => {
     if (transactions === undefined) return [note(LABEL, OLDER_AGENT)]
     if (!transactions.isEnabled) return [note(LABEL, "not available until the commit log reaches format level 5")]

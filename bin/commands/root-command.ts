@@ -1,0 +1,17 @@
+/** The `meridian` command, whose subcommands are those of all.ts. */
+import { Command } from "effect/cli"
+import * as all from "./all.ts"
+import { HELP_GROUPS } from "./shared/command.ts"
+
+const listed = Object.values(all).sort((left, right) => left.position - right.position)
+
+export const meridian = Command.make("meridian").pipe(
+  Command.withDescription("Kafka-compatible streaming on object storage, active in several regions"),
+  Command.withExamples([{ command: "meridian playground" }, { command: "meridian status" }]),
+  Command.withSubcommands(
+    Object.entries(HELP_GROUPS).map(([name, group]) => ({
+      group,
+      commands: listed.filter((each) => each.group === name).map((each) => each.command)
+    }))
+  )
+)
