@@ -26,7 +26,7 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
 import { openBuckets } from "../stores/buckets.ts"
-import { openMetadata, whileServerIsLost } from "../stores/metadata-database.ts"
+import { type OpenedMetadata, openMetadata, whileServerIsLost } from "../stores/metadata-database.ts"
 import { type AgentPlan } from "./agent-plan.ts"
 import { type BearerTokens, watchBearerTokens } from "../security/bearer-tokens.ts"
 import * as BucketOwnership from "#replication/buckets/ownership.ts"
@@ -35,7 +35,7 @@ import * as Composition from "./composition.ts"
 import { type Credentials, watchCredentials } from "../security/credentials-watch.ts"
 import { DatabaseSpace } from "#regions/status/database-space.ts"
 import { type HttpState } from "./http-state.ts"
-import { instrument } from "./instrumented-metadata.ts"
+import { instrument, type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { logLifecycle } from "./lifecycle-log.ts"
 import { type LogWriter } from "./log-writer.ts"
 import { sourceSecurity } from "./source-security.ts"
@@ -44,11 +44,13 @@ import { advertisedHost, explainListenError, httpListenHost, peerListenHost } fr
 import { observeCost } from "#replication/cost/metrics.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { AgentStatus, type TopologyChanges } from "#replication/status/agent-status.ts"
+import { AgentStatus, type ProcessFacts, type TopologyChanges } from "#replication/status/agent-status.ts"
 import { dnsReverseLookup } from "../security/reverse-names.ts"
 import { readFirstPassword } from "../security/user-password.ts"
 import { ControlPlane } from "./control-plane.ts"
-import { databaseReport } from "./database-report.ts"
+import { definedFields } from "#core/model/json.ts"
+import { type DatabaseSurvival } from "#core/ports/database-survival.ts"
+import { type SurvivalReport } from "#regions/status/agent-report.ts"
 import { reportToSupervisor } from "./supervisor-message.ts"
 import * as Telemetry from "./telemetry.ts"
 import { configureBufferPool, observeBufferPool, observeThreads, threadsLayer } from "./threads.ts"
@@ -272,3 +274,33 @@ export class EndDeadline {
     clearTimeout(this.#timer)
   }
 }
+
+/** Builds the database section of an agent's status report from what the database adapter knows. */
+const databaseReport = (
+  opened: OpenedMetadata,
+  metadata: InstrumentedMetadata,
+  space: DatabaseSpace,
+  topology: Topology
+): ReturnType<ProcessFacts["database"]> => {
+  const survival = opened.survival()
+  const durability = opened.durability()
+  return definedFields({
+    latencyMs: metadata.latencyMs(),
+    fullWhy: space.fullWhy(),
+    server: opened.inUse(),
+    primaryRegion: opened.primaryRegion(),
+    hasStandby: durability.kind === "postgres" ? durability.hasStandby : undefined,
+    needsStandby:
+      durability.kind === "postgres" ? topology.settings.isStandbyRequired && topology.regions.length > 1 : undefined,
+    survival: survival && survivalReport(survival)
+  })
+}
+
+const survivalReport = ({ actual, isRegionGoalExpected, why }: DatabaseSurvival): SurvivalReport => ({
+  goal: actual?.goal ?? "unknown",
+  isRegionGoalExpected,
+  regions: actual?.regions ?? [],
+  primaryRegion: actual?.primaryRegion ?? null,
+  secondaryRegion: actual?.secondaryRegion ?? null,
+  why: why ?? null
+})

@@ -12,9 +12,8 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { judge, type Verdict, type TopologyFile } from "./change.ts"
 import { topologyLimits } from "./limits.ts"
 import { type RestartTurns } from "./restart-turns.ts"
-import { type Topology } from "./topology.ts"
+import { type PlaceFlags, type Topology } from "./topology.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { type PlaceFlags } from "./topology.ts"
 
 interface WatchOptions {
   /** Reads the current file. */

@@ -22,7 +22,6 @@ import { makeStatusBoard } from "./status-board.ts"
 import { StatusCommand } from "./status-request.ts"
 import { makeOwnReport } from "./own-report.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { watchInlineOnly } from "./inline-only.ts"
 import * as Readiness from "./readiness.ts"
 import { watchRoles } from "./role-watch.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
@@ -78,7 +77,7 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
         databaseFull: () => process.database().fullWhy,
         writeOverdueMs,
         writeFailureOf: (yield* WriteCheck).failureOf,
-        isInlineOnly: watchInlineOnly((yield* Metrics).counters)
+        isInlineOnly: Readiness.watchInlineOnly((yield* Metrics).counters)
       })
       const { isFilling, laterLog } = yield* BackgroundScrubStatus
       const moves = yield* MoveStatus

@@ -54,7 +54,7 @@ interface Options {
   readonly writeOverdueMs?: () => number
   /** See `WriteCheck.failureOf`. */
   readonly writeFailureOf?: (bucket: string) => string | undefined
-  /** See inline-only.ts. */
+  /** See `watchInlineOnly`. */
   readonly isInlineOnly?: (nowMs: number) => boolean
 }
 
@@ -225,4 +225,28 @@ const quorumProblem = (
     ...whys,
     `buckets in ${domains.size} of ${bucketSet.writes} needed ${bucketSet.failureDomain}s work; unavailable: ${broken.join(", ")}`
   ]
+}
+
+interface WriteCounters {
+  readonly inlineBytes: number
+  readonly segmentsWritten: number
+  readonly segmentsFailed: number
+}
+
+/**
+ * Detects that an agent's producers write only inline. Such producers do not wait for any bucket, so the agent
+ * probes its healthy buckets less often. The probes would otherwise cost more than the packs.
+ * `counters` are live. The returned function notices their changes, so it must be called every few seconds.
+ */
+export const watchInlineOnly = (counters: WriteCounters): ((nowMs: number) => boolean) => {
+  const inline = { count: 0, changedAtMs: -Infinity }
+  const segments = { count: 0, changedAtMs: -Infinity }
+  const isRecent = (seen: typeof inline, count: number, nowMs: number): boolean => {
+    if (count !== seen.count) Object.assign(seen, { count, changedAtMs: nowMs })
+    return nowMs - seen.changedAtMs < statusLimits.inlineOnlyMs
+  }
+  return (nowMs) => {
+    const hasSegments = isRecent(segments, counters.segmentsWritten + counters.segmentsFailed, nowMs)
+    return isRecent(inline, counters.inlineBytes, nowMs) && !hasSegments
+  }
 }

@@ -35,7 +35,6 @@ import { makeMirrorFacts } from "../mirror/plan/status-plans.ts"
 import { movesOf } from "../move/move-progress.ts"
 import { type ClusterStatus } from "./cluster-status.ts"
 import { type Collector, type StatusSource } from "./collector.ts"
-import { GoneAgents } from "./gone-agents.ts"
 
 export interface StatusBoardOptions {
   readonly topology: Topology
@@ -226,4 +225,40 @@ const queryAgent = Effect.fnUntraced(function* (
 const forgetAbsent = (silentSinceMs: Map<string, number>, members: ReadonlyArray<AgentRecord>): void => {
   const present = new Set<string>(members.map(({ session }) => session))
   for (const session of silentSinceMs.keys()) if (!present.has(session)) silentSinceMs.delete(session)
+}
+
+interface GoneAgent {
+  readonly agent: AgentRecord
+  readonly goneAtMs: number
+}
+
+/** Remembers agents that have left the cluster. The database stops listing them immediately. */
+export class GoneAgents {
+  #members: ReadonlyArray<AgentRecord> = []
+  #gone: ReadonlyArray<GoneAgent> = []
+  readonly #keptMs: number
+  readonly #countMax: number
+
+  constructor(bounds: { readonly keptMs: number; readonly countMax: number }) {
+    this.#keptMs = bounds.keptMs
+    this.#countMax = bounds.countMax
+  }
+
+  /** The agents that have left, most recent first. */
+  get all(): ReadonlyArray<GoneAgent> {
+    return this.#gone
+  }
+
+  /** Must be called periodically with the current members. */
+  observe(members: ReadonlyArray<AgentRecord>, nowMs: number): void {
+    const present = new Set(members.map(({ name }) => name))
+    const left = this.#members.filter(({ name }) => !present.has(name)).map((agent) => ({ agent, goneAtMs: nowMs }))
+    this.#members = members
+    // An agent that rejoins is removed from the list of departed agents, even if it is a new process or is in another
+    // region.
+    const before = this.#gone.filter(
+      ({ agent, goneAtMs }) => !present.has(agent.name) && nowMs - goneAtMs < this.#keptMs
+    )
+    this.#gone = [...left, ...before].slice(0, this.#countMax)
+  }
 }

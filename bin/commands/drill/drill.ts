@@ -5,14 +5,14 @@
  * However the drill ends, it restores the region and deletes its topics. The exit code is 0 only if the verification
  * passed.
  */
-import { relative, resolve } from "node:path"
+import { join, relative, resolve } from "node:path"
 import { Cause, Effect, Exit, Option, type Scope } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { readCommandSecurity } from "../shared/cluster-client.ts"
-import { quietly, report as printReport, WantsJson } from "../shared/output.ts"
+import { jsonText, quietly, report as printReport, WantsJson } from "../shared/output.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { openDeployment } from "./deployment.ts"
 import { failureText } from "../shared/failure-text.ts"
@@ -26,17 +26,19 @@ import { openPlayground } from "./playground.ts"
 import { findObstacle, type ProcessorOptions, startProcessors } from "./processors.ts"
 import {
   type AbortedReport,
-  type DrillReport,
   countText,
+  type DrillReport,
   placementProblemsOf,
   problemsOf,
   recordsText,
   secondsText,
-  verdictText,
   transactionProblemsOf,
-  type TransactionsReport
+  type TransactionsReport,
+  verdictText
 } from "./report.ts"
-import { createReportDirectory, writeReports } from "./report-files.ts"
+import { writeFileSync } from "node:fs"
+import { explainFileError, makeDirectories } from "../../process/files.ts"
+import { abortedPage, reportPage } from "./report-page.ts"
 import { Screen } from "./screen.ts"
 import { startPlayground } from "./temporary-playground.ts"
 import { copiesText, startWatch, type Watch } from "./watch.ts"
@@ -322,3 +324,29 @@ const reportOf = (started: StartedDrill, facts: Facts): DrillReport => {
     ...facts
   }
 }
+
+/** Creates the report directory. This runs before the drill, so that a wrong path cannot lose the result. */
+const createReportDirectory = (directory: string): Effect.Effect<void, CommandFailed> =>
+  Effect.try({
+    try: () => makeDirectories(directory),
+    catch: (error) => invalid(`--reports ${directory}: ${explainFileError(error)}; choose another directory`)
+  })
+
+/** Writes the dated report as JSON and as an HTML page, and returns the paths of both files. */
+const writeReports = (
+  directory: string,
+  report: DrillReport | AbortedReport
+): Effect.Effect<ReadonlyArray<string>, CommandFailed> =>
+  Effect.try({
+    try: () => {
+      const name = join(directory, fileNameOf(report))
+      writeFileSync(`${name}.json`, jsonText(report))
+      writeFileSync(`${name}.html`, report.verdict === "broken off" ? abortedPage(report) : reportPage(report))
+      return [`${name}.html`, `${name}.json`]
+    },
+    catch: (error) => failed(`could not write the report to ${directory}: ${explainFileError(error)}`)
+  })
+
+/** Returns a name such as `2026-12-23T04-05-06-us-east-1`. Unsafe characters in the region's name are replaced. */
+const fileNameOf = ({ startedAt, region }: Pick<DrillReport, "startedAt" | "region">): string =>
+  `${startedAt.slice(0, 19).replaceAll(":", "-")}-${region.replace(/[^\w.-]/g, "_")}`

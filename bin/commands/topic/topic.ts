@@ -7,13 +7,14 @@ import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { type Cluster, type ClusterError, makeCluster } from "#core/client/cluster.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { TopicCommand } from "#replication/topics/topic-requests.ts"
+import { TopicCommand, type TopicDescription } from "#replication/topics/topic-requests.ts"
 import { failed, invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand, readClusterTarget } from "../shared/cluster-client.ts"
 import { failureText } from "../shared/failure-text.ts"
-import { quietly, report } from "../shared/output.ts"
+import { type Lines, linesText, quietly, report, textTable } from "../shared/output.ts"
 import { createWithPlacement, readConfigs } from "./create-with-placement.ts"
-import { descriptionText } from "./text.ts"
+import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
+import { bytesText, isoSeconds } from "#core/model/text/formatting.ts"
 
 interface CreateFlags extends ClusterFlags {
   readonly name: string
@@ -102,3 +103,33 @@ const withAdmin = Effect.fnUntraced(
   Effect.provide(TcpConnector.layer),
   quietly
 )
+
+export const descriptionText = (topic: TopicDescription, configs: ReadonlyArray<TopicConfig>): string => {
+  const facts = [
+    ["id", topic.topicId],
+    ["partitions", String(topic.partitions)],
+    ["size", bytesText(topic.bytes)],
+    ["placement", topic.placement],
+    ["inline writes", topic.isInline ? "on" : "off"],
+    ["state", topic.state === "available" ? topic.state : `${topic.state ?? "not known yet"}: see \`meridian status\``],
+    ...locationRows(topic)
+  ]
+  const rows = configs.map(({ name, value, from }) => [name, value ?? "", from])
+  return linesText(
+    textTable(["topic", topic.name], facts),
+    rows.length === 0 ? ["the topic has no configs of its own"] : textTable(["config", "value", "from"], rows)
+  )
+}
+
+const locationRows = ({ bucketSet, move }: TopicDescription): ReadonlyArray<Lines> => {
+  const inPlace = ["records", `in the bucket set ${bucketSet}`]
+  if (move === null) return [inPlace]
+  const { phase, fromSets, startedAtMs, remainingBytes, totalBytes } = move
+  const from = fromSets.join(", ")
+  if (phase === "cleaning") return [inPlace, ["old copies", `in ${from}, until garbage collection deletes them`]]
+  const copied = `${bytesText(totalBytes - remainingBytes)} of ${bytesText(totalBytes)} copied`
+  return [
+    ["records", `${bytesText(remainingBytes)} only in the bucket set ${from}, and the rest in ${bucketSet}`],
+    ["move", `${copied} since ${isoSeconds(startedAtMs)}`]
+  ]
+}

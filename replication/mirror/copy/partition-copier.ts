@@ -9,10 +9,9 @@
  *   log state.
  */
 import { Effect, Latch } from "effect"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type Copy, buildCopy, buildGapFiller, type SourceBatches } from "./copied-batches.ts"
 import { type CopyBuffer } from "./copy-buffer.ts"
 import { withForwardedBatches } from "../forward/copied-sequences.ts"

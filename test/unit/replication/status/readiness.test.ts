@@ -13,7 +13,6 @@ import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
 import { limits } from "#core/model/limits.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { watchInlineOnly } from "#replication/status/inline-only.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { type BucketStatus, QuorumStatus } from "#replication/quorum/quorum.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
@@ -338,7 +337,7 @@ it.effect("an agent probes healthy buckets less often only while it writes nothi
     const counters = { inlineBytes: 0, segmentsWritten: 0, segmentsFailed: 0 }
     const probed: Array<string> = []
     const quorum = { buckets: () => world.status(), probed: (name) => probed.push(name) }
-    const options = { bucketSet: () => SET, buckets: world.buckets, isInlineOnly: watchInlineOnly(counters) }
+    const options = { bucketSet: () => SET, buckets: world.buckets, isInlineOnly: Readiness.watchInlineOnly(counters) }
     yield* Effect.provideContext(makeReadiness(options), Context.add(world.context, QuorumStatus, quorum))
     const probesOf = (name: string) => probed.filter((each) => each === name).length
     const probesIn20s = Effect.gen(function* () {

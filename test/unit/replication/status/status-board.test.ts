@@ -3,9 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
-import { GoneAgents } from "#replication/status/gone-agents.ts"
 import { RateWindow } from "#replication/status/rate-window.ts"
-import { shared } from "#replication/status/status-board.ts"
+import { GoneAgents, shared } from "#replication/status/status-board.ts"
 
 const fork = <A>(effect: Effect.Effect<A>) => Effect.forkChild(effect, { startImmediately: true })
 
