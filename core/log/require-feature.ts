@@ -1,6 +1,6 @@
 /** The gate for a request that needs a feature of a later format level (format/format-level.ts). */
 import { Effect } from "effect"
-import { type FeatureName, hasFeature, missingFeatureText } from "./format/format-level.ts"
+import { type Feature, hasFeature, missingFeatureText } from "./format/format-level.ts"
 import { logLimits } from "./limits.ts"
 
 /**
@@ -9,7 +9,7 @@ import { logLimits } from "./limits.ts"
  */
 export const requireFeature = Effect.fnUntraced(function* (
   state: { readonly formatLevel: number },
-  feature: FeatureName,
+  feature: Feature,
   subject: string
 ): Effect.fn.Return<void, string> {
   for (let waitedMs = 0; !hasFeature(state, feature); waitedMs += logLimits.formatLevelCheckMs) {

@@ -15,7 +15,7 @@
 /** The highest level that this version can read. */
 export const FORMAT_LEVEL = 6
 
-/** The level from which a cluster has each feature. */
+/** The level from which a cluster has each feature that several folders depend on. */
 export const FEATURE_LEVELS = {
   /** Producers expire by a clock of their own, and by the configured time. */
   producerClock: 2,
@@ -72,9 +72,14 @@ export const FEATURE_LEVELS = {
 
 export type FeatureName = keyof typeof FEATURE_LEVELS
 
-export const hasFeature = (state: { readonly formatLevel: number }, feature: FeatureName): boolean =>
-  state.formatLevel >= FEATURE_LEVELS[feature]
+/** A row of the table, or a level that a feature declares in its own folder. */
+export type Feature = FeatureName | { readonly level: number }
+
+const levelOf = (feature: Feature): number => (typeof feature === "string" ? FEATURE_LEVELS[feature] : feature.level)
+
+export const hasFeature = (state: { readonly formatLevel: number }, feature: Feature): boolean =>
+  state.formatLevel >= levelOf(feature)
 
 /** Returns the error message for a request that comes too early. `subject` is singular, such as "a snapshot". */
-export const missingFeatureText = (feature: FeatureName, subject: string): string =>
-  `${subject} needs format level ${FEATURE_LEVELS[feature]}, which the cluster reaches format.upgrade.delay.ms after its last agent is upgraded`
+export const missingFeatureText = (feature: Feature, subject: string): string =>
+  `${subject} needs format level ${levelOf(feature)}, which the cluster reaches format.upgrade.delay.ms after its last agent is upgraded`

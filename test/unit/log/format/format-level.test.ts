@@ -9,6 +9,7 @@ import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoi
 import { digest } from "../../../support/log-digest.ts"
 import { checkedEntry, createLogState } from "#core/log/state/log-state.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { directLog, raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"
@@ -257,3 +258,12 @@ describe("an entry that no agent could apply", () => {
     })
   )
 })
+
+it.effect("a feature that declares its own level is refused below that level", () =>
+  Effect.gen(function* () {
+    yield* requireFeature({ formatLevel: 6 }, { level: 6 }, "a note")
+    const refusal = yield* Effect.forkChild(Effect.flip(requireFeature({ formatLevel: 5 }, { level: 6 }, "a note")))
+    yield* TestClock.adjust("1 minute")
+    assert.include(yield* Fiber.join(refusal), "a note needs format level 6")
+  })
+)
