@@ -1,6 +1,7 @@
 /**
  * The type of request handlers, and their access rules. handlers/ has one file for each API key. Handlers are stateless
  * and never fail: they report an error as an error code in the response, or close the connection if Kafka would.
+ * Their responses omit `throttleTimeMs`, which the dispatcher sets.
  */
 import { type Clock, Effect } from "effect"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"

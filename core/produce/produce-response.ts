@@ -119,6 +119,6 @@ export const respond = (services: AgentServices, acks: number, responses: TopicR
       failed = each
     }
   }
-  if (acks !== 0) return { responses, throttleTimeMs: 0 }
+  if (acks !== 0) return { responses }
   return failed === undefined ? NO_RESPONSE : { hangup: `produce with acks=0 failed with error ${failed.errorCode}` }
 }

@@ -20,6 +20,8 @@ export interface TopicReference {
 /** Whether a log barrier has confirmed the local state, so that a missing topic really does not exist. */
 export type Certainty = "confirmed" | "unconfirmed"
 
+export const referenceTo = (name: string): TopicReference => ({ name, topicId: UUID_ZERO })
+
 export const findTopic = (state: LogState, reference: TopicReference): TopicState | undefined =>
   reference.topicId !== UUID_ZERO
     ? state.topicById(reference.topicId)
@@ -66,6 +68,22 @@ export const confirmIfMissing = (
   return CONFIRMED
 }
 
+/** Works like `confirmIfMissing`, for the topics of a request that has only their names. */
+export const confirmIfMissingByName = (
+  log: CommitLog["Service"],
+  topics: ReadonlyArray<{
+    readonly name: string
+    readonly partitions: ReadonlyArray<{ readonly partitionIndex: number }>
+  }>
+): Effect.Effect<Certainty> =>
+  confirmIfMissing(
+    log,
+    topics.map(({ name, partitions }) => ({
+      ...referenceTo(name),
+      partitions: partitions.map((each) => each.partitionIndex)
+    }))
+  )
+
 export const errorOfMissing = (reference: TopicReference, certainty: Certainty): number =>
   certainty === "unconfirmed"
     ? ERROR_UNCONFIRMED
@@ -86,6 +104,9 @@ export const findPartition = (
     (certainty === "unconfirmed" ? ERROR_UNCONFIRMED : errorCodes.UNKNOWN_TOPIC_OR_PARTITION)
   )
 }
+
+export const findPartitionByName = (state: LogState, name: string, partition: number, certainty: Certainty) =>
+  findPartition(state.topicByName(name), referenceTo(name), partition, certainty)
 
 /** Checks a client's leader epoch (KIP-320). It is refused only if no agent can have reported it. */
 export const checkLeaderEpoch = (currentLeaderEpoch: number): number =>

@@ -67,7 +67,7 @@ const write = Effect.fnUntraced(function* (
   const { acks, transactionalId } = request
   const { apiVersion, order } = context
   if (acks !== 0 && acks !== 1 && acks !== -1) {
-    return { responses: allRefused(request, errorCodes.INVALID_REQUIRED_ACKS), throttleTimeMs: 0 }
+    return { responses: allRefused(request, errorCodes.INVALID_REQUIRED_ACKS) }
   }
   const producerIds = transactionalProducerIdsOf(request)
   const isTransactional = producerIds.length > 0

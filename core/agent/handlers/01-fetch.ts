@@ -61,12 +61,7 @@ const TRY_ELSEWHERE = errorCodes.NOT_LEADER_OR_FOLLOWER
  */
 const INTERNAL_TOPIC = errorCodes.TOPIC_AUTHORIZATION_FAILED
 
-const failure = (errorCode: number, sessionId = SESSION_NONE): Response => ({
-  throttleTimeMs: 0,
-  errorCode,
-  sessionId,
-  responses: []
-})
+const failure = (errorCode: number, sessionId = SESSION_NONE): Response => ({ errorCode, sessionId, responses: [] })
 
 /** A partition that this fetch must check, with the range to read or an error code. */
 interface Resolved {
@@ -349,12 +344,7 @@ const serveFetch = Effect.fnUntraced(function* (fetching: Fetching) {
   if (read.bytes === 0) counters.fetchEmpty++
   counters.fetchBytes += read.bytes
   countByTopic(services, read)
-  return {
-    throttleTimeMs: 0,
-    errorCode: errorCodes.NONE,
-    sessionId: session.id,
-    responses: group(responsesByPartition)
-  }
+  return { errorCode: errorCodes.NONE, sessionId: session.id, responses: group(responsesByPartition) }
 })
 
 const replicaRefusal = ({ topics }: Request, access: Access): Response => {

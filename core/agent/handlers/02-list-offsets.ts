@@ -23,7 +23,6 @@ import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { type Int64 } from "#core/model/int64.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
@@ -32,8 +31,7 @@ import {
   type Certainty,
   checkLeaderEpoch,
   confirmState,
-  findPartition,
-  findTopic,
+  findPartitionByName,
   repeatedOf
 } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
@@ -107,10 +105,9 @@ const buildPartitionResponse = (
   }
 ): Effect.Effect<PartitionResponse> => {
   const { partitionIndex, timestamp } = requested
-  const reference = { name, topicId: UUID_ZERO }
   const refuse = (errorCode: number) => Effect.succeed(refused(partitionIndex, errorCode))
   if (options.isRepeated) return refuse(errorCodes.INVALID_REQUEST)
-  const state = findPartition(findTopic(services.log.state, reference), reference, partitionIndex, options.certainty)
+  const state = findPartitionByName(services.log.state, name, partitionIndex, options.certainty)
   if (typeof state === "number") return refuse(state)
   if (!isOffered(timestamp, options.apiVersion)) return refuse(errorCodes.UNSUPPORTED_VERSION)
   const readsRecords = timestamp >= 0 || timestamp === MAX_TIMESTAMP
@@ -142,12 +139,8 @@ export const listOffsets = defineHandler(ListOffsets, PER_RESOURCE, (services) =
     const topics: Array<{ name: string; partitions: Array<PartitionResponse> }> = []
     for (const { name, partitions } of request.topics) {
       if (!access.authorize("Describe", topicResource(name))) {
-        topics.push({
-          name,
-          partitions: partitions.map(({ partitionIndex }) =>
-            refused(partitionIndex, errorCodes.TOPIC_AUTHORIZATION_FAILED)
-          )
-        })
+        const denied = partitions.map((each) => refused(each.partitionIndex, errorCodes.TOPIC_AUTHORIZATION_FAILED))
+        topics.push({ name, partitions: denied })
         continue
       }
       const repeated = repeatedOf(partitions.map(({ partitionIndex }) => partitionIndex))
@@ -163,6 +156,6 @@ export const listOffsets = defineHandler(ListOffsets, PER_RESOURCE, (services) =
       )
       topics.push({ name, partitions: yield* Effect.all(lookups, { concurrency: 16 }) })
     }
-    return { throttleTimeMs: 0, topics }
+    return { topics }
   })
 )

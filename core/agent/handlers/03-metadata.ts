@@ -39,7 +39,7 @@ import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { EncodedReply, type RequestContext } from "#core/server/reply.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { defaultReplicationFactor, describePartition } from "../topics/replicas.ts"
+import { defaultReplicationFactor, describePartition, describeTopic } from "../topics/replicas.ts"
 import {
   type Certainty,
   errorOfMissing,
@@ -63,23 +63,12 @@ const BY_ID_SINCE = 12
 
 const CREATED_AT_ONCE = 64
 
-const refused = (reference: TopicReference, errorCode: number): TopicResponse => ({
-  errorCode,
-  name: reference.name,
-  topicId: reference.topicId,
-  isInternal: isInternalTopic(reference.name ?? ""),
-  partitions: [],
-  topicAuthorizedOperations: AUTHORIZED_OPERATIONS_UNKNOWN
-})
+const refused: (reference: TopicReference, errorCode: number) => TopicResponse = describeTopic
 
-const described = (routes: Routes, topic: TopicState): TopicResponse => ({
-  errorCode: errorCodes.NONE,
-  name: topic.name,
-  topicId: topic.topicId,
-  isInternal: isInternalTopic(topic.name),
-  partitions: topic.partitions.map((_, partition) => describePartition(routes, topic.topicId, partition)),
-  topicAuthorizedOperations: AUTHORIZED_OPERATIONS_UNKNOWN
-})
+const described = (routes: Routes, topic: TopicState): TopicResponse => {
+  const partitions = topic.partitions.map((_, partition) => describePartition(routes, topic.topicId, partition))
+  return describeTopic(topic, errorCodes.NONE, partitions)
+}
 
 /**
  * Creates the topic, unless another agent has just done so. If the outcome is unknown, the function returns
@@ -171,7 +160,6 @@ const distinct = (requested: ReadonlyArray<TopicReference>): ReadonlyArray<Topic
 
 /** Returns INVALID_REQUEST for each topic, because these versions have no top-level error. */
 const malformed = (requested: ReadonlyArray<TopicReference>) => ({
-  throttleTimeMs: 0,
   brokers: [],
   clusterId: null,
   controllerId: -1,
@@ -258,7 +246,6 @@ const respond = Effect.fnUntraced(function* (
     }
   }
   const body = {
-    throttleTimeMs: 0,
     brokers: cluster.brokers(listener),
     clusterId: uuidToBase64(log.state.clusterId ?? UUID_ZERO),
     controllerId: cluster.leaderOf(listener, "controller", 0).nodeId,

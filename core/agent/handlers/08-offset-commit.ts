@@ -110,7 +110,6 @@ const bodyOf = (
   topics: ReadonlyArray<Topic>,
   errorOf: (topic: Topic, partition: Partition) => number
 ): ResponseInput<typeof OffsetCommit> => ({
-  throttleTimeMs: 0,
   topics: topics.map((topic) => ({
     name: topic.name,
     topicId: topic.topicId,
@@ -157,9 +156,7 @@ const commit = (
     expiresAtMs
   }))
   return Effect.map(commitOffsets(coordinator, claim, client, offsets), (codes) => {
-    valid.forEach((each, index) => {
-      each.errorCode = codes[index]!
-    })
+    for (const [index, each] of valid.entries()) each.errorCode = codes[index]!
     return buildResponse()
   })
 }

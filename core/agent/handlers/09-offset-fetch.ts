@@ -75,18 +75,11 @@ const buildTopicResponses = (
     const topic = byId ? state.topicById(topicId) : state.topicByName(name)
     const isUnknownId = byId && topic === undefined
     const isRefused = isUnknownId || !access.authorize("Describe", topicResource(topic?.name ?? name))
-    return {
-      name,
-      topicId,
-      partitions: partitionIndexes.map((partitionIndex) =>
-        isRefused
-          ? refusedPartition(
-              partitionIndex,
-              isUnknownId ? errorCodes.UNKNOWN_TOPIC_ID : errorCodes.TOPIC_AUTHORIZATION_FAILED
-            )
-          : buildPartitionResponse(group, topic?.topicId, partitionIndex)
-      )
-    }
+    const errorCode = isUnknownId ? errorCodes.UNKNOWN_TOPIC_ID : errorCodes.TOPIC_AUTHORIZATION_FAILED
+    const partitions = partitionIndexes.map((index) =>
+      isRefused ? refusedPartition(index, errorCode) : buildPartitionResponse(group, topic?.topicId, index)
+    )
+    return { name, topicId, partitions }
   })
 }
 
@@ -156,16 +149,16 @@ export const offsetFetch = defineHandler(OffsetFetch, PER_RESOURCE, ({ log }) =>
       countThisTurn = 0
       yield* Effect.yieldNow
     }
-    if (apiVersion >= GROUPS_VERSION) return { throttleTimeMs: 0, groups }
+    if (apiVersion >= GROUPS_VERSION) return { groups }
     const { errorCode } = groups[0]!
     if (errorCode === errorCodes.NONE || apiVersion >= ERROR_VERSION) {
-      return { throttleTimeMs: 0, errorCode, topics: groups[0]!.topics }
+      return { errorCode, topics: groups[0]!.topics }
     }
     const topics = (request.topics ?? []).map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map((partitionIndex) => refusedPartition(partitionIndex, errorCode))
     }))
-    return { throttleTimeMs: 0, topics }
+    return { topics }
   })
 )
 

@@ -14,7 +14,7 @@
  * Below format level 5, no agent is returned, because some of them may not have the transaction APIs.
  */
 import { Effect } from "effect"
-import { errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
 import { TRANSACTIONS_NOT_ENABLED } from "#core/produce/admission/produce-admission.ts"
@@ -93,14 +93,7 @@ const findForTransactions = Effect.fnUntraced(function* (
 /** As in Kafka, the empty id has a coordinator, which then rejects it. */
 const keyProblem = (key: string): string | undefined => (key === "" ? undefined : transactionalIdProblem(key))
 
-const found = (key: string, { nodeId, host, port }: Broker): Coordinator => ({
-  key,
-  nodeId,
-  host,
-  port,
-  errorCode: errorCodes.NONE,
-  errorMessage: null
-})
+const found = (key: string, { nodeId, host, port }: Broker): Coordinator => ({ key, nodeId, host, port, ...DONE })
 
 const denied = (key: string, { errorCode, errorMessage }: Outcome, apiVersion: number): Coordinator =>
   refused(key, errorCode, apiVersion >= 4 ? "" : errorMessage)

@@ -71,7 +71,6 @@ const notingNewMember =
     Effect.sync(() => commitOrder.noteNewMember(groupId, memberId))
 
 const bodyOf = (response: JoinResponse, apiVersion: number): ResponseInput<typeof JoinGroup> => ({
-  throttleTimeMs: 0,
   errorCode: response.errorCode,
   generationId: response.generationId,
   protocolType: response.protocolType,

@@ -23,18 +23,16 @@ export const heartbeatApi = defineGroupApi({
     const responded = coordinator.submit("heartbeatResponse", (token) =>
       groups.heartbeat(token, heartbeatRequest, nowMs)
     )
-    return Effect.map(responded, ({ errorCode }) => ({ throttleTimeMs: 0, errorCode }))
+    return Effect.map(responded, ({ errorCode }) => ({ errorCode }))
   },
   duringOutage: (request, groups) =>
-    isStableMember(groups.recordsOf(request.groupId), request)
-      ? { throttleTimeMs: 0, errorCode: errorCodes.NONE }
-      : undefined,
-  refusalOf: () => (errorCode) => ({ throttleTimeMs: 0, errorCode })
+    isStableMember(groups.recordsOf(request.groupId), request) ? { errorCode: errorCodes.NONE } : undefined,
+  refusalOf: () => (errorCode) => ({ errorCode })
 })
 
 export const heartbeat = defineHandler(Heartbeat, onGroup("Read", heartbeatApi), (services) => (request, context) => {
   if (!isGroupElsewhere(services, context.listener))
     return submitToCoordinator(services, heartbeatApi, request, context)
   const errorCode = services.redirectedMembers.errorFor(request.groupId, request.memberId)
-  return Effect.succeed({ throttleTimeMs: 0, errorCode })
+  return Effect.succeed({ errorCode })
 })

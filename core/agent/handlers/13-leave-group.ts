@@ -41,12 +41,12 @@ export const leaveGroup = groupHandler(leaveGroupApi, onGroup("Read", leaveGroup
 const bodyOf = ({ errorCode, members }: LeaveResponse, apiVersion: number): ResponseInput<typeof LeaveGroup> => {
   if (apiVersion < MANY_VERSION) {
     const ofMember = members[0]?.errorCode ?? errorCodes.NONE
-    return { throttleTimeMs: 0, errorCode: errorCode === errorCodes.NONE ? ofMember : errorCode }
+    return { errorCode: errorCode === errorCodes.NONE ? ofMember : errorCode }
   }
   const left = members.map((member) => ({
     memberId: member.memberId,
     groupInstanceId: member.instanceId,
     errorCode: member.errorCode
   }))
-  return { throttleTimeMs: 0, errorCode, members: left }
+  return { errorCode, members: left }
 }

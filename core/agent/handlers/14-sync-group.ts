@@ -31,13 +31,7 @@ export const syncGroupApi = defineGroupApi({
     const responded = coordinator.submit("syncResponse", (token) => groups.sync(token, sync, nowMs))
     return Effect.map(responded, bodyOf)
   },
-  refusalOf: () => (errorCode) => ({
-    throttleTimeMs: 0,
-    errorCode,
-    protocolType: null,
-    protocolName: null,
-    assignment: NO_BYTES
-  })
+  refusalOf: () => (errorCode) => ({ errorCode, protocolType: null, protocolName: null, assignment: NO_BYTES })
 })
 
 export const syncGroup = groupHandler(syncGroupApi, onGroup("Read", syncGroupApi))
@@ -46,4 +40,4 @@ export const syncGroup = groupHandler(syncGroupApi, onGroup("Read", syncGroupApi
  * This function is defined outside the handler, so that it does not capture the request and keep the request's bytes in
  * memory while the sync waits.
  */
-const bodyOf = ({ response }: { readonly response: SyncResponse }) => ({ throttleTimeMs: 0, ...response })
+const bodyOf = ({ response }: { readonly response: SyncResponse }) => response

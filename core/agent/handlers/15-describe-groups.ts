@@ -25,7 +25,6 @@ export const describeGroupsApi = defineGroupApi({
   isRepeatable: true,
   handle: ({ groups, includeAuthorizedOperations }, coordinator, { apiVersion }) =>
     Effect.map(coordinator.confirmCurrent, (isCurrent) => ({
-      throttleTimeMs: 0,
       groups: groups.map((groupId): Described => {
         if (!isCurrent) return refused(groupId, errorCodes.NOT_COORDINATOR)
         const { protocol, state, errorCode, members, protocolType } = describeGroup(
@@ -56,7 +55,7 @@ export const describeGroupsApi = defineGroupApi({
     })),
   refusalOf:
     ({ groups }) =>
-    (errorCode) => ({ throttleTimeMs: 0, groups: groups.map((groupId) => refused(groupId, errorCode)) })
+    (errorCode) => ({ groups: groups.map((groupId) => refused(groupId, errorCode)) })
 })
 
 const refused = (groupId: string, errorCode: number): Described => ({

@@ -25,7 +25,6 @@ export const listGroupsApi = defineGroupApi({
       if (!isCurrent) return refused(errorCodes.COORDINATOR_NOT_AVAILABLE)
       const groups = listedGroups(coordinator.groups.all(), statesFilter, typesFilter)
       return {
-        throttleTimeMs: 0,
         errorCode: errorCodes.NONE,
         groups: groups.map(({ groupId, protocolType, state, type }) => ({
           groupId,
@@ -38,7 +37,7 @@ export const listGroupsApi = defineGroupApi({
   refusalOf: () => refused
 })
 
-const refused = (errorCode: number) => ({ throttleTimeMs: 0, errorCode, groups: [] })
+const refused = (errorCode: number) => ({ errorCode, groups: [] })
 
 export const listGroups = defineHandler(ListGroups, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* (request, context, access) {

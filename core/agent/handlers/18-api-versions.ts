@@ -32,15 +32,14 @@ export const buildApiVersionsResponse = (
   { clusterId, formatLevel = 1 }: { readonly clusterId?: string | undefined; readonly formatLevel?: number } = {}
 ): Effect.Effect<ResponseInput<typeof ApiVersions>> => {
   const isMisled = request.clusterId !== null && clusterId !== undefined && request.clusterId !== clusterId
-  if (isMisled) return Effect.succeed({ errorCode: errorCodes.REBOOTSTRAP_REQUIRED, apiKeys: [], throttleTimeMs: 0 })
+  if (isMisled) return Effect.succeed({ errorCode: errorCodes.REBOOTSTRAP_REQUIRED, apiKeys: [] })
   const isSane = (value: string) => apiVersion < 3 || SOFTWARE.test(value)
   if (!isSane(request.clientSoftwareName) || !isSane(request.clientSoftwareVersion)) {
-    return Effect.succeed({ errorCode: errorCodes.INVALID_REQUEST, apiKeys: [], throttleTimeMs: 0 })
+    return Effect.succeed({ errorCode: errorCodes.INVALID_REQUEST, apiKeys: [] })
   }
   return Effect.succeed({
     errorCode: errorCodes.NONE,
     apiKeys,
-    throttleTimeMs: 0,
     // Clients that use a version before v4 fail on a feature whose minimum level is 0 (KAFKA-17011).
     supportedFeatures: featuresOf(formatLevel)
       .filter(({ levelMin }) => apiVersion >= 4 || levelMin > 0)

@@ -24,7 +24,7 @@ import { brokersProblem, defaultReplicationFactor } from "../topics/replicas.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { describeTopicConfigs } from "../topics/config-description.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { confirmState, distinctByName, repeatedOf } from "#core/server/topic-lookup.ts"
@@ -146,8 +146,7 @@ const takenProblem = ({ log }: AgentServices, name: string): Outcome | undefined
 const created = (services: AgentServices, command: CreateTopic): TopicResult => ({
   name: command.name,
   topicId: command.topicId,
-  errorCode: errorCodes.NONE,
-  errorMessage: null,
+  ...DONE,
   numPartitions: command.partitions,
   replicationFactor: declaredReplicasOf(command.topicId)!,
   configs: describeTopicConfigs(new Map(command.configs), dynamicConfigsOf(services), null).map(
@@ -252,6 +251,6 @@ export const createTopics = defineHandler(CreateTopics, PER_RESOURCE, (services)
         ? Effect.map(create(services, requested, { validateOnly, context }), (response) => shown(response, access))
         : Effect.succeed(refused(name, problem))
     })
-    return { throttleTimeMs: 0, topics: yield* Effect.all(creations, { concurrency: 64 }) }
+    return { topics: yield* Effect.all(creations, { concurrency: 64 }) }
   })
 )

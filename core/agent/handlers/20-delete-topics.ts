@@ -17,9 +17,10 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {
   type Certainty,
+  confirmState,
   errorOfMissing,
   findTopic,
-  confirmState,
+  referenceTo,
   type TopicReference
 } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
@@ -34,12 +35,7 @@ const topicResult = (
   { name, topicId }: TopicReference,
   errorCode: number,
   errorMessage: string | null = null
-): TopicResult => ({
-  name,
-  topicId,
-  errorCode,
-  errorMessage
-})
+): TopicResult => ({ name, topicId, errorCode, errorMessage })
 
 /** One requested deletion. `topic` is undefined if the topic is unknown. */
 interface RequestedDeletion {
@@ -144,13 +140,13 @@ const missing = (reference: TopicReference, certainty: Certainty): TopicResult =
 export const deleteTopics = defineHandler(DeleteTopics, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* (request, context, access) {
     const references: ReadonlyArray<TopicReference> =
-      context.apiVersion >= 6 ? request.topics : request.topicNames.map((name) => ({ name, topicId: UUID_ZERO }))
+      context.apiVersion >= 6 ? request.topics : request.topicNames.map(referenceTo)
     // The barrier is needed even if all topics are known, because a name may now belong to a different topic.
     const certainty = yield* confirmState(services.log)
     const responses = yield* Effect.all(
       distinct(services, access, references).map((requested) => remove(services, requested, certainty, context)),
       { concurrency: 64 }
     )
-    return { throttleTimeMs: 0, responses }
+    return { responses }
   })
 )

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { isObject, parseJson } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes } from "#core/protocol/error-codes.ts"
 import { ClusterCommand } from "../api/20000-cluster-command.ts"
 import { CommandRefused, invalid } from "../cluster-commands.ts"
 import { clusterDenial, defineHandler, PER_RESOURCE } from "../handler.ts"
@@ -42,11 +42,7 @@ export const clusterCommand = defineHandler(ClusterCommand, PER_RESOURCE, ({ fin
   })
 )
 
-const success = (result: unknown) => ({
-  errorCode: errorCodes.NONE,
-  errorMessage: null,
-  result: Buffer.from(JSON.stringify(result) ?? "null")
-})
+const success = (result: unknown) => ({ ...DONE, result: Buffer.from(JSON.stringify(result) ?? "null") })
 
 const refusal = ({ reason, message }: CommandRefused) =>
   failure(reason === "invalid" ? errorCodes.INVALID_REQUEST : errorCodes.COORDINATOR_NOT_AVAILABLE, message)

@@ -16,7 +16,6 @@ import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { awaitFed, deletesUnfed, mirrorProblem } from "../topics/mirrored-topics.ts"
@@ -24,7 +23,7 @@ import { readBytePosition } from "#core/fetch/run-lookup.ts"
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED, errorOfCommand } from "#core/log/kafka-error.ts"
-import { type Certainty, findPartition, findTopic, confirmState } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { auditItems } from "#core/authorization/change-audit.ts"
 import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/topic-rules.ts"
@@ -112,13 +111,12 @@ export const deleteRecords = defineHandler(DeleteRecords, PER_RESOURCE, (service
     const found: Array<Found> = []
     const topics: Array<{ name: string; partitions: Array<PartitionResponse> }> = []
     for (const { name, partitions } of request.topics) {
-      const reference = { name, topicId: UUID_ZERO }
       const isAllowed = access.authorize("Delete", topicResource(name))
       const partitionResults: Array<PartitionResponse> = []
       const offsets = new Map(partitions.map(({ partitionIndex, offset }) => [partitionIndex, offset]))
       for (const [partitionIndex, offset] of offsets) {
         const state = isAllowed
-          ? findPartition(findTopic(logState, reference), reference, partitionIndex, certainty)
+          ? findPartitionByName(logState, name, partitionIndex, certainty)
           : errorCodes.TOPIC_AUTHORIZATION_FAILED
         const response = { partitionIndex, lowWatermark: -1, errorCode: check(services, state, offset, certainty) }
         partitionResults.push(response)
@@ -136,6 +134,6 @@ export const deleteRecords = defineHandler(DeleteRecords, PER_RESOURCE, (service
     })
     const requested = starts.filter((start) => start !== undefined)
     for (const some of chunksOf(requested, limits.logStartsPerCommand)) yield* move(services, some)
-    return { throttleTimeMs: 0, topics }
+    return { topics }
   })
 )

@@ -18,21 +18,19 @@ import { type RequestContext } from "#core/server/reply.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { type AgentServices, defineHandler, type RequiredPermission } from "../handler.ts"
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
-import { submitTransactionCommand } from "../transactions/transaction-handler.ts"
+import { failedReply, submitTransactionCommand } from "../transactions/transaction-handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { CLUSTER, transactionalIdResource } from "#core/security/acl.ts"
 
 /** No producer id, or no epoch. */
 const NONE = -1
 
-const refusal = (errorCode: number) => ({ throttleTimeMs: 0, errorCode, producerId: -1, producerEpoch: -1 })
-
 /** Write permission on any topic implies IdempotentWrite. */
 const PERMISSION: RequiredPermission<typeof InitProducerId> = {
   of: ({ transactionalId }) =>
     transactionalId === null ? ["IdempotentWrite", CLUSTER] : ["Write", transactionalIdResource(transactionalId)],
   denied: ({ transactionalId }) =>
-    refusal(
+    failedReply(
       transactionalId === null
         ? errorCodes.CLUSTER_AUTHORIZATION_FAILED
         : errorCodes.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
@@ -40,17 +38,17 @@ const PERMISSION: RequiredPermission<typeof InitProducerId> = {
 }
 
 export const initProducerId = defineHandler(InitProducerId, PERMISSION, (services) => (request, context) => {
-  if (request.transactionalId === "") return Effect.succeed(refusal(errorCodes.INVALID_REQUEST))
+  if (request.transactionalId === "") return Effect.succeed(failedReply(errorCodes.INVALID_REQUEST))
   // The client must send both the id and the epoch, or neither.
   if ((request.producerId === NONE) !== (request.producerEpoch === NONE)) {
-    return Effect.succeed(refusal(errorCodes.INVALID_REQUEST))
+    return Effect.succeed(failedReply(errorCodes.INVALID_REQUEST))
   }
   if (request.transactionalId !== null) return initTransactional(services, request.transactionalId, request, context)
   return Effect.match(services.producerIds.next, {
-    onSuccess: (producerId) => ({ throttleTimeMs: 0, errorCode: errorCodes.NONE, producerId, producerEpoch: 0 }),
+    onSuccess: (producerId) => ({ errorCode: errorCodes.NONE, producerId, producerEpoch: 0 }),
     // Kafka returns the same code when it has no producer id available. Java clients give up on most other
     // retriable errors, including REQUEST_TIMED_OUT.
-    onFailure: () => refusal(errorCodes.COORDINATOR_LOAD_IN_PROGRESS)
+    onFailure: () => failedReply(errorCodes.COORDINATOR_LOAD_IN_PROGRESS)
   })
 })
 
@@ -64,13 +62,13 @@ const initTransactional = Effect.fnUntraced(function* (
     transactionMaxTimeoutMsOf(effectiveBrokerConfigs(dynamicConfigsOf(services)), services.settings)
   // Another agent may have just raised the maximum, and clients treat the error as fatal.
   if (timeoutMs > currentMaxMs() && (yield* confirmState(services.log)) === "unconfirmed") {
-    return refusal(errorCodes.COORDINATOR_NOT_AVAILABLE)
+    return failedReply(errorCodes.COORDINATOR_NOT_AVAILABLE)
   }
   const maxMs = currentMaxMs()
   if (timeoutMs > maxMs)
     yield* services.refusals.transactionTimeoutTooLong(context, transactionalId, { timeoutMs, maxMs })
-  if (timeoutMs <= 0 || timeoutMs > maxMs) return refusal(errorCodes.INVALID_TRANSACTION_TIMEOUT)
-  const reply = yield* submitTransactionCommand(services, context, {
+  if (timeoutMs <= 0 || timeoutMs > maxMs) return failedReply(errorCodes.INVALID_TRANSACTION_TIMEOUT)
+  return yield* submitTransactionCommand(services, context, {
     kind: "init-producer",
     transactionalId,
     owner: ownerOf(context.principal),
@@ -78,5 +76,4 @@ const initTransactional = Effect.fnUntraced(function* (
     current: producerId === NONE ? undefined : { producerId, producerEpoch },
     seenSeq: context.seenSeq
   })
-  return { throttleTimeMs: 0, ...reply }
 })

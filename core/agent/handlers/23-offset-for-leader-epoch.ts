@@ -12,11 +12,10 @@
 import { Effect } from "effect"
 import { isRisingEpoch, LOG_EPOCH } from "#core/model/leader-epoch.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { checkLeaderEpoch, findPartition, findTopic, confirmState } from "#core/server/topic-lookup.ts"
+import { checkLeaderEpoch, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { CLUSTER, topicResource } from "#core/security/acl.ts"
 
 const NO_END = Number.MAX_SAFE_INTEGER
@@ -32,8 +31,7 @@ export const offsetForLeaderEpoch = defineHandler(OffsetForLeaderEpoch, PER_RESO
     const certainty = isRoutine ? "confirmed" : yield* confirmState(log)
     const mayReplicate = access.holds("ClusterAction", CLUSTER)
     const response = (topicName: string, requested: (typeof request.topics)[number]["partitions"][number]) => {
-      const reference = { name: topicName, topicId: UUID_ZERO }
-      const found = findPartition(findTopic(log.state, reference), reference, requested.partition, certainty)
+      const found = findPartitionByName(log.state, topicName, requested.partition, certainty)
       const refused = (errorCode: number) => ({
         errorCode,
         partition: requested.partition,
@@ -57,7 +55,6 @@ export const offsetForLeaderEpoch = defineHandler(OffsetForLeaderEpoch, PER_RESO
       }
     }
     return {
-      throttleTimeMs: 0,
       topics: request.topics.map((topic) => ({
         topic: topic.topic,
         partitions: topic.partitions.map((requested) => response(topic.topic, requested))

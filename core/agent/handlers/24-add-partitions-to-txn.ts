@@ -13,14 +13,13 @@ import { ERROR_UNCONFIRMED, errorOfTransactionResult } from "#core/log/kafka-err
 import { currentProducer } from "#core/log/features/transactions/transaction-rules.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { writeRefusalOf } from "#core/produce/write-policy.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER, topicResource, transactionalIdResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { type Certainty, confirmState, findPartition } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, findPartitionByName, referenceTo } from "#core/server/topic-lookup.ts"
 import { confirmIfDenied, confirmIfMissingOrDenied } from "../security/access-checks.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
@@ -36,7 +35,7 @@ export const addPartitionsToTxn = defineHandler(AddPartitionsToTxn, PER_RESOURCE
     if (context.apiVersion >= BROKER_VERSION) {
       yield* confirmIfDenied(services.log, access, "ClusterAction", [CLUSTER])
       if (!access.authorize("ClusterAction", CLUSTER)) {
-        return { throttleTimeMs: 0, errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED, resultsByTransaction: [] }
+        return { errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED, resultsByTransaction: [] }
       }
       const resultsByTransaction = yield* Effect.forEach(request.transactions, (transaction) =>
         Effect.map(addOrVerify(services, context, FULL_ACCESS, transaction), (topicResults) => ({
@@ -44,7 +43,7 @@ export const addPartitionsToTxn = defineHandler(AddPartitionsToTxn, PER_RESOURCE
           topicResults
         }))
       )
-      return { throttleTimeMs: 0, errorCode: errorCodes.NONE, resultsByTransaction }
+      return { errorCode: errorCodes.NONE, resultsByTransaction }
     }
     const transaction: Transaction = {
       transactionalId: request.v3AndBelowTransactionalId,
@@ -58,7 +57,7 @@ export const addPartitionsToTxn = defineHandler(AddPartitionsToTxn, PER_RESOURCE
     const resultsByTopicV3AndBelow = access.authorize("Write", resource)
       ? yield* addOrVerify(services, context, access, transaction)
       : resultsOf(transaction, () => errorCodes.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-    return { throttleTimeMs: 0, resultsByTopicV3AndBelow }
+    return { resultsByTopicV3AndBelow }
   })
 )
 
@@ -79,7 +78,7 @@ const addOrVerify = Effect.fnUntraced(function* (
 ) {
   const { log, buffer, refusals } = services
   const { transactionalId, producerId, producerEpoch, verifyOnly, topics } = transaction
-  const references = topics.map(({ name, partitions }) => ({ name, topicId: UUID_ZERO, partitions }))
+  const references = topics.map(({ name, partitions }) => ({ ...referenceTo(name), partitions }))
   // A topic that looks like a mirror topic may already have been promoted.
   const certainty = yield* verifyOnly || topics.some(({ name }) => isMirrored(log.state.topicByName(name)))
     ? confirmState(log)
@@ -127,7 +126,7 @@ const partitionProblem = (
   partition: number,
   certainty: Certainty
 ): number | undefined => {
-  const found = findPartition(log.state.topicByName(name), { name, topicId: UUID_ZERO }, partition, certainty)
+  const found = findPartitionByName(log.state, name, partition, certainty)
   // Clients retry only the errors of a coordinator in this API.
   if (typeof found === "number") return found === ERROR_UNCONFIRMED ? errorCodes.COORDINATOR_NOT_AVAILABLE : found
   if (isInternalTopic(name)) return errorCodes.INVALID_TOPIC_EXCEPTION

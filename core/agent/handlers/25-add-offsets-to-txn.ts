@@ -13,7 +13,7 @@ import { defineHandler } from "../handler.ts"
 import { expectOffsets } from "../transactions/stalled-offsets.ts"
 import { onTransactionalId, submitTransactionCommand } from "../transactions/transaction-handler.ts"
 
-const bodyOf = (errorCode: number) => ({ throttleTimeMs: 0, errorCode })
+const bodyOf = (errorCode: number) => ({ errorCode })
 
 export const addOffsetsToTxn = defineHandler(AddOffsetsToTxn, onTransactionalId(bodyOf), (services) =>
   Effect.fnUntraced(function* ({ transactionalId, producerId, producerEpoch, groupId }, context, access) {

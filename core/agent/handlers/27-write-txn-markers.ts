@@ -11,13 +11,12 @@ import { Effect } from "effect"
 import { auditChange } from "#core/authorization/change-audit.ts"
 import { isValidIdentity } from "#core/log/features/transactions/format.ts"
 import { errorOfAbortMarker } from "#core/log/kafka-error.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { WriteTxnMarkers } from "#core/protocol/api/27-write-txn-markers.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { type Certainty, confirmState, findPartition } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
@@ -54,7 +53,7 @@ const writeMarker = Effect.fnUntraced(function* (
   { name, partition, certainty }: { readonly name: string; readonly partition: number; readonly certainty: Certainty }
 ): Effect.fn.Return<number> {
   if (certainty === "unconfirmed") return errorOfAbortMarker("busy")
-  const found = findPartition(log.state.topicByName(name), { name, topicId: UUID_ZERO }, partition, certainty)
+  const found = findPartitionByName(log.state, name, partition, certainty)
   if (typeof found === "number") return found
   if (isCommit) return yield* Effect.as(refusals.commitMarker(context), errorCodes.INVALID_REQUEST)
   if (!isValidIdentity({ producerId, producerEpoch })) return errorCodes.INVALID_PRODUCER_EPOCH

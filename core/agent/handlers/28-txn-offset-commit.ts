@@ -14,12 +14,11 @@ import { stageOffsets } from "#core/coordinator/committed-offsets.ts"
 import { defineGroupApi, type GroupClient } from "#core/coordinator/group-api.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { TxnOffsetCommit } from "#core/protocol/api/28-txn-offset-commit.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { groupResource, topicResource } from "#core/security/acl.ts"
-import { type Certainty, confirmIfMissing, findPartition } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmIfMissingByName, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { authorizeEach, confirmIfDenied } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
 import { stageUnlessLate } from "../late-requests/offsets.ts"
@@ -38,7 +37,6 @@ const bodyOf = (
   topics: ReadonlyArray<Topic>,
   errorOf: (partition: Topic["partitions"][number]) => number
 ): Response => ({
-  throttleTimeMs: 0,
   topics: topics.map(({ name, partitions }) => ({
     name,
     partitions: partitions.map((each) => ({ partitionIndex: each.partitionIndex, errorCode: errorOf(each) }))
@@ -50,15 +48,10 @@ const refused = (errorCode: number, { topics }: Pick<Request, "topics">): Respon
 export const txnOffsetCommitApi = defineGroupApi({
   api: TxnOffsetCommit,
   isRepeatable: true,
-  handle: (request, coordinator, client) => {
-    const references = request.topics.map(({ name, partitions }) => ({
-      name,
-      topicId: UUID_ZERO,
-      partitions: partitions.map(({ partitionIndex }) => partitionIndex)
-    }))
-    const confirmed = confirmIfMissing(coordinator.log, references)
-    return Effect.flatMap(confirmed, (certainty) => stage(request, coordinator, client, certainty))
-  },
+  handle: (request, coordinator, client) =>
+    Effect.flatMap(confirmIfMissingByName(coordinator.log, request.topics), (certainty) =>
+      stage(request, coordinator, client, certainty)
+    ),
   refusalOf: (request) => (errorCode) => refused(errorCode, request)
 })
 
@@ -97,9 +90,8 @@ const stage = Effect.fnUntraced(function* (
   const lookups = new Map<Topic["partitions"][number], PartitionState | number>()
   const offsets = new Map<PartitionState, OffsetToCommit>()
   for (const { name, partitions } of request.topics) {
-    const topic = coordinator.log.state.topicByName(name)
     for (const partition of partitions) {
-      const found = findPartition(topic, { name, topicId: UUID_ZERO }, partition.partitionIndex, certainty)
+      const found = findPartitionByName(coordinator.log.state, name, partition.partitionIndex, certainty)
       lookups.set(partition, found === ERROR_UNCONFIRMED ? errorCodes.COORDINATOR_NOT_AVAILABLE : found)
       if (typeof found === "number") continue
       offsets.set(found, {

@@ -13,7 +13,7 @@ import { confirmState } from "#core/server/topic-lookup.ts"
 import { ACLS_UNCONFIRMED, filterOf } from "../security/acl-requests.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
-const refused = (outcome: Outcome) => ({ throttleTimeMs: 0, ...outcome, resources: [] })
+const refused = (outcome: Outcome) => ({ ...outcome, resources: [] })
 
 export const describeAcls = defineHandler(DescribeAcls, onCluster("Describe", refused), ({ log, authorizer }) =>
   Effect.fnUntraced(function* (request) {
@@ -31,6 +31,6 @@ export const describeAcls = defineHandler(DescribeAcls, onCluster("Describe", re
       const { resourceType, resourceName, patternType } = acls[0]!
       return { resourceType, resourceName, patternType, acls }
     })
-    return { throttleTimeMs: 0, errorCode: errorCodes.NONE, errorMessage: "", resources }
+    return { errorCode: errorCodes.NONE, errorMessage: "", resources }
   })
 )

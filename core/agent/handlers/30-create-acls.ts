@@ -22,7 +22,6 @@ const TOO_MANY = refusal(
 )
 
 const refused = (outcome: Outcome, { creations }: RequestOf<typeof CreateAcls>) => ({
-  throttleTimeMs: 0,
   results: creations.map(() => outcome)
 })
 
@@ -42,6 +41,6 @@ export const createAcls = defineHandler(CreateAcls, onCluster("Alter", refused),
         ? refusal(errorCodes.INVALID_REQUEST, each)
         : { errorCode, errorMessage: errorMessage ?? "" }
     )
-    return { throttleTimeMs: 0, results }
+    return { results }
   })
 )

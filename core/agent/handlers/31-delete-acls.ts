@@ -27,7 +27,6 @@ const TOO_MANY = refusal(
 )
 
 const refused = (outcome: Outcome, { filters }: Request) => ({
-  throttleTimeMs: 0,
   filterResults: filters.map(() => ({ ...outcome, matchingAcls: [] }))
 })
 
@@ -67,6 +66,6 @@ export const deleteAcls = defineHandler(DeleteAcls, onCluster("Alter", refused),
         ? { ...refusal(errorCodes.INVALID_REQUEST, each), matchingAcls: [] }
         : { ...DONE, matchingAcls: each.map((acl) => ({ ...DONE, ...encodeAcl(acl) })) }
     )
-    return { throttleTimeMs: 0, filterResults }
+    return { filterResults }
   })
 )

@@ -13,7 +13,6 @@ import { Effect } from "effect"
 import { brokerConfigs, clusterConfigs } from "#core/config/broker-config.ts"
 import { agentLimits } from "../limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import {
@@ -23,11 +22,11 @@ import {
   describeGroupConfigs,
   describeTopicConfigs
 } from "../topics/config-description.ts"
-import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { dynamicConfigsOf, RESOURCE_TYPES } from "../topics/resource-configs.ts"
-import { type Certainty, errorOfMissing, findTopic, confirmState } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, errorOfMissing, referenceTo } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { configDenial } from "../security/access-checks.ts"
 
@@ -48,8 +47,7 @@ interface Options {
 }
 
 const failed = ({ resourceType, resourceName }: Resource, errorCode: number, text: string): Result => ({
-  errorCode,
-  errorMessage: errorMessageOf(text),
+  ...refusal(errorCode, text),
   resourceType,
   resourceName,
   configs: []
@@ -60,8 +58,7 @@ const found = (
   configs: ReadonlyArray<ConfigDescription>,
   options: Options
 ): Result => ({
-  errorCode: errorCodes.NONE,
-  errorMessage: null,
+  ...DONE,
   resourceType,
   resourceName,
   configs: configs.map((config) => ({
@@ -98,11 +95,9 @@ const describeTopic = (services: AgentServices, resource: Resource, options: Opt
   const { resourceName } = resource
   const wrongName = topicNameProblem(resourceName)
   if (wrongName !== undefined) return failed(resource, errorCodes.INVALID_TOPIC_EXCEPTION, wrongName)
-  const reference = { name: resourceName, topicId: UUID_ZERO }
-  const topic = findTopic(services.log.state, reference)
-  if (topic === undefined) {
-    return failed(resource, errorOfMissing(reference, options.certainty), "there is no such topic")
-  }
+  const topic = services.log.state.topicByName(resourceName)
+  if (topic === undefined)
+    return failed(resource, errorOfMissing(referenceTo(resourceName), options.certainty), "there is no such topic")
   return foundWith(resource, topic.configs, options, () =>
     describeTopicConfigs(topic.configs, dynamicConfigsOf(services), keysOf(resource))
   )
@@ -152,11 +147,8 @@ const describeBroker = (services: AgentServices, resource: Resource, options: Op
  * Removes duplicates, because a description is hundreds of times as long as the request. Clients index the results by
  * resource.
  */
-const distinct = (resources: ReadonlyArray<Resource>): ReadonlyArray<Resource> => {
-  const seen = new Map<string, Resource>()
-  for (const resource of resources) seen.set(`${resource.resourceType} ${resource.resourceName}`, resource)
-  return [...seen.values()]
-}
+const distinct = (resources: ReadonlyArray<Resource>): Iterable<Resource> =>
+  new Map(resources.map((each) => [`${each.resourceType} ${each.resourceName}`, each])).values()
 
 const TOO_MANY = `at most ${agentLimits.describedResourcesMax} resources can be described in one request: send another request for this one`
 
@@ -209,6 +201,6 @@ export const describeConfigs = defineHandler(DescribeConfigs, PER_RESOURCE, (ser
       )
       if (results.length % RESOURCES_PER_TURN === 0) yield* Effect.yieldNow
     }
-    return { throttleTimeMs: 0, results }
+    return { results }
   })
 )

@@ -13,21 +13,15 @@ import { defineHandler, PER_RESOURCE } from "../handler.ts"
 
 const keptOf = (configs: ReadonlyMap<string, string>) => [...configs].filter(([name]) => name === PLACEMENT_CONFIG)
 
-export const alterConfigs = defineHandler(
-  AlterConfigs,
-  PER_RESOURCE,
-  (services) =>
-    ({ resources, validateOnly }, actor, access) => {
-      const alterations = resources.map(({ resourceType, resourceName, configs }): Alteration => ({
-        resourceType,
-        resourceName,
-        values: configs.map(({ name, value }) => ({ name, value, mayBeNull: false })),
-        change: (current) =>
-          new Map([...keptOf(current), ...configs.map(({ name, value }) => [name, value ?? ""] as const)])
-      }))
-      return Effect.map(alterResources(services, access, alterations, { validateOnly, actor }), (responses) => ({
-        throttleTimeMs: 0,
-        responses
-      }))
-    }
+export const alterConfigs = defineHandler(AlterConfigs, PER_RESOURCE, (services) =>
+  Effect.fnUntraced(function* ({ resources, validateOnly }, actor, access) {
+    const alterations = resources.map(({ resourceType, resourceName, configs }): Alteration => ({
+      resourceType,
+      resourceName,
+      values: configs.map(({ name, value }) => ({ name, value, mayBeNull: false })),
+      change: (current) =>
+        new Map([...keptOf(current), ...configs.map(({ name, value }) => [name, value ?? ""] as const)])
+    }))
+    return yield* alterResources(services, access, alterations, { validateOnly, actor })
+  })
 )

@@ -19,7 +19,7 @@ const LOG_DIR = "/meridian"
 
 export const describeLogDirs = defineHandler(
   DescribeLogDirs,
-  onCluster("Describe", ({ errorCode }) => ({ throttleTimeMs: 0, errorCode, results: [] })),
+  onCluster("Describe", ({ errorCode }) => ({ errorCode, results: [] })),
   ({ log, cluster }) =>
     Effect.fnUntraced(function* (request, { listener }) {
       yield* confirmState(log)
@@ -43,6 +43,6 @@ export const describeLogDirs = defineHandler(
         return partitions.length === 0 ? [] : [{ name: topic.name, partitions }]
       })
       const results = [{ errorCode: errorCodes.NONE, logDir: LOG_DIR, topics, totalBytes: -1, usableBytes: -1 }]
-      return { throttleTimeMs: 0, errorCode: errorCodes.NONE, results }
+      return { errorCode: errorCodes.NONE, results }
     })
 )

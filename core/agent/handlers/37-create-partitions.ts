@@ -11,7 +11,7 @@ import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { limits } from "#core/model/limits.ts"
 import { declaredReplicasOf } from "#core/model/topic-id.ts"
-import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
@@ -20,12 +20,11 @@ import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-co
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {
   type Certainty,
+  confirmState,
   distinctByName,
   errorOfMissing,
-  findTopic,
-  confirmState,
-  repeatedOf,
-  type TopicReference
+  referenceTo,
+  repeatedOf
 } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { topicResource } from "#core/security/acl.ts"
@@ -68,9 +67,8 @@ const grow = (
   const refuse = (errorCode: number, text: string) => Effect.succeed(refusal(errorCode, text))
   if (options.isRepeated) return refuse(errorCodes.INVALID_REQUEST, "Duplicate topic name.")
   if (!access.authorize("Alter", topicResource(name))) return Effect.succeed({ ...TOPIC_DENIED, errorMessage: null })
-  const reference = { name, topicId: UUID_ZERO }
-  const topic = findTopic(services.log.state, reference)
-  if (topic === undefined) return Effect.succeed(missing(reference, options.certainty))
+  const topic = services.log.state.topicByName(name)
+  if (topic === undefined) return Effect.succeed(missing(name, options.certainty))
   const mirrored = mirrorProblem(topic)
   if (mirrored !== undefined) return refuse(errorCodes.POLICY_VIOLATION, mirrored)
   const current = topic.partitions.length
@@ -100,11 +98,11 @@ const submit = ({ log }: AgentServices, { name, topicId }: TopicState, count: nu
         ? DONE
         : result === "not-more"
           ? notMore(name, partitions, count)
-          : missing({ name, topicId: UUID_ZERO }, "confirmed")
+          : missing(name, "confirmed")
   })
 
-const missing = (reference: TopicReference, certainty: Certainty): Outcome => ({
-  errorCode: errorOfMissing(reference, certainty),
+const missing = (name: string, certainty: Certainty): Outcome => ({
+  errorCode: errorOfMissing(referenceTo(name), certainty),
   errorMessage: null
 })
 
@@ -113,20 +111,12 @@ export const createPartitions = defineHandler(CreatePartitions, PER_RESOURCE, (s
     // The barrier is needed even if all topics are known, because another agent may have changed the topics.
     const certainty = yield* confirmState(services.log)
     const repeated = repeatedOf(request.topics.map(({ name }) => name))
-    const results = yield* Effect.all(
-      distinctByName(request.topics).map((requested) =>
-        Effect.map(
-          grow(services, access, requested, {
-            validateOnly: request.validateOnly,
-            certainty,
-            actor,
-            isRepeated: repeated.has(requested.name)
-          }),
-          (outcome) => ({ name: requested.name, ...outcome })
-        )
-      ),
-      { concurrency: 64 }
-    )
-    return { throttleTimeMs: 0, results }
+    const { validateOnly } = request
+    const changes = distinctByName(request.topics).map((requested) => {
+      const { name } = requested
+      const options = { validateOnly, certainty, actor, isRepeated: repeated.has(name) }
+      return Effect.map(grow(services, access, requested, options), (outcome) => ({ name, ...outcome }))
+    })
+    return { results: yield* Effect.all(changes, { concurrency: 64 }) }
   })
 )

@@ -26,14 +26,11 @@ export const deleteGroupsApi = defineGroupApi({
         ({ errorCode }) => ({ groupId, errorCode })
       )
     )
-    return Effect.map(Effect.all(deleted), (results) => ({ throttleTimeMs: 0, results }))
+    return Effect.map(Effect.all(deleted), (results) => ({ results }))
   },
   refusalOf:
     ({ groupsNames }) =>
-    (errorCode) => ({
-      throttleTimeMs: 0,
-      results: [...new Set(groupsNames)].map((groupId) => ({ groupId, errorCode }))
-    })
+    (errorCode) => ({ results: [...new Set(groupsNames)].map((groupId) => ({ groupId, errorCode })) })
 })
 
 export const deleteGroups = defineHandler(DeleteGroups, PER_RESOURCE, (services) =>
@@ -50,6 +47,6 @@ export const deleteGroups = defineHandler(DeleteGroups, PER_RESOURCE, (services)
     }))
     const { results } = yield* submitToCoordinator(services, deleteGroupsApi, { groupsNames: allowed }, context)
     const refused = denied.map((groupId) => ({ groupId, errorCode: errorCodes.GROUP_AUTHORIZATION_FAILED }))
-    return { throttleTimeMs: 0, results: [...results, ...refused] }
+    return { results: [...results, ...refused] }
   })
 )

@@ -6,15 +6,15 @@
  * needs no election.
  */
 import { Effect } from "effect"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { ElectLeaders } from "#core/protocol/api/43-elect-leaders.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type ResponseInput, type RequestOf } from "#core/protocol/schema.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { type Certainty, confirmState, confirmIfMissing } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmIfMissing, confirmState, referenceTo } from "#core/server/topic-lookup.ts"
 
+type Request = RequestOf<typeof ElectLeaders>
 type Response = ResponseInput<typeof ElectLeaders>
 
 const ELECTION_TYPES = [0, 1]
@@ -31,55 +31,34 @@ const elect = (state: LogState, name: string, partitionId: number, certainty: Ce
   )
 }
 
-const refused = (
-  outcome: Outcome,
-  { topicPartitions }: Pick<RequestOf<typeof ElectLeaders>, "topicPartitions">,
-  apiVersion: number
-): Response => ({
-  throttleTimeMs: 0,
-  ...(apiVersion === 0 ? {} : { errorCode: outcome.errorCode }),
-  replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) => ({
+const resultsOf = ({ topicPartitions }: Request, outcomeOf: (topic: string, partitionId: number) => Outcome) =>
+  (topicPartitions ?? []).map(({ topic, partitions }) => ({
     topic,
-    partitionResult: partitions.map((partitionId) => ({ partitionId, ...outcome }))
+    partitionResult: partitions.map((partitionId) => ({ partitionId, ...outcomeOf(topic, partitionId) }))
   }))
+
+const refused = (outcome: Outcome, request: Request, apiVersion: number): Response => ({
+  ...(apiVersion === 0 ? {} : { errorCode: outcome.errorCode }),
+  replicaElectionResults: resultsOf(request, () => outcome)
 })
 
 export const electLeaders = defineHandler(ElectLeaders, onCluster("Alter", refused), ({ log }) =>
-  Effect.fnUntraced(function* ({ electionType, topicPartitions }, { apiVersion }) {
-    const response = (errorCode: number, replicaElectionResults: Response["replicaElectionResults"]): Response => ({
-      throttleTimeMs: 0,
-      ...(apiVersion === 0 ? {} : { errorCode }),
+  Effect.fnUntraced(function* (request, { apiVersion }) {
+    const { electionType, topicPartitions } = request
+    const success = (replicaElectionResults: Response["replicaElectionResults"]): Response => ({
+      ...(apiVersion === 0 ? {} : { errorCode: errorCodes.NONE }),
       replicaElectionResults
     })
-    if (topicPartitions?.length === 0) return response(errorCodes.NONE, [])
+    if (topicPartitions?.length === 0) return success([])
     if (apiVersion > 0 && !ELECTION_TYPES.includes(electionType)) {
-      const unknown = refusal(errorCodes.INVALID_REQUEST, `Unknown election type ${electionType}`)
-      return refused(unknown, { topicPartitions }, apiVersion)
+      return refused(refusal(errorCodes.INVALID_REQUEST, `Unknown election type ${electionType}`), request, apiVersion)
     }
     if (topicPartitions === null) {
       yield* confirmState(log)
-      return response(
-        errorCodes.NONE,
-        log.state.topics().map(({ name }) => ({ topic: name, partitionResult: [] }))
-      )
+      return success(log.state.topics().map(({ name }) => ({ topic: name, partitionResult: [] })))
     }
-    const certainty = yield* confirmIfMissing(
-      log,
-      topicPartitions.map(({ topic, partitions }) => ({
-        name: topic,
-        topicId: UUID_ZERO,
-        partitions
-      }))
-    )
-    return response(
-      errorCodes.NONE,
-      topicPartitions.map(({ topic, partitions }) => ({
-        topic,
-        partitionResult: partitions.map((partitionId) => ({
-          partitionId,
-          ...elect(log.state, topic, partitionId, certainty)
-        }))
-      }))
-    )
+    const references = topicPartitions.map(({ topic, partitions }) => ({ ...referenceTo(topic), partitions }))
+    const certainty = yield* confirmIfMissing(log, references)
+    return success(resultsOf(request, (topic, partitionId) => elect(log.state, topic, partitionId, certainty)))
   })
 )

@@ -62,29 +62,23 @@ const appended = (items: ReadonlyArray<string>, given: ReadonlyArray<string>): R
 const subtracted = (items: ReadonlyArray<string>, given: ReadonlyArray<string>): ReadonlyArray<string> =>
   items.filter((item) => !given.includes(item))
 
-export const incrementalAlterConfigs = defineHandler(
-  IncrementalAlterConfigs,
-  PER_RESOURCE,
-  (services) =>
-    ({ resources, validateOnly }, actor, access) => {
-      const alterations = resources.map(({ resourceType, resourceName, configs }): Alteration => ({
-        resourceType,
-        resourceName,
-        values: configs.map(({ name, value, configOperation }) => ({
-          name,
-          value,
-          mayBeNull: configOperation === DELETE
-        })),
-        change: (current, kind) => {
-          const unknown = configs.find(({ configOperation }) => configOperation < SET || configOperation > SUBTRACT)
-          return unknown === undefined
-            ? apply(configs, current, kind)
-            : refusal(errorCodes.INVALID_REQUEST, `Unknown operations type ${unknown.configOperation}`)
-        }
-      }))
-      return Effect.map(alterResources(services, access, alterations, { validateOnly, actor }), (responses) => ({
-        throttleTimeMs: 0,
-        responses
-      }))
-    }
+export const incrementalAlterConfigs = defineHandler(IncrementalAlterConfigs, PER_RESOURCE, (services) =>
+  Effect.fnUntraced(function* ({ resources, validateOnly }, actor, access) {
+    const alterations = resources.map(({ resourceType, resourceName, configs }): Alteration => ({
+      resourceType,
+      resourceName,
+      values: configs.map(({ name, value, configOperation }) => ({
+        name,
+        value,
+        mayBeNull: configOperation === DELETE
+      })),
+      change: (current, kind) => {
+        const unknown = configs.find(({ configOperation }) => configOperation < SET || configOperation > SUBTRACT)
+        return unknown === undefined
+          ? apply(configs, current, kind)
+          : refusal(errorCodes.INVALID_REQUEST, `Unknown operations type ${unknown.configOperation}`)
+      }
+    }))
+    return yield* alterResources(services, access, alterations, { validateOnly, actor })
+  })
 )

@@ -7,16 +7,16 @@
  */
 import { Effect } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { AlterPartitionReassignments } from "#core/protocol/api/45-alter-partition-reassignments.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { type Certainty, confirmIfMissing } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmIfMissingByName } from "#core/server/topic-lookup.ts"
 
-type RequestedPartition = RequestOf<typeof AlterPartitionReassignments>["topics"][number]["partitions"][number]
+type Topics = RequestOf<typeof AlterPartitionReassignments>["topics"]
+type RequestedPartition = Topics[number]["partitions"][number]
 
 const reassign = (
   state: LogState,
@@ -46,42 +46,24 @@ const reassign = (
     : refusal(errorCodes.INVALID_REPLICA_ASSIGNMENT, malformed)
 }
 
-const PERMISSION = onCluster<typeof AlterPartitionReassignments>("Alter", (denial, { topics }) => ({
-  throttleTimeMs: 0,
-  ...denial,
-  responses: topics.map(({ name, partitions }) => ({
+const responsesOf = (topics: Topics, outcomeOf: (name: string, requested: RequestedPartition) => Outcome) =>
+  topics.map(({ name, partitions }) => ({
     name,
-    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...denial }))
+    partitions: partitions.map((each) => ({ partitionIndex: each.partitionIndex, ...outcomeOf(name, each) }))
   }))
+
+const PERMISSION = onCluster<typeof AlterPartitionReassignments>("Alter", (denial, { topics }) => ({
+  ...denial,
+  responses: responsesOf(topics, () => denial)
 }))
 
 export const alterPartitionReassignments = defineHandler(AlterPartitionReassignments, PERMISSION, ({ log, cluster }) =>
   Effect.fnUntraced(function* ({ topics, allowReplicationFactorChange }, { listener }) {
-    const certainty = yield* confirmIfMissing(
-      log,
-      topics.map(({ name, partitions }) => ({
-        name,
-        topicId: UUID_ZERO,
-        partitions: partitions.map(({ partitionIndex }) => partitionIndex)
-      }))
-    )
-    return {
-      throttleTimeMs: 0,
-      allowReplicationFactorChange,
-      errorCode: errorCodes.NONE,
-      errorMessage: topics.length === 0 ? "" : null,
-      responses: topics.map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map((requested) => ({
-          partitionIndex: requested.partitionIndex,
-          ...reassign(
-            log.state,
-            { name, certainty },
-            requested,
-            (topicId) => cluster.replicasOf(listener, topicId, requested.partitionIndex).nodeIds
-          )
-        }))
-      }))
-    }
+    const certainty = yield* confirmIfMissingByName(log, topics)
+    const responses = responsesOf(topics, (name, requested) => {
+      const shownReplicas = (topicId: string) => cluster.replicasOf(listener, topicId, requested.partitionIndex).nodeIds
+      return reassign(log.state, { name, certainty }, requested, shownReplicas)
+    })
+    return { allowReplicationFactorChange, ...DONE, errorMessage: topics.length === 0 ? "" : null, responses }
   })
 )

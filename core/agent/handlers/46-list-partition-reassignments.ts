@@ -2,12 +2,11 @@
 import { Effect } from "effect"
 import { ListPartitionReassignments } from "#core/protocol/api/46-list-partition-reassignments.ts"
 import { defineHandler, onCluster } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DONE } from "#core/protocol/error-codes.ts"
 
-const NONE = Effect.succeed({ throttleTimeMs: 0, errorCode: errorCodes.NONE, errorMessage: null, topics: [] })
+const NONE = Effect.succeed({ ...DONE, topics: [] })
 
 const PERMISSION = onCluster<typeof ListPartitionReassignments>("Describe", (denial, { topics }) => ({
-  throttleTimeMs: 0,
   ...denial,
   topics: (topics ?? []).map(({ name, partitionIndexes }) => ({
     name,

@@ -10,31 +10,25 @@ import { type ActingCoordinator } from "#core/coordinator/acting-coordinator.ts"
 import { removeOffsets } from "#core/coordinator/committed-offsets.ts"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { offsetDeleteProblem, offsetDeleteTopicProblem } from "#core/groups/group-views.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { submitToCoordinator, onGroup } from "../groups/group-handler.ts"
-import { type Certainty, findPartition, findTopic, confirmIfMissing } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmIfMissingByName, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/authorization/change-audit.ts"
 import { authorizeEach } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
 
-const refused = (errorCode: number) => ({ errorCode, throttleTimeMs: 0, topics: [] })
+const refused = (errorCode: number) => ({ errorCode, topics: [] })
 
 export const offsetDeleteApi = defineGroupApi({
   api: OffsetDelete,
   isRepeatable: true,
-  handle: (request, coordinator) => {
-    const references = request.topics.map(({ name, partitions }) => ({
-      name,
-      topicId: UUID_ZERO,
-      partitions: partitions.map(({ partitionIndex }) => partitionIndex)
-    }))
-    const confirmed = confirmIfMissing(coordinator.log, references)
-    return Effect.flatMap(confirmed, (certainty) => remove(request, coordinator, certainty))
-  },
+  handle: (request, coordinator) =>
+    Effect.flatMap(confirmIfMissingByName(coordinator.log, request.topics), (certainty) =>
+      remove(request, coordinator, certainty)
+    ),
   refusalOf: () => refused
 })
 
@@ -70,20 +64,18 @@ const remove = (
   if (problem !== errorCodes.NONE || group === undefined) return Effect.succeed(refused(problem))
   const places: Array<{ topicId: string; partition: number }> = []
   const topicResults = topics.map(({ name, partitions }) => {
-    const reference = { name, topicId: UUID_ZERO }
-    const topic = findTopic(log.state, reference)
     const topicProblem = offsetDeleteTopicProblem(group, name)
     return {
       name,
       partitions: partitions.map(({ partitionIndex }) => {
-        const found = findPartition(topic, reference, partitionIndex, certainty)
-        const errorCode = typeof found === "number" ? found : topicProblem
-        if (errorCode === errorCodes.NONE) places.push({ topicId: topic!.topicId, partition: partitionIndex })
-        return { partitionIndex, errorCode }
+        const found = findPartitionByName(log.state, name, partitionIndex, certainty)
+        if (typeof found === "number") return { partitionIndex, errorCode: found }
+        if (topicProblem === errorCodes.NONE) places.push({ topicId: found.topic.topicId, partition: partitionIndex })
+        return { partitionIndex, errorCode: topicProblem }
       })
     }
   })
   return Effect.map(removeOffsets(coordinator, groupId, places), (errorCode) =>
-    errorCode === errorCodes.NONE ? { errorCode, throttleTimeMs: 0, topics: topicResults } : refused(errorCode)
+    errorCode === errorCodes.NONE ? { errorCode, topics: topicResults } : refused(errorCode)
   )
 }

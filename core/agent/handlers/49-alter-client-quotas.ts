@@ -12,6 +12,7 @@ import { type AgentServices, defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
+import { repeatedOf } from "#core/server/topic-lookup.ts"
 import { CLUSTER_DENIED } from "../security/access-checks.ts"
 
 type RequestedEntry = RequestOf<typeof AlterClientQuotas>["entries"][number]
@@ -28,11 +29,9 @@ const alter = (
   actor: Actor
 ): Effect.Effect<Outcome> => {
   const named = new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]))
-  const keys = new Set<string>()
-  for (const { key } of ops) {
-    if (keys.has(key)) return Effect.succeed(refusal(errorCodes.INVALID_REQUEST, `Duplicate quota key ${key}`))
-    keys.add(key)
-  }
+  const [repeated] = repeatedOf(ops.map(({ key }) => key))
+  if (repeated !== undefined)
+    return Effect.succeed(refusal(errorCodes.INVALID_REQUEST, `Duplicate quota key ${repeated}`))
   const wrongEntity = quotaEntityProblem(named)
   if (wrongEntity !== undefined) return Effect.succeed(invalid(wrongEntity))
   for (const { key, value, remove } of ops) {
@@ -57,7 +56,6 @@ const alter = (
 }
 
 const PERMISSION = onCluster<typeof AlterClientQuotas>("AlterConfigs", (_, { entries }) => ({
-  throttleTimeMs: 0,
   entries: entries.map(({ entity }) => ({ ...CLUSTER_DENIED, entity }))
 }))
 
@@ -75,6 +73,6 @@ export const alterClientQuotas = defineHandler(AlterClientQuotas, PERMISSION, (s
         : alter(services, requested, validateOnly ? "validate" : "change", context)
       return Effect.map(outcome, (done) => ({ ...done, entity: requested.entity }))
     })
-    return { throttleTimeMs: 0, entries: yield* Effect.all(alterations, { concurrency: CONCURRENCY }) }
+    return { entries: yield* Effect.all(alterations, { concurrency: CONCURRENCY }) }
   })
 )

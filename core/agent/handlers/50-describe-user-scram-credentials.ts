@@ -8,7 +8,6 @@ import { repeatedOf } from "#core/server/topic-lookup.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
 const PERMISSION = onCluster<typeof DescribeUserScramCredentials>("Describe", ({ errorCode }, { users }) => ({
-  throttleTimeMs: 0,
   errorCode,
   errorMessage: null,
   results: (users ?? []).map(() => ({ user: "", errorCode, errorMessage: null, credentialInfos: [] }))
@@ -23,7 +22,7 @@ export const describeUserScramCredentials = defineHandler(DescribeUserScramCrede
     const repeated = repeatedOf(requested)
     const names = new Set(requested.length > 0 ? requested : credentialIdsIn(rows).map(({ user }) => user))
     const results = [...names].map((user) => (repeated.has(user) ? duplicates(user) : describe(rows, user)))
-    return { throttleTimeMs: 0, ...NO_ERROR, results }
+    return { ...NO_ERROR, results }
   })
 )
 

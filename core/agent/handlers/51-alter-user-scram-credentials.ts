@@ -64,7 +64,6 @@ export const alterUserScramCredentials = defineHandler(AlterUserScramCredentials
 const alterationsOf = ({ deletions, upsertions }: Request): ReadonlyArray<Alteration> => [...deletions, ...upsertions]
 
 const buildResponse = (request: Request, outcomeOf: (user: string) => Outcome) => ({
-  throttleTimeMs: 0,
   results: [...new Set(alterationsOf(request).map(({ name }) => name))].map((user) => ({ user, ...outcomeOf(user) }))
 })
 

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { UpdateFeatures } from "#core/protocol/api/57-update-features.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { featuresOf } from "../features.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
@@ -24,29 +24,12 @@ const problemOf = ({ feature, maxVersionLevel }: RequestedUpdate, formatLevel: n
   return `Invalid update version ${maxVersionLevel} for feature ${feature}. ${why}`
 }
 
-const PERMISSION = onCluster<typeof UpdateFeatures>("Alter", (denial) => ({
-  throttleTimeMs: 0,
-  ...denial,
-  results: []
-}))
+const PERMISSION = onCluster<typeof UpdateFeatures>("Alter", (denial) => ({ ...denial, results: [] }))
 
-export const updateFeatures = defineHandler(
-  UpdateFeatures,
-  PERMISSION,
-  ({ log }) =>
-    ({ featureUpdates }, { apiVersion }) => {
-      const problem = featureUpdates
-        .map((update) => problemOf(update, log.state.formatLevel))
-        .find((text) => text !== undefined)
-      const isDone = problem === undefined
-      return Effect.succeed({
-        throttleTimeMs: 0,
-        errorCode: isDone ? errorCodes.NONE : errorCodes.INVALID_UPDATE_VERSION,
-        errorMessage: isDone ? null : errorMessageOf(problem),
-        results:
-          apiVersion < 2 && isDone
-            ? featureUpdates.map(({ feature }) => ({ feature, errorCode: errorCodes.NONE, errorMessage: null }))
-            : []
-      })
-    }
+export const updateFeatures = defineHandler(UpdateFeatures, PERMISSION, ({ log }) =>
+  Effect.fnUntraced(function* ({ featureUpdates }, { apiVersion }) {
+    const [problem] = featureUpdates.flatMap((update) => problemOf(update, log.state.formatLevel) ?? [])
+    if (problem !== undefined) return { ...refusal(errorCodes.INVALID_UPDATE_VERSION, problem), results: [] }
+    return { ...DONE, results: apiVersion < 2 ? featureUpdates.map(({ feature }) => ({ feature, ...DONE })) : [] }
+  })
 )

@@ -9,17 +9,15 @@ import { Effect } from "effect"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { lastAcceptedSequence } from "#core/log/state/producer-states.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
-import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
+import { type ResponseInput } from "#core/protocol/schema.ts"
+import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
-import { findPartition, confirmState } from "#core/server/topic-lookup.ts"
+import { confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
 import { UNTRACKED_KEY } from "#core/log/state/producer-id-ranges.ts"
 
-type Request = RequestOf<typeof DescribeProducers>
 type PartitionResponse = ResponseInput<typeof DescribeProducers>["topics"][number]["partitions"][number]
 
 const activeProducers = (
@@ -37,42 +35,22 @@ const activeProducers = (
       currentTxnStartOffset: transactions?.open.get(producerId) ?? -1
     }))
 
-const partitionsByName = (topics: Request["topics"]): ReadonlyMap<string, ReadonlySet<number>> => {
-  const byName = new Map<string, Set<number>>()
-  for (const { name, partitionIndexes } of topics) {
-    const known = byName.get(name) ?? new Set()
-    for (const partition of partitionIndexes) known.add(partition)
-    byName.set(name, known)
-  }
-  return byName
-}
-
-export const describeProducers = defineHandler(
-  DescribeProducers,
-  PER_RESOURCE,
-  ({ log }) =>
-    ({ topics }, _context, access) =>
-      Effect.map(confirmState(log), (certainty) => ({
-        throttleTimeMs: 0,
-        topics: Array.from(partitionsByName(topics), ([name, partitionIndexes]) => {
-          const wrongName = topicNameProblem(name)
-          const topic = log.state.topicByName(name)
-          const describe = (partitionIndex: number): PartitionResponse => {
-            const failed = (errorCode: number, errorMessage: string | null): PartitionResponse => ({
-              partitionIndex,
-              errorCode,
-              errorMessage,
-              activeProducers: []
-            })
-            if (wrongName !== undefined) return failed(errorCodes.INVALID_TOPIC_EXCEPTION, errorMessageOf(wrongName))
-            if (!access.authorize("Read", topicResource(name)))
-              return failed(TOPIC_DENIED.errorCode, TOPIC_DENIED.errorMessage)
-            const partition = findPartition(topic, { name, topicId: UUID_ZERO }, partitionIndex, certainty)
-            return typeof partition === "number"
-              ? failed(partition, null)
-              : { ...failed(errorCodes.NONE, null), activeProducers: activeProducers(log.state, partition) }
-          }
-          return { name, partitions: Array.from(partitionIndexes, describe) }
-        })
-      }))
+export const describeProducers = defineHandler(DescribeProducers, PER_RESOURCE, ({ log }) =>
+  Effect.fnUntraced(function* (request, _context, access) {
+    const certainty = yield* confirmState(log)
+    const describe = (name: string, partitionIndex: number): PartitionResponse => {
+      const failed = (outcome: Outcome): PartitionResponse => ({ partitionIndex, ...outcome, activeProducers: [] })
+      const wrongName = topicNameProblem(name)
+      if (wrongName !== undefined) return failed(refusal(errorCodes.INVALID_TOPIC_EXCEPTION, wrongName))
+      if (!access.authorize("Read", topicResource(name))) return failed(TOPIC_DENIED)
+      const partition = findPartitionByName(log.state, name, partitionIndex, certainty)
+      if (typeof partition === "number") return failed({ errorCode: partition, errorMessage: null })
+      return { partitionIndex, ...DONE, activeProducers: activeProducers(log.state, partition) }
+    }
+    const topics = [...Map.groupBy(request.topics, ({ name }) => name)].map(([name, listed]) => {
+      const indexes = new Set(listed.flatMap(({ partitionIndexes }) => partitionIndexes))
+      return { name, partitions: Array.from(indexes, (index) => describe(name, index)) }
+    })
+    return { topics }
+  })
 )

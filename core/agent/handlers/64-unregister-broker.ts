@@ -7,22 +7,14 @@
 import { Effect } from "effect"
 import { UnregisterBroker } from "#core/protocol/api/64-unregister-broker.ts"
 import { defineHandler, onCluster } from "../handler.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 
-const PERMISSION = onCluster<typeof UnregisterBroker>("Alter", (denial) => ({ throttleTimeMs: 0, ...denial }))
+const PERMISSION = onCluster<typeof UnregisterBroker>("Alter", (denial) => denial)
 
-export const unregisterBroker = defineHandler(
-  UnregisterBroker,
-  PERMISSION,
-  ({ cluster }) =>
-    ({ brokerId }, { listener }) => {
-      const isAlive = cluster.brokers(listener).some(({ nodeId }) => nodeId === brokerId)
-      return Effect.succeed({
-        throttleTimeMs: 0,
-        errorCode: isAlive ? errorCodes.POLICY_VIOLATION : errorCodes.BROKER_ID_NOT_REGISTERED,
-        errorMessage: isAlive
-          ? `agent ${brokerId} is running: stop it, and it unregisters automatically`
-          : `Broker ID ${brokerId} is not currently registered`
-      })
-    }
+export const unregisterBroker = defineHandler(UnregisterBroker, PERMISSION, ({ cluster }) =>
+  Effect.fnUntraced(function* ({ brokerId }, { listener }) {
+    return cluster.brokers(listener).some(({ nodeId }) => nodeId === brokerId)
+      ? refusal(errorCodes.POLICY_VIOLATION, `agent ${brokerId} is running: stop it, and it unregisters automatically`)
+      : refusal(errorCodes.BROKER_ID_NOT_REGISTERED, `Broker ID ${brokerId} is not currently registered`)
+  })
 )

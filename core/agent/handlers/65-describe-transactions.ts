@@ -52,7 +52,7 @@ export const describeTransactions = defineHandler(DescribeTransactions, PER_RESO
         topics: topics.filter(({ topic }) => access.allows("Describe", topicResource(topic)))
       }
     }
-    return { throttleTimeMs: 0, transactionStates: Array.from(new Set(transactionalIds), describe) }
+    return { transactionStates: Array.from(new Set(transactionalIds), describe) }
   })
 )
 

@@ -16,12 +16,7 @@ import { groupBrokerOf } from "../groups/group-handler.ts"
 import { agentLimits } from "../limits.ts"
 import { TRANSACTION_STATES, transactionStartMsOf, transactionStateOf } from "../transactions/transaction-states.ts"
 
-const refused = (errorCode: number) => ({
-  throttleTimeMs: 0,
-  errorCode,
-  unknownStateFilters: [],
-  transactionStates: []
-})
+const refused = (errorCode: number) => ({ errorCode, unknownStateFilters: [], transactionStates: [] })
 
 export const listTransactions = defineHandler(ListTransactions, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* (request, { listener }, access) {

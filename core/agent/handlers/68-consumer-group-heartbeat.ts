@@ -73,7 +73,6 @@ export const consumerGroupHeartbeat = defineHandler(
 const NOTHING = heartbeatRefusal(0, null)
 
 const bodyOf = (response: ConsumerHeartbeatResponse): ResponseInput<typeof ConsumerGroupHeartbeat> => ({
-  throttleTimeMs: 0,
   ...response,
   errorMessage: response.errorMessage && errorMessageOf(response.errorMessage)
 })

@@ -21,7 +21,6 @@ export const consumerGroupDescribeApi = defineGroupApi({
   isRepeatable: true,
   handle: ({ groupIds, includeAuthorizedOperations }, coordinator) =>
     Effect.map(coordinator.confirmCurrent, (isCurrent) => ({
-      throttleTimeMs: 0,
       groups: groupIds.map((groupId): Described => {
         if (!isCurrent) return refused(groupId, errorCodes.NOT_COORDINATOR)
         const settings = coordinator.consumerGroupSettings(groupId)
@@ -36,7 +35,7 @@ export const consumerGroupDescribeApi = defineGroupApi({
     })),
   refusalOf:
     ({ groupIds }) =>
-    (errorCode) => ({ throttleTimeMs: 0, groups: groupIds.map((groupId) => refused(groupId, errorCode)) })
+    (errorCode) => ({ groups: groupIds.map((groupId) => refused(groupId, errorCode)) })
 })
 
 const refused = (groupId: string, errorCode: number): Described => ({

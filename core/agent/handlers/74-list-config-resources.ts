@@ -17,37 +17,23 @@ type Listed = ResponseInput<typeof ListConfigResources>["configResources"][numbe
 
 const ALL_TYPES: ReadonlyArray<number> = Object.values(RESOURCE_TYPES)
 
-const PERMISSION = onCluster<typeof ListConfigResources>("DescribeConfigs", ({ errorCode }) => ({
-  throttleTimeMs: 0,
-  errorCode,
-  configResources: []
-}))
+const refused = (errorCode: number) => ({ errorCode, configResources: [] })
 
-export const listConfigResources = defineHandler(
-  ListConfigResources,
-  PERMISSION,
-  ({ log, cluster }) =>
-    (request, { apiVersion, listener }) => {
-      const types = apiVersion === 0 ? [RESOURCE_TYPES.clientMetrics] : request.resourceTypes
-      const response = (errorCode: number, configResources: ReadonlyArray<Listed>) => ({
-        throttleTimeMs: 0,
-        errorCode,
-        configResources
-      })
-      if (types.some((type) => !ALL_TYPES.includes(type))) {
-        return Effect.succeed(response(errorCodes.UNSUPPORTED_VERSION, []))
-      }
-      const isRequested = (type: number): boolean => types.length === 0 || types.includes(type)
-      const listed = (type: number, names: () => ReadonlyArray<string>): ReadonlyArray<Listed> =>
-        isRequested(type) ? names().map((resourceName) => ({ resourceName, resourceType: type })) : []
-      return Effect.map(confirmState(log), (certainty) =>
-        certainty === "unconfirmed"
-          ? response(ERROR_UNCONFIRMED, [])
-          : response(errorCodes.NONE, [
-              ...listed(RESOURCE_TYPES.group, () => log.state.configured("group").map(({ name }) => name)),
-              ...listed(RESOURCE_TYPES.broker, () => cluster.brokers(listener).map(({ nodeId }) => String(nodeId))),
-              ...listed(RESOURCE_TYPES.topic, () => log.state.topics().map(({ name }) => name))
-            ])
-      )
-    }
+const PERMISSION = onCluster<typeof ListConfigResources>("DescribeConfigs", ({ errorCode }) => refused(errorCode))
+
+export const listConfigResources = defineHandler(ListConfigResources, PERMISSION, ({ log, cluster }) =>
+  Effect.fnUntraced(function* (request, { apiVersion, listener }) {
+    const types = apiVersion === 0 ? [RESOURCE_TYPES.clientMetrics] : request.resourceTypes
+    if (types.some((type) => !ALL_TYPES.includes(type))) return refused(errorCodes.UNSUPPORTED_VERSION)
+    if ((yield* confirmState(log)) === "unconfirmed") return refused(ERROR_UNCONFIRMED)
+    const isRequested = (type: number): boolean => types.length === 0 || types.includes(type)
+    const listed = (type: number, names: () => ReadonlyArray<string>): ReadonlyArray<Listed> =>
+      isRequested(type) ? names().map((resourceName) => ({ resourceName, resourceType: type })) : []
+    const configResources = [
+      ...listed(RESOURCE_TYPES.group, () => log.state.configured("group").map(({ name }) => name)),
+      ...listed(RESOURCE_TYPES.broker, () => cluster.brokers(listener).map(({ nodeId }) => String(nodeId))),
+      ...listed(RESOURCE_TYPES.topic, () => log.state.topics().map(({ name }) => name))
+    ]
+    return { errorCode: errorCodes.NONE, configResources }
+  })
 )

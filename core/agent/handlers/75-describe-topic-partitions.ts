@@ -9,18 +9,15 @@
 import { Effect } from "effect"
 import { type Routes } from "#core/ports/cluster-view.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
 import { isTopicName } from "#core/model/topic-name.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { describePartition } from "../topics/replicas.ts"
+import { describePartition, describeTopic } from "../topics/replicas.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { errorOfMissing, confirmState, type Certainty } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, errorOfMissing, referenceTo } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
-import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
 
 type Request = RequestOf<typeof DescribeTopicPartitions>
@@ -30,30 +27,19 @@ type TopicResponse = Response["topics"][number]
 const described = (
   routes: Routes,
   topic: TopicState,
-  { first, end }: { readonly first: number; readonly end: number }
-): TopicResponse => ({
-  errorCode: errorCodes.NONE,
-  name: topic.name,
-  topicId: topic.topicId,
-  isInternal: isInternalTopic(topic.name),
-  partitions: topic.partitions.slice(first, end).map(({ partition }) => ({
+  { first, end }: Record<"first" | "end", number>
+): TopicResponse => {
+  const partitions = topic.partitions.slice(first, end).map(({ partition }) => ({
     ...describePartition(routes, topic.topicId, partition),
     // As in Kafka, this API reports a missing leader only by its id.
     errorCode: errorCodes.NONE,
     eligibleLeaderReplicas: [],
     lastKnownElr: []
-  })),
-  topicAuthorizedOperations: AUTHORIZED_OPERATIONS_UNKNOWN
-})
+  }))
+  return describeTopic(topic, errorCodes.NONE, partitions)
+}
 
-const refused = (name: string, errorCode: number): TopicResponse => ({
-  errorCode,
-  name,
-  topicId: UUID_ZERO,
-  isInternal: isInternalTopic(name),
-  partitions: [],
-  topicAuthorizedOperations: AUTHORIZED_OPERATIONS_UNKNOWN
-})
+const refused = (name: string, errorCode: number): TopicResponse => describeTopic(referenceTo(name), errorCode)
 
 /** Returns the sorted topic names from the cursor on, or undefined if the cursor is invalid. */
 const namesOf = ({ log }: AgentServices, { topics, cursor }: Request): ReadonlyArray<string> | undefined => {
@@ -78,10 +64,10 @@ const buildPage = (
   const topics: Array<TopicResponse> = []
   let left = Math.max(1, Math.min(agentLimits.describedPartitionsMax, request.responsePartitionLimit))
   for (const topicName of names) {
-    if (left === 0) return { throttleTimeMs: 0, topics, nextCursor: { topicName, partitionIndex: 0 } }
+    if (left === 0) return { topics, nextCursor: { topicName, partitionIndex: 0 } }
     const topic = log.state.topicByName(topicName)
     if (topic === undefined) {
-      const missing = errorOfMissing({ name: topicName, topicId: UUID_ZERO }, certainty)
+      const missing = errorOfMissing(referenceTo(topicName), certainty)
       topics.push(refused(topicName, isTopicName(topicName) ? missing : errorCodes.INVALID_TOPIC_EXCEPTION))
       continue
     }
@@ -89,25 +75,25 @@ const buildPage = (
     const end = Math.min(topic.partitions.length, first + left)
     topics.push(described(routes, topic, { first, end }))
     if (end < topic.partitions.length) {
-      return { throttleTimeMs: 0, topics, nextCursor: { topicName, partitionIndex: end } }
+      return { topics, nextCursor: { topicName, partitionIndex: end } }
     }
     left -= Math.max(0, end - first)
   }
-  return { throttleTimeMs: 0, topics, nextCursor: null }
+  return { topics, nextCursor: null }
 }
 
 export const describeTopicPartitions = defineHandler(DescribeTopicPartitions, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* (request, context, access) {
     const { log } = services
     const isForAll = request.topics.length === 0
-    const references = request.topics.map(({ name }) => ({ name, topicId: UUID_ZERO }))
+    const references = request.topics.map(({ name }) => referenceTo(name))
     const certainty = yield* isForAll
       ? confirmState(log)
       : confirmIfMissingOrDenied(log, access, "Describe", references)
     const names = namesOf(services, request)
     if (names === undefined) {
       const topics = request.topics.map(({ name }) => refused(name, errorCodes.INVALID_REQUEST))
-      return { throttleTimeMs: 0, topics, nextCursor: null }
+      return { topics, nextCursor: null }
     }
     // Filter before paging, or the next cursor could reveal a hidden topic.
     const visible = names.filter((name) => access.allows("Describe", topicResource(name)))

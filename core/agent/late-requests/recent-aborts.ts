@@ -4,21 +4,18 @@
  * Only connections to this agent are compared with these seqs, so aborts from before its start do not matter. The seq
  * of a producer that has been forgotten is overestimated, which costs that producer one retry.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { agentLimits } from "../limits.ts"
 
-export const followAborts = (log: CommitLog["Service"]): Effect.Effect<RecentAborts, never, Scope.Scope> =>
-  Effect.suspend(() => {
-    const aborts = new RecentAborts()
-    const stop = log.onApplied(aborts.applied)
-    return Effect.as(
-      Effect.addFinalizer(() => Effect.sync(stop)),
-      aborts
-    )
-  })
+export const followAborts = Effect.fnUntraced(function* (log: CommitLog["Service"]) {
+  const aborts = new RecentAborts()
+  const stop = log.onApplied(aborts.applied)
+  yield* Effect.addFinalizer(() => Effect.sync(stop))
+  return aborts
+})
 
 export class RecentAborts {
   #forgottenSeq = 0

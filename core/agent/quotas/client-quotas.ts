@@ -39,8 +39,11 @@ const RATE_MAX = Number.MAX_SAFE_INTEGER
 /** Returns how much of its quota a client may use in one burst. */
 const burstOf = (perSecond: number): number => (perSecond * agentLimits.quotaWindowMs) / 1_000
 
+/** The rate of a client's quota, and the key of its token bucket. */
+type Quota = { readonly key: string; readonly rate: number }
+
 /** A client's quota of each kind, or null if it has none of that kind. */
-type Found = { -readonly [Kind in QuotaKind]?: { readonly key: string; readonly rate: number } | null }
+type Found = { -readonly [Kind in QuotaKind]?: Quota | null }
 
 export interface Client {
   readonly user: string
@@ -102,10 +105,7 @@ export class ClientQuotas {
     return Math.max(1, Math.floor(burstOf(found.rate)))
   }
 
-  #find(
-    kind: QuotaKind,
-    { user, clientId: given }: Client
-  ): { readonly key: string; readonly rate: number } | undefined {
+  #find(kind: QuotaKind, { user, clientId: given }: Client): Quota | undefined {
     if (this.#tables[kind].isEmpty) return undefined
     const clientId = given.length > limits.quotaNameLengthMax ? cut(given) : given
     const client = `${user}\n${clientId}`
@@ -126,15 +126,8 @@ export class ClientQuotas {
  */
 const cut = (clientId: string): string => Buffer.from(clientId.slice(0, limits.quotaNameLengthMax + 1)).toString()
 
-/**
- * Looks up a client's quota, and returns its rate and the key of its token bucket. The rate is part of the key, so a
- * changed quota starts with a full token bucket.
- */
-const found = (
-  kind: QuotaKind,
-  table: QuotaTable,
-  { user, clientId }: Client
-): { readonly key: string; readonly rate: number } | undefined => {
+/** Looks up a client's quota. The rate is part of the key, so a changed quota starts with a full token bucket. */
+const found = (kind: QuotaKind, table: QuotaTable, { user, clientId }: Client): Quota | undefined => {
   const quota = table.find(user, clientId)
   if (quota === undefined) return undefined
   const { limit: rate, scope } = quota

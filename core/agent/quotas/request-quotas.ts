@@ -58,10 +58,12 @@ const isOfQuota = (effect: { readonly kind: string; readonly resource?: { readon
 
 const clientOf = ({ principal, clientId }: Requester): Client => ({ user: userOf(principal), clientId: clientId ?? "" })
 
+type Request = { readonly api: Api; readonly requestBytes: number; readonly client: Client }
+
 class Counted implements CountedRequest {
   readonly #quotas: ClientQuotas
   readonly #nowMs: () => number
-  readonly #request: { readonly api: Api; readonly requestBytes: number; readonly client: Client }
+  readonly #request: Request
   /**
    * The time at which the request started. It is undefined if there are no request time quotas, because reading the
    * clock is the most expensive part of quota accounting.
@@ -70,11 +72,7 @@ class Counted implements CountedRequest {
   #workedMs: number | undefined
   #threadMs = 0
 
-  constructor(
-    quotas: ClientQuotas,
-    nowMs: () => number,
-    request: { readonly api: Api; readonly requestBytes: number; readonly client: Client }
-  ) {
+  constructor(quotas: ClientQuotas, nowMs: () => number, request: Request) {
     this.#quotas = quotas
     this.#nowMs = nowMs
     this.#request = request

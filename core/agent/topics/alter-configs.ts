@@ -52,11 +52,6 @@ interface Resource extends ResourceKind {
   readonly check: (change: ConfigChange) => ConfigMap | Outcome
 }
 
-interface AlterationResult extends Outcome {
-  readonly resourceType: number
-  readonly resourceName: string
-}
-
 interface AlterOptions {
   readonly validateOnly: boolean
   readonly actor: Actor
@@ -74,7 +69,7 @@ const TOO_LONG = refusal(
   `The configuration value cannot be added because it exceeds the maximum value size of ${VALUE_BYTES_MAX} bytes.`
 )
 
-/** Applies the alterations, and returns one result for each in the same order. */
+/** Applies the alterations, and returns the response, which has one result for each in the same order. */
 export const alterResources = Effect.fnUntraced(function* (
   services: AgentServices,
   access: Access,
@@ -84,23 +79,14 @@ export const alterResources = Effect.fnUntraced(function* (
   const certainty = yield* confirmState(services.log)
   const keyOf = ({ resourceType, resourceName }: Alteration): string => `${resourceType} ${resourceName}`
   const repeated = repeatedOf(alterations.map(keyOf))
-  return yield* Effect.forEach(
-    alterations,
-    (alteration) => {
-      const refused = repeated.has(keyOf(alteration))
-        ? refusal(errorCodes.INVALID_REQUEST, "Each resource must appear at most once.")
-        : (malformed(alteration) ?? configDenial(access, "AlterConfigs", alteration))
-      return Effect.map(
-        refused === undefined ? alter(services, alteration, { ...options, certainty }) : Effect.succeed(refused),
-        (outcome): AlterationResult => ({
-          ...outcome,
-          resourceType: alteration.resourceType,
-          resourceName: alteration.resourceName
-        })
-      )
-    },
-    { concurrency: CONCURRENCY }
-  )
+  const respond = Effect.fnUntraced(function* (alteration: Alteration) {
+    const refused = repeated.has(keyOf(alteration))
+      ? refusal(errorCodes.INVALID_REQUEST, "Each resource must appear at most once.")
+      : (malformed(alteration) ?? configDenial(access, "AlterConfigs", alteration))
+    const outcome = refused ?? (yield* alter(services, alteration, { ...options, certainty }))
+    return { ...outcome, resourceType: alteration.resourceType, resourceName: alteration.resourceName }
+  })
+  return { responses: yield* Effect.forEach(alterations, respond, { concurrency: CONCURRENCY }) }
 })
 
 const malformed = ({ values }: Alteration): Outcome | undefined => {

@@ -9,6 +9,9 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type ClusterView, NO_REPLICAS, type Routes } from "#core/ports/cluster-view.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestContext } from "#core/server/reply.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
+import { type TopicReference } from "#core/server/topic-lookup.ts"
 import { type AgentServices } from "../handler.ts"
 
 /** The topics that this agent serves to the clients of a listener. For other topics they get NOT_LEADER_OR_FOLLOWER. */
@@ -59,6 +62,20 @@ export const admitFollowingTopics = (
   const topics = topicNames().flatMap((name) => log.state.topicByName(name) ?? [])
   return topics.some((topic) => residencyOf(topic, cluster.region) === "here")
 }
+
+/** Describes a topic for Metadata and DescribeTopicPartitions responses. A topic with an error has no partitions. */
+export const describeTopic = <P = never>(
+  { name, topicId }: TopicReference,
+  errorCode: number,
+  partitions: Array<P> = []
+) => ({
+  errorCode,
+  name,
+  topicId,
+  isInternal: isInternalTopic(name ?? ""),
+  partitions,
+  topicAuthorizedOperations: AUTHORIZED_OPERATIONS_UNKNOWN
+})
 
 /** Describes a partition for Metadata and DescribeTopicPartitions responses. */
 export const describePartition = (routes: Routes, topicId: string, partitionIndex: number) => {

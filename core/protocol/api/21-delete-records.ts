@@ -26,7 +26,7 @@ export const DeleteRecords = api({
     timeoutMs: int32()
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     topics: array({
       name: string({ entity: "topicName" }),
       partitions: array({

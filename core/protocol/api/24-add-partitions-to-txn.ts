@@ -47,7 +47,7 @@ export const AddPartitionsToTxn = api({
     v3AndBelowTopics: array("0-3", topic)
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16("4+", { ignorable: true }),
     resultsByTransaction: array("4+", {
       transactionalId: string({ entity: "transactionalId" }),

@@ -21,7 +21,7 @@ export const AddOffsetsToTxn = api({
     groupId: string({ entity: "groupId" })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16()
   }
 })

@@ -39,7 +39,7 @@ export const TxnOffsetCommit = api({
     })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     topics: array({
       name: string({ entity: "topicName" }),
       partitions: array({

@@ -25,7 +25,7 @@ export const CreateAcls = api({
     })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     results: array({
       errorCode: int16(),
       errorMessage: string({ nullable: true })

@@ -27,7 +27,7 @@ export const DeleteAcls = api({
     })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     filterResults: array({
       errorCode: int16(),
       errorMessage: string({ nullable: true }),

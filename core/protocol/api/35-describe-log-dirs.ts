@@ -25,7 +25,7 @@ export const DescribeLogDirs = api({
     )
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16("3+", { ignorable: true }),
     results: array({
       errorCode: int16(),

@@ -16,7 +16,7 @@ export const DeleteGroups = api({
     groupsNames: array({ entity: "groupId" }, string())
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     results: array({
       groupId: string({ entity: "groupId" }),
       errorCode: int16()

@@ -30,7 +30,7 @@ export const IncrementalAlterConfigs = api({
     validateOnly: bool()
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     responses: array({
       errorCode: int16(),
       errorMessage: string({ nullable: true }),

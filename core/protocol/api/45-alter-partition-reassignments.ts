@@ -27,7 +27,7 @@ export const AlterPartitionReassignments = api({
     })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     allowReplicationFactorChange: bool("1+", { default: true, ignorable: true }),
     errorCode: int16(),
     errorMessage: string({ nullable: true }),

@@ -25,7 +25,7 @@ export const ListPartitionReassignments = api({
     )
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
     topics: array({

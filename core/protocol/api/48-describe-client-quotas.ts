@@ -27,7 +27,7 @@ export const DescribeClientQuotas = api({
     strict: bool()
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
     entries: array(

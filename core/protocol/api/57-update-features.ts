@@ -27,7 +27,7 @@ export const UpdateFeatures = api({
     validateOnly: bool("1+", { default: false })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
     results: array(

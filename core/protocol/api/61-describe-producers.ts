@@ -25,7 +25,7 @@ export const DescribeProducers = api({
     })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     topics: array({
       name: string({ entity: "topicName" }),
       partitions: array({

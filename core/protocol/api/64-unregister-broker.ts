@@ -15,7 +15,7 @@ export const UnregisterBroker = api({
     brokerId: int32({ entity: "brokerId" })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     errorMessage: string({ nullable: true })
   }

@@ -22,7 +22,7 @@ export const ListTransactions = api({
     transactionalIdPattern: string("2+", { nullable: true, default: null })
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     unknownStateFilters: array(string()),
     transactionStates: array({

@@ -38,7 +38,7 @@ export const ConsumerGroupHeartbeat = api({
     )
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     errorMessage: string({ nullable: true, default: null }),
     memberId: string({ nullable: true, default: null }),

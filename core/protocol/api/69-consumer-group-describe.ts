@@ -35,7 +35,7 @@ export const ConsumerGroupDescribe = api({
     includeAuthorizedOperations: bool()
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     groups: array({
       errorCode: int16(),
       errorMessage: string({ nullable: true, default: null }),

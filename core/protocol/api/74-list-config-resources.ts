@@ -18,7 +18,7 @@ export const ListConfigResources = api({
     resourceTypes: array("1+", int8())
   },
   response: {
-    throttleTimeMs: int32(),
+    throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
     configResources: array({
       resourceName: string(),
