@@ -38,3 +38,5 @@ export class ClientError extends Schema.TaggedError<ClientError>()("ClientError"
 }
 
 const RETRYABLE: ReadonlySet<ClientError["reason"]> = new Set(["Unreachable", "Closed", "TimedOut", "Overloaded"])
+
+export const isUnsupportedVersion = ({ reason }: ClientError): boolean => reason === "UnsupportedVersion"

@@ -48,6 +48,8 @@ interface RequestOptions {
   readonly timeoutMs?: number
 }
 
+type RequestArguments<A extends Api> = [api: A, version: number, body: RequestInput<A>, options?: RequestOptions]
+
 /** A request that is queued or sent. */
 export interface PendingRequest<A extends Api> {
   /** Waits for the response. Run this effect only once. The timeout starts when the effect is run. */
@@ -63,19 +65,9 @@ export interface Connection {
   /**
    * Sends a request and waits for the response. Buffers in the response are views of its frame, which the caller owns.
    */
-  readonly request: <A extends Api>(
-    api: A,
-    version: number,
-    body: RequestInput<A>,
-    options?: RequestOptions
-  ) => Effect.Effect<ResponseOf<A>, ClientError>
+  readonly request: <A extends Api>(...request: RequestArguments<A>) => Effect.Effect<ResponseOf<A>, ClientError>
   /** Queues the request synchronously, for callers that must preserve the order of their requests. */
-  readonly enqueue: <A extends Api>(
-    api: A,
-    version: number,
-    body: RequestInput<A>,
-    options?: RequestOptions
-  ) => PendingRequest<A>
+  readonly enqueue: <A extends Api>(...request: RequestArguments<A>) => PendingRequest<A>
   /** Sends a request that has no response (Produce with acks=0). It completes when the request is written. */
   readonly send: <A extends Api>(api: A, version: number, body: RequestInput<A>) => Effect.Effect<void, ClientError>
   /** Returns why the connection has ended, or undefined while it is open. */
@@ -111,7 +103,7 @@ export const connect = Effect.fn("Client.connect")(function* (
   const timeoutMaxMs = options.requestTimeoutMaxMs ?? limits.clientRequestTimeoutMs
   const timeoutMsOf = (wantedMs: number | undefined): number =>
     Math.min(wantedMs ?? options.requestTimeoutMs ?? limits.clientRequestTimeoutMs, timeoutMaxMs)
-  const enqueueCall = (request: Call, wantedMs: number | undefined): PendingRequest<Api> =>
+  const enqueueCall = <A extends Api>(request: Call<A>, wantedMs: number | undefined): PendingRequest<A> =>
     enqueue(pipeline, { ...request, timeoutMs: timeoutMsOf(wantedMs), onTimeout, silentMs })
   const apiVersions = yield* negotiate(pipeline, timeoutMsOf(undefined))
   yield* authenticate(pipeline, { ...options, apiVersions, timeoutMs: timeoutMsOf(undefined) })
@@ -119,9 +111,8 @@ export const connect = Effect.fn("Client.connect")(function* (
     tls: transport.tls,
     apiVersions,
     request: (api, version, body, how) =>
-      Effect.suspend(() => enqueueCall({ api, version, body, expects: "response" }, how?.timeoutMs).response) as never,
-    enqueue: (api, version, body, how) =>
-      enqueueCall({ api, version, body, expects: "response" }, how?.timeoutMs) as never,
+      Effect.suspend(() => enqueueCall({ api, version, body, expects: "response" }, how?.timeoutMs).response),
+    enqueue: (api, version, body, how) => enqueueCall({ api, version, body, expects: "response" }, how?.timeoutMs),
     send: (api, version, body) =>
       Effect.asVoid(Effect.suspend(() => enqueueCall({ api, version, body, expects: "nothing" }, undefined).response)),
     fault: () => pipeline.fault,
@@ -157,24 +148,14 @@ const authenticate = Effect.fnUntraced(function* (
   if (login === undefined) return
   if (login === "missing") {
     const cause = `${security!.protocol} requires credentials: set sasl`
-    return yield* new ClientError({
-      reason: "Denied",
-      outcome: "definite",
-      peer: pipeline.peer,
-      operation: "login",
-      cause
-    })
+    return yield* pipeline.errorOf("Denied", "definite", "login", cause)
   }
   const how = { expects: "response", timeoutMs, onTimeout: "close", isLogin: true } as const
   const connection: LoginConnection = {
     host,
     peer: pipeline.peer,
     apiVersions,
-    request: (api, version, body) =>
-      Effect.suspend(() => enqueue(pipeline, { api, version, body, ...how }).response) as Effect.Effect<
-        never,
-        ClientError
-      >,
+    request: (api, version, body) => Effect.suspend(() => enqueue(pipeline, { api, version, body, ...how }).response),
     sendBare: (token) => Effect.suspend(() => Deferred.await(pipeline.sendBare(token))),
     alone: (work) =>
       Effect.suspend(() => {
@@ -194,8 +175,8 @@ const authenticate = Effect.fnUntraced(function* (
   )
 })
 
-interface Call {
-  readonly api: Api
+interface Call<A extends Api> {
+  readonly api: A
   readonly version: number
   readonly body: unknown
   readonly expects: Slot["expects"]
@@ -203,15 +184,14 @@ interface Call {
   readonly isLogin?: boolean
 }
 
-interface TimedCall extends Call {
+interface TimedCall<A extends Api> extends Call<A> {
   readonly timeoutMs: number
   readonly onTimeout: NonNullable<ConnectOptions["onTimeout"]>
   readonly silentMs?: number
 }
 
-const enqueue = (pipeline: RequestPipeline, request: TimedCall): PendingRequest<Api> => {
+const enqueue = <A extends Api>(pipeline: RequestPipeline, request: TimedCall<A>): PendingRequest<A> => {
   const { api, version, body, expects, timeoutMs } = request
-  const { peer } = pipeline
   const operation = `${api.name} v${version}`
   let queued: Slot | ClientError
   try {
@@ -219,7 +199,7 @@ const enqueue = (pipeline: RequestPipeline, request: TimedCall): PendingRequest<
   } catch (cause) {
     if (!(cause instanceof ProtocolError)) throw cause
     const reason = cause.reason === "unsupported-version" ? "UnsupportedVersion" : "Unencodable"
-    queued = new ClientError({ reason, outcome: "definite", peer, operation, cause })
+    queued = pipeline.errorOf(reason, "definite", operation, cause)
   }
   if (queued instanceof ClientError) return { response: Effect.fail(queued), abandon: () => {} }
   const slot = queued
@@ -233,7 +213,7 @@ const enqueue = (pipeline: RequestPipeline, request: TimedCall): PendingRequest<
         if (request.onTimeout === "close" || pipeline.isStuckAt(slot, request.silentMs))
           pipeline.fail("TimedOut", cause)
         const outcome = slot.wasSent ? "indefinite" : "definite"
-        return Effect.fail(new ClientError({ reason: "TimedOut", outcome, peer, operation, cause }))
+        return Effect.fail(pipeline.errorOf("TimedOut", outcome, operation, cause))
       }
     }
   )
@@ -247,10 +227,7 @@ const enqueue = (pipeline: RequestPipeline, request: TimedCall): PendingRequest<
 const negotiate = Effect.fnUntraced(function* (pipeline: RequestPipeline, timeoutMs: number) {
   const requestInVersion = (version: number) => {
     const request = { api: ApiVersions, version, body: CLIENT_SOFTWARE, expects: "response" } as const
-    return enqueue(pipeline, { ...request, timeoutMs, onTimeout: "close" }).response as Effect.Effect<
-      ResponseOf<typeof ApiVersions>,
-      ClientError
-    >
+    return enqueue(pipeline, { ...request, timeoutMs, onTimeout: "close" }).response
   }
   let response = yield* requestInVersion(ApiVersions.versionMax)
   if (response.errorCode === errorCodes.UNSUPPORTED_VERSION) {
@@ -259,14 +236,7 @@ const negotiate = Effect.fnUntraced(function* (pipeline: RequestPipeline, timeou
   }
   if (response.errorCode !== errorCodes.NONE) {
     const cause = `the peer responded with ${errorName(response.errorCode)}`
-    const { peer } = pipeline
-    return yield* new ClientError({
-      reason: "UnsupportedVersion",
-      outcome: "definite",
-      peer,
-      operation: "connect",
-      cause
-    })
+    return yield* pipeline.errorOf("UnsupportedVersion", "definite", "connect", cause)
   }
   return new Map(
     response.apiKeys.map(({ apiKey, minVersion, maxVersion }) => [apiKey, { min: minVersion, max: maxVersion }])

@@ -46,7 +46,13 @@ export const logIn = Effect.fnUntraced(function* (connection: LoginConnection, l
   return yield* connection.alone(
     Effect.gen(function* () {
       const authenticates = yield* shakeHands(connection, login.mechanism)
-      return yield* authenticates ? authenticate(connection, exchange) : authenticateBare(connection, exchange)
+      let token: Buffer | undefined = exchange.first
+      for (let step = 0; step < clientLimits.loginStepsMax; step++) {
+        const reply: Reply = yield* authenticates ? sendToken(connection, exchange, token) : sendBare(connection, token)
+        token = yield* attempt(connection, () => exchange.next(reply.authBytes))
+        if (token === undefined) return reply.sessionLifetimeMs
+      }
+      return yield* denied(connection, `authentication did not finish after ${clientLimits.loginStepsMax} tokens`)
     })
   )
 })
@@ -135,40 +141,22 @@ const shakeHands = Effect.fnUntraced(function* (
   }
 })
 
-const authenticate = Effect.fnUntraced(function* (
-  connection: LoginConnection,
-  exchange: Exchange
-): Effect.fn.Return<number, ClientError> {
+type Reply = Pick<ResponseOf<typeof SaslAuthenticate>, "authBytes" | "sessionLifetimeMs">
+
+const sendToken = Effect.fnUntraced(function* (connection: LoginConnection, exchange: Exchange, authBytes: Buffer) {
   const offered = connection.apiVersions.get(SaslAuthenticate.key)?.max ?? 0
   const version = Math.min(offered, SaslAuthenticate.versionMax)
-  let token: Buffer | undefined = exchange.first
-  for (let step = 0; step < clientLimits.loginStepsMax; step++) {
-    const response: ResponseOf<typeof SaslAuthenticate> = yield* connection.request(SaslAuthenticate, version, {
-      authBytes: token
-    })
-    if (response.errorCode !== errorCodes.NONE) {
-      const why = exchange.refusal() ?? response.errorMessage ?? errorName(response.errorCode)
-      return yield* denied(connection, `the broker rejected the authentication: ${why}`)
-    }
-    token = yield* attempt(connection, () => exchange.next(response.authBytes))
-    if (token === undefined) return response.sessionLifetimeMs
-  }
-  return yield* denied(connection, `authentication did not finish after ${clientLimits.loginStepsMax} tokens`)
+  const response = yield* connection.request(SaslAuthenticate, version, { authBytes })
+  if (response.errorCode === errorCodes.NONE) return response
+  const why = exchange.refusal() ?? response.errorMessage ?? errorName(response.errorCode)
+  return yield* denied(connection, `the broker rejected the authentication: ${why}`)
 })
 
-const authenticateBare = Effect.fnUntraced(function* (
-  connection: LoginConnection,
-  exchange: Exchange
-): Effect.fn.Return<number, ClientError> {
-  let token: Buffer | undefined = exchange.first
-  for (let step = 0; step < clientLimits.loginStepsMax; step++) {
-    const response: Buffer = yield* Effect.mapError(connection.sendBare(token), (error) =>
+const sendBare = (connection: LoginConnection, token: Buffer): Effect.Effect<Reply, ClientError> =>
+  Effect.mapBoth(connection.sendBare(token), {
+    onSuccess: (authBytes) => ({ authBytes, sessionLifetimeMs: 0 }),
+    onFailure: (error) =>
       error.reason === "Closed"
         ? denied(connection, "the broker closed the connection during authentication: the password may be wrong")
         : error
-    )
-    token = yield* attempt(connection, () => exchange.next(response))
-    if (token === undefined) return 0
-  }
-  return yield* denied(connection, `authentication did not finish after ${clientLimits.loginStepsMax} tokens`)
-})
+  })

@@ -145,10 +145,10 @@ export class RequestPipeline {
    * Encodes and queues a request. Throws ProtocolError if the body cannot be encoded. For `isLogin`, see `loginBegan`.
    */
   enqueue(api: Api, version: number, body: unknown, expects: Slot["expects"], isLogin = false): Slot | ClientError {
-    if (this.#fault !== undefined) return this.#errorOf("Closed", "definite", `${api.name} v${version}`, this.#fault)
+    if (this.#fault !== undefined) return this.errorOf("Closed", "definite", `${api.name} v${version}`, this.#fault)
     if (this.#queued.length >= this.#bounds.requestsQueued) {
       const cause = `${this.#queued.length} requests are already queued`
-      return this.#errorOf("Overloaded", "definite", `${api.name} v${version}`, cause)
+      return this.errorOf("Overloaded", "definite", `${api.name} v${version}`, cause)
     }
     const correlationId = this.#correlationId
     const encoded = encodeRequest({ api, version, correlationId, clientId: this.#clientId, body: body as never })
@@ -215,7 +215,7 @@ export class RequestPipeline {
    */
   fail(reason: ClientError["reason"], cause: unknown): void {
     if (this.#fault !== undefined) return
-    const fault = this.#errorOf(reason, "definite", "connection", cause)
+    const fault = this.errorOf(reason, "definite", "connection", cause)
     this.#fault = fault
     this.#reader.stop()
     const [sent, queued] = [[...this.#sent.values()], [...(this.#login ?? []), ...this.#queued]]
@@ -227,12 +227,12 @@ export class RequestPipeline {
     this.#transport.destroy()
     const first = sent.shift()
     if (first !== undefined) {
-      this.#complete(first, Effect.fail(this.#errorOf(reason, "indefinite", nameOf(first), cause)))
+      this.#complete(first, Effect.fail(this.errorOf(reason, "indefinite", nameOf(first), cause)))
     }
     for (const slot of sent)
-      this.#complete(slot, Effect.fail(this.#errorOf("Closed", "indefinite", nameOf(slot), fault)))
+      this.#complete(slot, Effect.fail(this.errorOf("Closed", "indefinite", nameOf(slot), fault)))
     for (const slot of queued)
-      this.#complete(slot, Effect.fail(this.#errorOf("Closed", "definite", nameOf(slot), fault)))
+      this.#complete(slot, Effect.fail(this.errorOf("Closed", "definite", nameOf(slot), fault)))
     if (this.#bare !== undefined) Deferred.doneUnsafe(this.#bare, Effect.fail(fault))
     const listeners = [...this.#onFault]
     this.#onFault.clear()
@@ -292,7 +292,7 @@ export class RequestPipeline {
     Deferred.doneUnsafe(slot.response, decoded)
   }
 
-  #errorOf(
+  errorOf(
     reason: ClientError["reason"],
     outcome: ClientError["outcome"],
     operation: string,

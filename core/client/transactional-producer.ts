@@ -20,7 +20,7 @@ import { type Cluster, type ClusterError } from "./cluster.ts"
 import { atCoordinator } from "./coordinators.ts"
 import { fetchGroupOffsets, PENDING_OFFSET } from "./admin/groups.ts"
 import { checkErrorCode, retrying, unavailable } from "./leaders.ts"
-import { type PartitionOffset } from "./admin/list-offsets.ts"
+import { byTopic, type PartitionOffset } from "./admin/list-offsets.ts"
 import { type ProducerBatch, sendBatch } from "./producer.ts"
 
 export interface TransactionalProducer {
@@ -126,12 +126,8 @@ export const fetchStableOffsets = (
 }
 
 const offsetsByTopic = (offsets: ReadonlyArray<PartitionOffset>) =>
-  Array.from(
-    Map.groupBy(offsets, ({ topic }) => topic),
-    ([name, some]) => ({
-      name,
-      partitions: some.map(({ partition, offset }) => {
-        return { partitionIndex: partition, committedOffset: offset, committedMetadata: null }
-      })
-    })
-  )
+  byTopic(offsets, ({ partition, offset }) => ({
+    partitionIndex: partition,
+    committedOffset: offset,
+    committedMetadata: null
+  }))

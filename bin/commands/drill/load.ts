@@ -11,7 +11,7 @@ import { type Cluster, makeCluster } from "#core/client/cluster.ts"
 import { consume, eachRecord } from "#core/client/reading/consumer.ts"
 import { leaderIn } from "#core/client/leaders.ts"
 import { makeProducer, type Producer } from "#core/client/producer.ts"
-import { latestOffset } from "#core/client/admin/topics.ts"
+import { offsetAt } from "#core/client/admin/topics.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { DeliveryCheck } from "./delivery-check.ts"
@@ -98,7 +98,7 @@ export const startLoad = Effect.fnUntraced(function* (
     yield* Effect.forEach(producers, finishProducer(screen), { concurrency: "unbounded" })
     const ends = yield* Effect.forEach(
       PARTITIONS,
-      (partition) => Effect.result(latestOffset(steady, { topic, partition }, drillLimits.drillDrainMs)),
+      (partition) => Effect.result(offsetAt(steady, { topic, partition }, "latest", drillLimits.drillDrainMs)),
       { concurrency: "unbounded" }
     )
     yield* Effect.forEach(

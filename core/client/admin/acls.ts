@@ -5,6 +5,7 @@ import { api, array, int16, int32, int8, string } from "#core/protocol/schema.ts
 import { CODE_ANY, type CodedAcl } from "#core/security/acl-codes.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
 import { checkErrorCode, retrying } from "../leaders.ts"
+import { isUnsupportedVersion } from "../client-error.ts"
 
 export const describeAcls = (
   cluster: Cluster,
@@ -13,9 +14,8 @@ export const describeAcls = (
   const operation = "DescribeAcls"
   return retrying(cluster, { operation, timeoutMs }, ({ from }) =>
     cluster.request(from, { api: DescribeAcls, body: { ...ALL, patternTypeFilter: CODE_ANY }, items: "all" }).pipe(
-      Effect.catchIf(
-        ({ reason }) => reason === "UnsupportedVersion",
-        () => cluster.request(from, { api: OldDescribeAcls, body: ALL, items: "all" })
+      Effect.catchIf(isUnsupportedVersion, () =>
+        cluster.request(from, { api: OldDescribeAcls, body: ALL, items: "all" })
       ),
       Effect.tap(({ errorCode }) => checkErrorCode(errorCode, operation)),
       Effect.map(({ resources }) =>

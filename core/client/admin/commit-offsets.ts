@@ -6,6 +6,7 @@ import { type Cluster, type ClusterError } from "../cluster.ts"
 import { atCoordinator } from "../coordinators.ts"
 import { type CommittedOffset } from "./groups.ts"
 import { checkErrorCode } from "../leaders.ts"
+import { byTopic } from "./list-offsets.ts"
 
 /** The last version of OffsetCommit that has topic names. */
 const TOPICS_BY_NAME = 9
@@ -36,17 +37,11 @@ export const commitOffsets = (
     groupId,
     generationIdOrMemberEpoch: isProbe ? 1 : -1,
     memberId: isProbe ? "meridian-permission-check" : "",
-    topics: Array.from(
-      Map.groupBy(offsets, ({ topic }) => topic),
-      ([name, some]) => ({
-        name,
-        partitions: some.map(({ partition, offset, metadata }) => ({
-          partitionIndex: partition,
-          committedOffset: offset,
-          committedMetadata: metadata
-        }))
-      })
-    )
+    topics: byTopic(offsets, ({ partition, offset, metadata }) => ({
+      partitionIndex: partition,
+      committedOffset: offset,
+      committedMetadata: metadata
+    }))
   }
   return atCoordinator(
     cluster,

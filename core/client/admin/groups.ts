@@ -8,7 +8,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { type Address } from "../address-book.ts"
 import { clientLimits } from "../limits.ts"
-import { type ClientError } from "../client-error.ts"
+import { isUnsupportedVersion } from "../client-error.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
 import { atCoordinator } from "../coordinators.ts"
 import { checkErrorCode, refusalOf, retrying, toClusterError, unavailable } from "../leaders.ts"
@@ -179,8 +179,6 @@ const requestGroupOffsets = (
     () => Effect.forEach(groups, alone, { concurrency: clientLimits.clientRequestsInFlight })
   )
 }
-
-const isUnsupportedVersion = ({ reason }: ClientError): boolean => reason === "UnsupportedVersion"
 
 const offsetsIn = (
   groupId: string,

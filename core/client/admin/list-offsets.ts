@@ -95,11 +95,14 @@ const requestOf = (places: ReadonlyArray<PartitionPlace>, timestamp: number, tim
   replicaId: CONSUMER,
   isolationLevel: 0,
   timeoutMs,
-  topics: Array.from(
-    Map.groupBy(places, ({ topic }) => topic),
-    ([name, some]) => ({
-      name,
-      partitions: some.map(({ partition }) => ({ partitionIndex: partition, timestamp }))
-    })
-  )
+  topics: byTopic(places, ({ partition }) => ({ partitionIndex: partition, timestamp }))
 })
+
+/** Groups partitions by topic, in the form that requests use. */
+export const byTopic = <Place extends PartitionPlace, Entry>(
+  places: ReadonlyArray<Place>,
+  entryOf: (place: Place) => Entry
+) => {
+  const groups = Map.groupBy(places, ({ topic }) => topic)
+  return Array.from(groups, ([name, some]) => ({ name, partitions: some.map(entryOf) }))
+}

@@ -2,8 +2,8 @@
 import { Effect } from "effect"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { api, array, bool, int16, int32, int8, string } from "#core/protocol/schema.ts"
-import { type ClientError } from "../client-error.ts"
+import { api, array, bool, int16, int32, int8, type ResponseOf, string } from "#core/protocol/schema.ts"
+import { isUnsupportedVersion } from "../client-error.ts"
 import { changedError, type Cluster, type ClusterError } from "../cluster.ts"
 import { refusalOf, retrying } from "../leaders.ts"
 
@@ -35,42 +35,23 @@ export const topicConfigs = (
   const body = {
     resources: topics.map((resourceName) => ({ resourceType: TOPIC, resourceName, configurationKeys: null }))
   }
-  return retrying(cluster, { operation, timeoutMs }, ({ from: address }) =>
-    Effect.catchIf(
-      Effect.map(cluster.request(address, { api: DescribeConfigs, body, items }), ({ results }) =>
-        Array.from(results, (result) => ({
-          ...result,
-          configs: result.configs.map(({ name, value, configSource }) =>
-            configOf(name, value, configSource === SOURCE_TOPIC)
-          )
-        }))
-      ),
-      ({ reason }: ClientError) => reason === "UnsupportedVersion",
-      () =>
-        Effect.map(cluster.request(address, { api: OldDescribeConfigs, body, items }), ({ results }) =>
-          Array.from(results, (result) => ({
-            ...result,
-            configs: result.configs.map(({ name, value, isDefault }) => configOf(name, value, !isDefault))
-          }))
-        )
+  return retrying(cluster, { operation, timeoutMs }, ({ from }) =>
+    Effect.catchIf(cluster.request(from, { api: DescribeConfigs, body, items }), isUnsupportedVersion, () =>
+      cluster.request(from, { api: OldDescribeConfigs, body, items })
     )
-  ).pipe(Effect.map((results) => new Map(results.map((result) => [result.resourceName, configsOrError(result)]))))
+  ).pipe(Effect.map(({ results }) => new Map(results.map((result) => [result.resourceName, configsOrError(result)]))))
 }
 
-const configOf = (name: string, value: string | null, isOfTopic: boolean): TopicConfig => ({
-  name,
-  value,
-  from: isOfTopic ? "topic" : "cluster"
-})
+type Described = ResponseOf<typeof DescribeConfigs | typeof OldDescribeConfigs>["results"][number]
 
-const configsOrError = (result: {
-  readonly resourceName: string
-  readonly errorCode: number
-  readonly errorMessage: string | null
-  readonly configs: ReadonlyArray<TopicConfig>
-}): ReadonlyArray<TopicConfig> | ClusterError => {
+const configOf = (config: Described["configs"][number]): TopicConfig => {
+  const isOfTopic = "configSource" in config ? config.configSource === SOURCE_TOPIC : !config.isDefault
+  return { name: config.name, value: config.value, from: isOfTopic ? "topic" : "cluster" }
+}
+
+const configsOrError = (result: Described): ReadonlyArray<TopicConfig> | ClusterError => {
   const refusal = refusalOf(result.errorCode, `DescribeConfigs of ${result.resourceName}`)
-  if (refusal === undefined) return result.configs
+  if (refusal === undefined) return result.configs.map(configOf)
   const { errorMessage, errorCode } = result
   return errorCode === errorCodes.NONE || !errorMessage ? refusal : changedError(refusal, { cause: errorMessage })
 }

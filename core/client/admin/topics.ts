@@ -100,13 +100,6 @@ export const deleteTopic = (cluster: Cluster, name: string, timeoutMs: number): 
   )
 }
 
-/** The offset after the last record of the partition. */
-export const latestOffset = (
-  cluster: Cluster,
-  at: PartitionPlace,
-  timeoutMs: number
-): Effect.Effect<number, ClusterError> => offsetAt(cluster, at, "latest", timeoutMs)
-
 /** Returns the partition's earliest or latest offset. */
 export const offsetAt = (
   cluster: Cluster,

@@ -4,7 +4,7 @@
  *
  * Failures are retried, so a reader survives a time during which all brokers of the cluster are down.
  */
-import { Effect, type Latch } from "effect"
+import { Effect } from "effect"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
@@ -36,7 +36,7 @@ export const findLeaders = Effect.fnUntraced(function* (state: ReaderState): Eff
     const soonestMs = state.soonestMs()
     const waitMs = Math.min(soonestMs - nowMs(), clientLimits.consumerCheckMs)
     if (waitMs > 0) {
-      yield* opened(state.lost, waitMs)
+      yield* Effect.timeoutOption(state.lost.await, waitMs)
       continue
     }
     const due = [...state.unassigned].filter(({ placeAtMs }) => placeAtMs <= nowMs())
@@ -79,7 +79,7 @@ export const readFrom = Effect.fnUntraced(function* (state: ReaderState, broker:
     broker.changed.closeUnsafe()
     const bytes = broker.session.size === 0 ? 0 : state.reserve()
     if (bytes === 0) {
-      yield* opened(broker.changed, clientLimits.consumerCheckMs)
+      yield* Effect.timeoutOption(broker.changed.await, clientLimits.consumerCheckMs)
       continue
     }
     const viewNumber = cluster.view()?.number ?? 0
@@ -251,6 +251,3 @@ const outOfRange = Effect.fnUntraced(function* (state: ReaderState, found: ReadP
   } else state.onRetry(response.failure)
   state.lose(found, 0)
 })
-
-const opened = (latch: Latch.Latch, withinMs: number): Effect.Effect<unknown> =>
-  Effect.timeoutOption(latch.await, withinMs)

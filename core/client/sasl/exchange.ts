@@ -20,10 +20,5 @@ export class SaslRefused extends Error {
 export const oneToken = (first: Buffer): SaslExchange => ({ first, next: () => undefined })
 
 /** SASL PLAIN (RFC 4616). It sends the name and password in clear text, so it needs TLS. */
-export const plainExchange = ({
-  username,
-  password
-}: {
-  readonly username: string
-  readonly password: string
-}): SaslExchange => oneToken(Buffer.from(`\0${username}\0${password}`))
+export const plainExchange = (login: { readonly username: string; readonly password: string }): SaslExchange =>
+  oneToken(Buffer.from(`\0${login.username}\0${login.password}`))

@@ -7,7 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { makeProducer } from "#core/client/producer.ts"
-import { createTopic, latestOffset } from "#core/client/admin/topics.ts"
+import { createTopic, offsetAt } from "#core/client/admin/topics.ts"
 import { connectCluster } from "../../../bin/commands/drill/load.ts"
 import { startPlacements } from "../../../bin/commands/drill/placements.ts"
 import { findObstacle, startProcessors } from "../../../bin/commands/drill/processors.ts"
@@ -41,10 +41,10 @@ describe("the transactional part of a drill", () => {
       const finish = yield* startProcessors({ ...options, regions })
       // Each input record gets its own transaction, so the fifth one is aborted.
       for (let transactions = 0; transactions < 5; transactions++) {
-        const endOffset = yield* latestOffset(options.steady, { topic: "output", partition: 1 }, WAIT_MS)
+        const endOffset = yield* offsetAt(options.steady, { topic: "output", partition: 1 }, "latest", WAIT_MS)
         yield* write("input", "any")
         const hasEnded = Effect.map(
-          latestOffset(options.steady, { topic: "output", partition: 1 }, WAIT_MS),
+          offsetAt(options.steady, { topic: "output", partition: 1 }, "latest", WAIT_MS),
           (offset) => offset >= endOffset + 2
         )
         yield* untilEffect("the transaction has ended", hasEnded)

@@ -11,7 +11,7 @@ import { consume, eachRecord } from "#core/client/reading/consumer.ts"
 import { clientLimits } from "#core/client/limits.ts"
 import { makeProducer, type Producer } from "#core/client/producer.ts"
 import { takeValidBatches } from "#core/client/reading/valid-batches.ts"
-import { createTopic, deleteTopic, latestOffset } from "#core/client/admin/topics.ts"
+import { createTopic, deleteTopic, offsetAt } from "#core/client/admin/topics.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -331,7 +331,7 @@ it.effect("topics are made, measured and deleted", () => {
     const cluster = yield* clientOf([9, 1])
     yield* finished(createTopic(cluster, { name: TOPIC, partitions: 2 }, 5_000))
     yield* finished(Effect.flatMap(send(makeProducer(cluster), 0, 1), Fiber.join))
-    assert.strictEqual(yield* finished(latestOffset(cluster, { topic: TOPIC, partition: 1 }, 5_000)), 1)
+    assert.strictEqual(yield* finished(offsetAt(cluster, { topic: TOPIC, partition: 1 }, "latest", 5_000)), 1)
     yield* finished(deleteTopic(cluster, TOPIC, 5_000))
     fake.set(1, "down")
     const error = yield* finished(Effect.flip(deleteTopic(cluster, TOPIC, 5_000)))
