@@ -7,6 +7,7 @@
  * configs are not returned.
  */
 import { limits } from "#core/model/limits.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 import { DEFAULT_PLACEMENT_DEFINITION } from "./placement-config.ts"
 import { TRANSACTION_CONFIGS } from "./transaction-configs.ts"
 import {
@@ -161,20 +162,13 @@ export const withoutSecrets = (configs: ReadonlyMap<string, string>): ReadonlyMa
 
 const isSecret = (name: string): boolean => dynamicConfigByName.get(name)?.type === "password"
 
-const merged = new WeakMap<
-  ReadonlyMap<string, string>,
-  WeakMap<ReadonlyMap<string, string>, ReadonlyMap<string, string>>
->()
+const merged = memoized((cluster: ReadonlyMap<string, string>) =>
+  memoized((broker: ReadonlyMap<string, string>) => new Map([...cluster, ...broker]))
+)
 
 /** Overlays the agent's own configs on the cluster's. The same two input maps always return the same map object. */
-export const effectiveBrokerConfigs = ({ broker, cluster }: DynamicConfigs): ReadonlyMap<string, string> => {
-  if (broker.size === 0) return cluster
-  let ofCluster = merged.get(cluster)
-  if (ofCluster === undefined) merged.set(cluster, (ofCluster = new WeakMap()))
-  let both = ofCluster.get(broker)
-  if (both === undefined) ofCluster.set(broker, (both = new Map([...cluster, ...broker])))
-  return both
-}
+export const effectiveBrokerConfigs = ({ broker, cluster }: DynamicConfigs): ReadonlyMap<string, string> =>
+  broker.size === 0 ? cluster : merged(cluster)(broker)
 
 const PRODUCER_ID_EXPIRATION = "producer.id.expiration.ms"
 

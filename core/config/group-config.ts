@@ -102,50 +102,44 @@ const offsetReset: Check = (parsed, name) => {
 
 const LATER = "Has no effect. Share groups and streams groups are not supported yet."
 
-const timeouts = (kind: "consumer" | "share" | "streams"): ReadonlyArray<GroupConfig> => {
-  const config = (time: ConsumerGroupTime, name: string, defaultValue: string, doc: string): GroupConfig => ({
+/** The intervals and timeouts that every kind of group has. Their names lack the prefix of the kind. */
+const TIMES: ReadonlyArray<Omit<GroupConfig, "type">> = [
+  {
+    name: "assignment.interval.ms",
+    time: "assignmentIntervalMs",
+    defaultValue: "1000",
+    check: atLeast(0),
+    max: 15_000,
+    doc: "The minimum time between two assignments of the group."
+  },
+  {
+    name: "heartbeat.interval.ms",
+    time: "heartbeatIntervalMs",
+    defaultValue: "5000",
+    check: atLeast(1),
+    min: 5_000,
+    max: 15_000,
+    doc: "The heartbeat interval of the group's members."
+  },
+  {
+    name: "session.timeout.ms",
+    time: "sessionTimeoutMs",
+    defaultValue: "45000",
+    check: atLeast(1),
+    min: 45_000,
+    max: 60_000,
+    doc: "A member is removed from the group if it sends no heartbeat for this long."
+  }
+]
+
+const timeouts = (kind: "consumer" | "share" | "streams"): ReadonlyArray<GroupConfig> =>
+  TIMES.map(({ name, time, ...config }) => ({
+    ...config,
     name: `${kind}.${name}`,
     type: "int",
-    defaultValue,
     brokerName: `group.${kind}.${name}`,
-    doc: kind === "consumer" ? doc : LATER,
-    ...(kind === "consumer" ? { time } : { isWithoutEffect: true as const })
-  })
-  return [
-    {
-      ...config(
-        "assignmentIntervalMs",
-        "assignment.interval.ms",
-        "1000",
-        "The minimum time between two assignments of the group."
-      ),
-      check: atLeast(0),
-      max: 15_000
-    },
-    {
-      ...config(
-        "heartbeatIntervalMs",
-        "heartbeat.interval.ms",
-        "5000",
-        "The heartbeat interval of the group's members."
-      ),
-      check: atLeast(1),
-      min: 5_000,
-      max: 15_000
-    },
-    {
-      ...config(
-        "sessionTimeoutMs",
-        "session.timeout.ms",
-        "45000",
-        "A member is removed from the group if it sends no heartbeat for this long."
-      ),
-      check: atLeast(1),
-      min: 45_000,
-      max: 60_000
-    }
-  ]
-}
+    ...(kind === "consumer" ? { time: time! } : { isWithoutEffect: true, doc: LATER })
+  }))
 
 const later = (
   name: string,

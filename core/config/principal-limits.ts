@@ -8,6 +8,7 @@ import { ANONYMOUS } from "#core/security/principal.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
 import { atLeast, type Check, type DynamicConfig, invalid, principalItems } from "./config-definition.ts"
 import { type FeatureName } from "#core/log/format/format-level.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 export const CONNECTIONS_PER_PRINCIPAL = "max.connections.per.principal"
 const PRODUCERS_PER_PRINCIPAL = "max.producers.per.principal"
@@ -80,16 +81,8 @@ export interface PrincipalLimits {
   readonly transactionalIdsMax: (owner: ProducerOwner) => number
 }
 
-const known = new WeakMap<ReadonlyMap<string, string>, PrincipalLimits>()
-
 /** Returns the limits for a map of configs. The map is immutable, so it is parsed only once. */
-export const principalLimitsOf = (configs: ReadonlyMap<string, string>): PrincipalLimits => {
-  let limits = known.get(configs)
-  if (limits === undefined) known.set(configs, (limits = read(configs)))
-  return limits
-}
-
-const read = (configs: ReadonlyMap<string, string>): PrincipalLimits => {
+export const principalLimitsOf = memoized((configs: ReadonlyMap<string, string>): PrincipalLimits => {
   const overridesOf = (name: string, ofAnonymous: number): ReadonlyArray<readonly [string, number]> => [
     [ANONYMOUS, ofAnonymous],
     ...principalItems(configs.get(`${name}.overrides`) ?? "").map((item) => {
@@ -113,4 +106,4 @@ const read = (configs: ReadonlyMap<string, string>): PrincipalLimits => {
       TRANSACTIONAL_IDS_ANONYMOUS
     )
   }
-}
+})

@@ -23,6 +23,7 @@ import {
 } from "./config-definition.ts"
 import { configLimits } from "./limits.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "feature" | "isWithoutEffect"> {
   /** The dynamic broker config that provides the default. */
@@ -88,7 +89,9 @@ export const topicConfigLevelProblem = (
 
 const NO_DEFAULTS: ReadonlyMap<string, string> = new Map()
 
-const effective = new WeakMap<ReadonlyMap<string, string>, WeakMap<ReadonlyMap<string, string>, TopicSettings>>()
+const effective = memoized((defaults: ReadonlyMap<string, string>) =>
+  memoized((configs: ReadonlyMap<string, string>) => parseEffective(configs, defaults))
+)
 
 /**
  * Returns the parsed configs that apply to a topic. `defaults` is the result of `effectiveBrokerConfigs`.
@@ -99,13 +102,7 @@ const effective = new WeakMap<ReadonlyMap<string, string>, WeakMap<ReadonlyMap<s
 export const effectiveTopicConfig = (
   configs: ReadonlyMap<string, string>,
   defaults: ReadonlyMap<string, string> = NO_DEFAULTS
-): TopicSettings => {
-  let byConfigs = effective.get(defaults)
-  if (byConfigs === undefined) effective.set(defaults, (byConfigs = new WeakMap()))
-  let settings = byConfigs.get(configs)
-  if (settings === undefined) byConfigs.set(configs, (settings = parseEffective(configs, defaults)))
-  return settings
-}
+): TopicSettings => effective(defaults)(configs)
 
 /** Returns how long a topic with these configs can be restored after its deletion. */
 export const deleteGraceMsOf = (configs: ReadonlyMap<string, string>, defaults: ReadonlyMap<string, string>): number =>

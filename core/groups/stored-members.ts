@@ -6,6 +6,7 @@ import { type ConsumerMember } from "./consumer/consumer-member.ts"
 import { type ConsumerHeartbeatRequest } from "./consumer/consumer-types.ts"
 import { isSameList } from "./consumer/partitions.ts"
 import { type HeartbeatRequest } from "./group-types.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 type Records = ReadonlyMap<string, Uint8Array>
 
@@ -69,13 +70,7 @@ interface Roster {
 }
 
 /** A classic record contains the whole group, so it is decoded only once for the heartbeats of all members. */
-const rosters = new WeakMap<Uint8Array, Roster>()
-
-const rosterOf = (record: Uint8Array): Roster => {
-  const known = rosters.get(record)
-  if (known !== undefined) return known
+const rosterOf = memoized((record: Uint8Array): Roster => {
   const { generation, members } = decodeGroupSnapshot(record)
-  const roster = { generation, memberIds: new Set(members.map(({ memberId }) => memberId)) }
-  rosters.set(record, roster)
-  return roster
-}
+  return { generation, memberIds: new Set(members.map(({ memberId }) => memberId)) }
+})

@@ -13,6 +13,7 @@ import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./
 import { sourceNameOf } from "./mirrored-topic.ts"
 import { type Missed, missedIn } from "./copy/missed-offsets.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 export interface Mirror {
   readonly document: MirrorDocument
@@ -45,21 +46,14 @@ export const notesOf = (state: Pick<LogState, "configured">, name: string): Read
   state.configured("broker").filter((resource) => resource.name.startsWith(`${MIRROR_PREFIX}${name}/`))
 
 /** The produce path looks up mirrors, and the log state replaces a resource's configs instead of modifying them. */
-const decoded = new WeakMap<Configs, Mirror | undefined>()
-
-export const mirrorIn = (configs: Configs): Mirror | undefined => {
-  if (!decoded.has(configs)) decoded.set(configs, decodeMirror(configs))
-  return decoded.get(configs)
-}
-
-const decodeMirror = (configs: Configs): Mirror | undefined => {
+export const mirrorIn = memoized((configs: Configs): Mirror | undefined => {
   const written = configs.get(DOCUMENT)
   if (written === undefined) return undefined
   const document = checkedMirrorDocument(JSON.parse(written))
   // A later version may add fields. This agent ignores a mirror whose document has unknown fields, and leaves it to the
   // agents that understand it.
   return isMirrorDocument(document) ? { document, isPaused: configs.has(PAUSED) } : undefined
-}
+})
 
 /**
  * Returns the id of the current pause, or undefined if the mirror is running. Each pause has a new id, so an unchanged

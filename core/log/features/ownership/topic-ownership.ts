@@ -12,6 +12,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 type Configs = ReadonlyMap<string, string>
 type Topic = Pick<TopicState, "configs">
@@ -22,15 +23,7 @@ interface Partition {
 }
 
 /** The log state replaces a resource's configs instead of modifying them, so each map has to be decoded only once. */
-const cached = <A>(decode: (configs: Configs) => A): ((configs: Configs) => A) => {
-  const decoded = new WeakMap<Configs, A>()
-  return (configs) => {
-    if (!decoded.has(configs)) decoded.set(configs, decode(configs))
-    return decoded.get(configs)!
-  }
-}
-
-const ownershipIn = cached(decodeOwnership)
+const ownershipIn = memoized(decodeOwnership)
 
 export const ownershipOf = ({ configs }: Topic): TopicOwnership => ownershipIn(configs)
 
@@ -172,7 +165,7 @@ export const encodePromotion = ({ offsets, sourceOffsets, aborted, ...facts }: P
     ["aborted", numbersText(aborted)]
   ])
 
-const decodePromotion = cached((configs): PromotionRecord | undefined => {
+const decodePromotion = memoized((configs: Configs): PromotionRecord | undefined => {
   const facts = configs.get("facts")
   if (facts === undefined) return undefined
   const [offsets, shifts] = [numbersIn(configs.get("offsets")), numbersIn(configs.get("shifts"))]

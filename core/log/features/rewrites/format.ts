@@ -8,6 +8,7 @@ import { type RunRef } from "#core/log/format/run-ref.ts"
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 import { type Verdict } from "../../format/field.ts"
 
 export interface PlannedOutput {
@@ -106,11 +107,7 @@ interface PlanSpans {
   readonly last: RewritePiece
 }
 
-const derived = new WeakMap<RewritePlan, PlanSpans>()
-
-const derivedOf = (plan: RewritePlan): PlanSpans => {
-  const known = derived.get(plan)
-  if (known !== undefined) return known
+const derivedOf = memoized((plan: RewritePlan): PlanSpans => {
   const pieces = piecesOf(plan)
   const spans = new Map<string, RewritePiece>()
   let [first, last] = [pieces[0]!, pieces[0]!]
@@ -124,10 +121,8 @@ const derivedOf = (plan: RewritePlan): PlanSpans => {
     if (comparePartitions(piece, first) < 0) first = piece
     if (comparePartitions(piece, last) > 0) last = piece
   }
-  const all = { spans, topicIds: [...new Set(pieces.map(({ topicId }) => topicId))], first, last }
-  derived.set(plan, all)
-  return all
-}
+  return { spans, topicIds: [...new Set(pieces.map(({ topicId }) => topicId))], first, last }
+})
 
 /** Orders partitions as a segment orders its runs. */
 export const comparePartitions = (left: RewritePiece, right: RewritePiece): number =>

@@ -8,6 +8,7 @@
  */
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 type Configs = ReadonlyMap<string, string>
 /** The node ids of each partition. */
@@ -25,19 +26,14 @@ export const assignmentOf = (state: Pick<BaseView, "configsOf">, topicId: string
   decodeAssignment(state.configsOf(assignmentResourceOf(topicId)))
 
 /** The log state replaces a resource's configs instead of modifying them, so each map has to be decoded only once. */
-const decoded = new WeakMap<Configs, Assignment>()
-
-export const decodeAssignment = (configs: Configs): Assignment => {
-  const known = decoded.get(configs)
-  if (known !== undefined) return known
+export const decodeAssignment = memoized((configs: Configs): Assignment => {
   const assignment = new Map<number, ReadonlyArray<number>>()
   for (const [key, partitions] of configs) {
     const nodeIds = key.split(",").map(Number)
     for (const partition of partitions.split(",")) assignment.set(Number(partition), nodeIds)
   }
-  decoded.set(configs, assignment)
   return assignment
-}
+})
 
 export const encodeAssignment = (assignment: Assignment): Configs => {
   const byList = Map.groupBy(assignment.keys(), (partition) => assignment.get(partition)!.join())
