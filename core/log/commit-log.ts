@@ -83,6 +83,9 @@ export class CommitLog extends Context.Service<
 export const unavailable = (outcome: "definite" | "indefinite", cause: unknown): CommitLogError =>
   new CommitLogError({ reason: "Unavailable", outcome, cause })
 
+export const withOutcome = ({ reason, cause }: CommitLogError, outcome: "definite" | "indefinite"): CommitLogError =>
+  new CommitLogError({ reason, outcome, cause })
+
 /**
  * Waits until the log state meets a condition, which is checked now and after every entry. The wait also ends after
  * `timeoutMs`, so the caller must check the log state again.

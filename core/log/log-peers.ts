@@ -9,12 +9,11 @@ import { Context, type Effect, Schema, type Scope } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type Share, type Window } from "./upkeep/window.ts"
+import { type EpochHolder } from "./state/base-state.ts"
+import { type RegionPreference } from "./sequencer/region-preference.ts"
 
-export interface LogMember {
-  readonly name: string
-  readonly session: Uuid
+export interface LogMember extends EpochHolder {
   readonly nodeId: number
-  readonly region: string
 }
 
 export class LogPeerError extends Schema.TaggedError<LogPeerError>()("LogPeerError", {
@@ -125,20 +124,12 @@ export type TaskReply =
 
 export class LogPeers extends Context.Service<
   LogPeers,
-  {
+  RegionPreference & {
     readonly self: LogMember
     /** Returns the live agents of all regions and agent groups, including this agent, in node id order. */
     readonly members: () => ReadonlyArray<LogMember>
     /** Returns the members, and the agents that serve only pinned topics. All of them read the log. */
     readonly allAgents: () => ReadonlyArray<LogMember>
-    /** The region in which the sequencer prefers to run. */
-    readonly homeRegion: string
-    /** The region in which the sequencer prefers to run while the home region is down. */
-    readonly secondaryRegion?: string | undefined
-    /** See `RegionPreference`. */
-    readonly primaryRegion?: (() => string | undefined) | undefined
-    /** The regions with `agents: false`, in which the sequencer never runs. */
-    readonly bucketsOnlyRegions?: ReadonlyArray<string> | undefined
     /** Opens a connection that closes with the scope. */
     readonly openStream: (member: LogMember) => Effect.Effect<SubmitStream, LogPeerError, Scope.Scope>
     /**

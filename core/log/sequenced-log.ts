@@ -170,27 +170,17 @@ const make = Effect.fnUntraced(function* (
   const sequencer = new Sequencer({ self: { name, session, region }, clock, logClock, tail, writer, queue, offsetsMax })
   yield* trackStateLimits(tail.state, offsetsMax)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)
-  const submitter = new Submitter({ tail, sequencer, peers, clock })
-  const inlineSubmitter = new Submitter({ tail, sequencer, peers, clock })
+  const common = { tail, sequencer, peers, clock }
+  const submitter = new Submitter(common)
+  const inlineSubmitter = new Submitter(common)
   yield* Effect.forkScoped(guardedLoop(tail, inlineSubmitter.runOnceUsed))
-  const segmentSubmitter = new Submitter({ tail, sequencer, peers, clock })
+  const segmentSubmitter = new Submitter(common)
   const held = new HeldCommands(yield* RelayedPuts)
   const run = yield* FiberSet.makeRuntime<never, void>()
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
-  const failover = makeFailoverWatch({ tail, sequencer, submitter, broadcaster, peers, clock })
-  const parts: Parts = {
-    tail,
-    sequencer,
-    submitter,
-    inlineSubmitter,
-    segmentSubmitter,
-    held,
-    broadcaster,
-    peers,
-    failover,
-    clock,
-    residentLimits
-  }
+  const failover = makeFailoverWatch({ ...common, submitter, broadcaster })
+  const parts = { ...common, submitter, inlineSubmitter, segmentSubmitter, held, broadcaster, failover, residentLimits }
+  const log = makeCommitLog(parts, logClock)
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })
   sequencer.onAppended((rows) => broadcaster.broadcast({ ...logEndOf(tail), rows }))
   yield* Effect.forkScoped(guardedLoop(tail, sequencer.run))
@@ -202,19 +192,13 @@ const make = Effect.fnUntraced(function* (
   yield* startBackgroundTask({ work: expireHeld, pauseMs: logLimits.commandHeldCheckMs, pausesFirst: true })
   yield* Effect.forkScoped(guardedLoop(tail, failover.heartbeat))
   yield* Effect.forkScoped(guardedLoop(tail, failover.run))
-  const work = upkeep(parts, { store, logClock, backPressure, options })
+  const work = upkeep(parts, log, { store, backPressure }, options)
   yield* Effect.forkScoped(guardedLoop(tail, whileActing(parts, work)))
-  const timeouts = abortTimedOutTransactions({
-    state: tail.state,
-    submit: (command) => submit(parts, command),
-    databaseMs: () => logClock.databaseMs(),
-    isSequencer: () => sequencer.isActing,
-    clock
-  })
+  const timeouts = abortTimedOutTransactions({ ...log, isSequencer: () => sequencer.isActing, clock })
   yield* Effect.forkScoped(guardedLoop(tail, timeouts))
   // This finalizer is added last so that it runs first, because the handover needs the loops above to be still running.
   yield* Effect.addFinalizer(() => failover.leave)
-  return Context.make(CommitLog, makeCommitLog(parts, logClock)).pipe(
+  return Context.make(CommitLog, { ...log, submit: withPinDelay(tail, clock, log.submit) }).pipe(
     Context.add(SegmentCommits, makeSegmentCommits(segmentSubmitter)),
     Context.add(LogServer, makeLogServer(parts, tasks)),
     Context.add(SequencerView, makeSequencerView(parts))
@@ -234,8 +218,9 @@ const followResidentLimits = Effect.fnUntraced(function* (
   return () => current
 })
 
+/** The log without the delay of pin-delay.ts, which upkeep does not need. */
 const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"]): CommitLog["Service"] => ({
-  submit: withPinDelay(parts.tail, parts.clock, (command) => submit(parts, command)),
+  submit: (command) => submit(parts, command),
   state: parts.tail.state,
   barrier: parts.tail.barrier,
   ...makeStateLease(parts),
@@ -245,16 +230,7 @@ const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"
   onApplied: (listener) => parts.tail.onApplied(listener)
 })
 
-const makeSequencerView = ({
-  tail,
-  sequencer,
-  submitter,
-  inlineSubmitter,
-  segmentSubmitter,
-  held,
-  failover,
-  residentLimits
-}: Parts): SequencerView["Service"] => ({
+const makeSequencerView = ({ tail, sequencer, failover, ...parts }: Parts): SequencerView["Service"] => ({
   holder: () => tail.state.holder,
   epoch: () => tail.state.epoch,
   isActing: () => sequencer.isActing,
@@ -262,23 +238,18 @@ const makeSequencerView = ({
   onChange: (listener) => sequencer.onChange(listener),
   postponeMovesWhile: failover.postponeMovesWhile,
   handOver: failover.leaveWhenQuiet,
-  waiting: () => sequencer.waiting + held.count,
-  unresolved: () => submitter.unresolvedCount + inlineSubmitter.unresolvedCount + segmentSubmitter.unresolvedCount,
-  residentRuns: () => ({ used: tail.state.residentRuns, max: residentLimits().refuseAbove })
+  waiting: () => sequencer.waiting + parts.held.count,
+  unresolved: () =>
+    parts.submitter.unresolvedCount + parts.inlineSubmitter.unresolvedCount + parts.segmentSubmitter.unresolvedCount,
+  residentRuns: () => ({ used: tail.state.residentRuns, max: parts.residentLimits().refuseAbove })
 })
 
 /** Runs the sequencer's background work. */
 const upkeep = (
   parts: Parts,
-  {
-    store,
-    logClock,
-    backPressure,
-    options
-  }: Pick<FollowedLog["Service"], "store" | "logClock"> & {
-    readonly backPressure: SegmentBackPressure
-    readonly options: SequencedLogOptions
-  }
+  log: CommitLog["Service"],
+  { store, backPressure }: Pick<FollowedLog["Service"], "store"> & { readonly backPressure: SegmentBackPressure },
+  options: SequencedLogOptions
 ): Effect.Effect<never> => {
   const { tail, sequencer, peers, clock } = parts
   const indexFlusher = makeIndexFlusher({
@@ -294,9 +265,9 @@ const upkeep = (
   const retention = makeRetention({
     store,
     state: () => tail.state,
-    submit: (command) => submit(parts, command),
+    submit: log.submit,
     barrier: tail.ownBarrier,
-    steadyMs: () => logClock.steadyMs(),
+    steadyMs: log.steadyMs,
     intervalMs: options.retentionCheckMs ?? limits.retentionCheckMs
   })
   const format = raiseFormat({
@@ -307,13 +278,6 @@ const upkeep = (
     clock,
     delayMs: options.formatUpgradeDelayMs ?? limits.formatUpgradeDelayMs
   })
-  const log: Pick<CommitLog["Service"], "state" | "submit" | "databaseMs" | "steadyMs" | "onApplied"> = {
-    state: tail.state,
-    submit: (command) => submit(parts, command),
-    databaseMs: () => logClock.databaseMs(),
-    steadyMs: () => logClock.steadyMs(),
-    onApplied: (listener) => tail.onApplied(listener)
-  }
   // Failures can be ignored, because the next check repeats the work.
   const periodically = (check: Effect.Effect<void, CommitLogError>): Effect.Effect<never> =>
     Effect.forever(Effect.delay(Effect.ignore(check), options.retentionCheckMs ?? limits.retentionCheckMs))

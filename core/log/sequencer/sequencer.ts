@@ -24,7 +24,7 @@ import { AppendHealth } from "./append-health.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"
 import { type Command, type CommandResult } from "#core/log/format/command.ts"
 import { type CommandQueue, type OfferOptions, type Outcome, Submission } from "./command-queue.ts"
-import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { type CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
 import { decide, entriesNeeded } from "./decide.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { type LogClock } from "#core/log/tail/log-clock.ts"
@@ -226,11 +226,7 @@ export class Sequencer {
       if (outcome === "ended") return
       if (outcome === "lost") continue
       failures += 1
-      if (!outcome.isRetryable) {
-        this.endCurrent({ kind: "failed", error: unavailable("definite", outcome) })
-        // Later commands must not be decided after the current commands have failed.
-        return this.queue.endAll({ kind: "refused", why: "overloaded" })
-      }
+      if (!outcome.isRetryable) return this.failCurrent({ kind: "failed", error: unavailable("definite", outcome) })
       yield* backoff(failures)
     }
   })
@@ -240,10 +236,7 @@ export class Sequencer {
     entry: Uint8Array,
     row: { readonly epoch: number; readonly isKept: boolean }
   ) {
-    const onDoubt = (cause: unknown) => {
-      this.endCurrent({ kind: "failed", error: unavailable("indefinite", cause) })
-      this.queue.endAll({ kind: "refused", why: "overloaded" })
-    }
+    const onDoubt = (cause: unknown) => this.failCurrent({ kind: "failed", error: unavailable("indefinite", cause) })
     const appended = yield* this.writer.append(entry, { ...row, onDoubt })
     const { outcome } = appended
     if (typeof outcome === "object") this.health.failed(this.nowMs, entry.length, outcome)
@@ -333,9 +326,7 @@ export class Sequencer {
       const { results, effects } = decide(state, commands, options)
       return { results, entry: checkedEntry(state, effects, state.epoch) }
     } catch (defect) {
-      this.endCurrent({ kind: "defect", defect })
-      // Later commands must not be decided after the current commands have failed.
-      this.queue.endAll({ kind: "refused", why: "overloaded" })
+      this.failCurrent({ kind: "defect", defect })
       return undefined
     }
   }
@@ -350,6 +341,12 @@ export class Sequencer {
     for (const submission of this.current) submission.end(outcome)
   }
 
+  /** Also refuses the queued commands, because they must not be decided after the current commands have failed. */
+  private failCurrent(outcome: Outcome): void {
+    this.endCurrent(outcome)
+    this.queue.endAll({ kind: "refused", why: "overloaded" })
+  }
+
   private endAll(error: CommitLogError): void {
     this.endCurrent({ kind: "failed", error: this.writer.isInDoubt ? withOutcome(error, "indefinite") : error })
     this.queue.endAll({ kind: "failed", error })
@@ -357,6 +354,3 @@ export class Sequencer {
     this.work.openUnsafe()
   }
 }
-
-const withOutcome = (error: CommitLogError, outcome: "definite" | "indefinite"): CommitLogError =>
-  new CommitLogError({ reason: error.reason, outcome, cause: error.cause })

@@ -31,7 +31,7 @@ import {
 } from "#core/log/format/command.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type Outcome, type Submission } from "./command-queue.ts"
-import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
 import {
   type LogMember,
   type LogPeerError,
@@ -398,13 +398,8 @@ export class Submitter {
     if (!this.forget(pending)) return
     // The sequencer's reply describes only the last delivery of the command, but an earlier one may have taken effect.
     const outcome = pending.sends > 1 ? afterResend(pending.command, received) : received
-    if (outcome.kind === "failed") {
-      this.end(pending, { error: outcome.error })
-      if (pending.command.kind === "commit-segment") this.failSegments()
-      return
-    }
-    if (outcome.kind === "defect") {
-      this.end(pending, { defect: outcome.defect })
+    if (outcome.kind !== "result") {
+      this.end(pending, outcome.kind === "failed" ? { error: outcome.error } : { defect: outcome.defect })
       if (pending.command.kind === "commit-segment") this.failSegments()
       return
     }
@@ -475,8 +470,7 @@ export class Submitter {
     this.unresolved = []
     for (const { pending, result } of this.unapplied.splice(0)) this.end(pending, { result })
     for (const pending of over) {
-      const outcome = pending.sends > 0 ? "indefinite" : "definite"
-      this.end(pending, { error: new CommitLogError({ reason: error.reason, outcome, cause: error.cause }) })
+      this.end(pending, { error: withOutcome(error, pending.sends > 0 ? "indefinite" : "definite") })
     }
     this.endStream?.()
     this.changed.openUnsafe()
@@ -492,8 +486,7 @@ type Final = Exclude<Outcome, { readonly kind: "refused" }>
  */
 const afterResend = (command: SentCommand, received: Final): Final => {
   if (received.kind === "failed" && received.error.outcome === "definite") {
-    const { reason, cause } = received.error
-    return { kind: "failed", error: new CommitLogError({ reason, outcome: "indefinite", cause }) }
+    return { kind: "failed", error: withOutcome(received.error, "indefinite") }
   }
   if (received.kind !== "result" || !isCommitBatches(command)) return received
   const { runs } = received.result as ResultOf<typeof command>

@@ -8,17 +8,11 @@
  */
 import { Effect } from "effect"
 import { checkpointSlices, type StateCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { isRestorable } from "#core/log/tail/load-checkpoint.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-
-export interface CheckpointParts {
-  readonly shard: number
-  readonly store: MetadataStore["Service"]
-  readonly state: () => MutableLogState
-}
+import { type UpkeepParts } from "./window.ts"
 
 interface CheckpointUnderWay extends StateCheckpoint {
   /** The number of chunks that have been written, and the number of those that have been read back. */
@@ -27,10 +21,10 @@ interface CheckpointUnderWay extends StateCheckpoint {
 }
 
 export class CheckpointWriter {
-  private readonly parts: CheckpointParts
+  private readonly parts: UpkeepParts
   private underWay: CheckpointUnderWay | undefined
 
-  constructor(parts: CheckpointParts) {
+  constructor(parts: UpkeepParts) {
     this.parts = parts
   }
 
@@ -59,7 +53,7 @@ export class CheckpointWriter {
  * Writes one chunk per call. A chunk takes a long time over a slow link, and other statements need the database in
  * between.
  */
-const writeChunks = Effect.fnUntraced(function* ({ shard, store }: CheckpointParts, underWay: CheckpointUnderWay) {
+const writeChunks = Effect.fnUntraced(function* ({ shard, store }: UpkeepParts, underWay: CheckpointUnderWay) {
   const { seq, chunks } = underWay
   for (; underWay.written < chunks.length; underWay.written += 1) {
     const chunk = underWay.written
@@ -72,10 +66,7 @@ const writeChunks = Effect.fnUntraced(function* ({ shard, store }: CheckpointPar
  * another version or damaged chunks, or a sequencer may have deleted some chunks. If chunks are deleted after this
  * check, the sequencer notices when it lists the complete checkpoints (checkpointer.ts).
  */
-const verifyStoredChunks = Effect.fnUntraced(function* (
-  { shard, store }: CheckpointParts,
-  underWay: CheckpointUnderWay
-) {
+const verifyStoredChunks = Effect.fnUntraced(function* ({ shard, store }: UpkeepParts, underWay: CheckpointUnderWay) {
   const { seq, chunks } = underWay
   for (; underWay.verified < chunks.length; underWay.verified += 1) {
     const chunk = underWay.verified

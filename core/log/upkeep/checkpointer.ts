@@ -15,10 +15,11 @@ import { logLimits } from "#core/log/limits.ts"
 import { readCheckpoint } from "#core/log/tail/load-checkpoint.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type CheckpointInfo, type DeleteCheckpoints, type MetadataError } from "#core/ports/metadata-store.ts"
-import { type CheckpointParts, CheckpointWriter } from "./checkpoint-writer.ts"
+import { CheckpointWriter } from "./checkpoint-writer.ts"
 import { type Delegation } from "./delegation.ts"
+import { type UpkeepParts } from "./window.ts"
 
-interface CheckpointerParts extends CheckpointParts {
+interface CheckpointerParts extends UpkeepParts {
   readonly delegation: Delegation | undefined
   /** Returns the number of runs that this agent has moved to index pages. */
   readonly flushedRuns: () => number

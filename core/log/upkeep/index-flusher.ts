@@ -13,15 +13,15 @@
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { Checkpointer } from "./checkpointer.ts"
 import { type Delegation } from "./delegation.ts"
 import { LogTrimmer, makeInlineRowExpiry } from "./log-trimmer.ts"
 import { PagePurger } from "./page-purger.ts"
 import { WindowFlusher } from "./window-flusher.ts"
+import { type UpkeepParts } from "./window.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
 
 export interface IndexFlusherOptions {
@@ -39,11 +39,8 @@ export interface IndexFlusherOptions {
   readonly pageRuns?: number
 }
 
-interface IndexFlusherParts {
-  readonly store: MetadataStore["Service"]
-  readonly state: () => MutableLogState
+interface IndexFlusherParts extends UpkeepParts {
   readonly submit: (command: NoteIndexFlushed) => Effect.Effect<NoteIndexFlushedResult, CommitLogError>
-  readonly shard: number
   readonly options: IndexFlusherOptions
   /** Returns the current limit on in-memory runs (resident-limits.ts). It overrides `options.residentRunsMax`. */
   readonly runsMax?: () => number

@@ -24,33 +24,22 @@
  */
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
-import {
-  type IndexPage,
-  type IndexPageCursor,
-  type MetadataError,
-  type MetadataStore
-} from "#core/ports/metadata-store.ts"
+import { type IndexPage, type IndexPageCursor, type MetadataError } from "#core/ports/metadata-store.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { EntryError, EntryWriter, openSealed } from "../format/entry-bytes.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "../tail/bulk-pages.ts"
-
-interface PagePurgerParts {
-  readonly shard: number
-  readonly store: MetadataStore["Service"]
-  readonly state: () => MutableLogState
-}
+import { type UpkeepParts } from "./window.ts"
 
 export class PagePurger {
-  private readonly parts: PagePurgerParts
+  private readonly parts: UpkeepParts
   /** For each topic, the last deleted page or "done". */
   private readonly progress = new Map<Uuid, IndexPageCursor | "done">()
   /** The topics that were purged up to this seq have no pages left. */
   private purgedSeq = 0
 
-  constructor(parts: PagePurgerParts) {
+  constructor(parts: UpkeepParts) {
     this.parts = parts
   }
 
@@ -133,14 +122,9 @@ interface Deletion {
   readonly seq: number
 }
 
-interface BacklogParts {
-  readonly shard: number
-  readonly store: MetadataStore["Service"]
-}
-
 /** For each seq among the deletions, the caller must pass all deletions of that seq that the log state has. */
 export const addToBacklog = (
-  { shard, store }: BacklogParts,
+  { shard, store }: Omit<UpkeepParts, "state">,
   deletions: ReadonlyArray<Deletion>
 ): Effect.Effect<void, MetadataError> => {
   const bySeq = Map.groupBy(deletions, ({ seq }) => seq)
@@ -149,14 +133,20 @@ export const addToBacklog = (
 }
 
 /** Reads the oldest rows up to a seq. Returns undefined if there are none. */
-export const readBacklog = Effect.fnUntraced(function* ({ shard, store }: BacklogParts, throughSeq: number) {
+export const readBacklog = Effect.fnUntraced(function* (
+  { shard, store }: Omit<UpkeepParts, "state">,
+  throughSeq: number
+) {
   const range = { fromOffset: 0, toOffset: throughSeq + 1, pagesMax: logLimits.purgeBacklogRowsPerRead }
   const [rows = []] = yield* readPageRanges(store, [{ topicId: UUID_ZERO, partition: shard, ...range }])
   if (rows.length === 0) return undefined
   return { deletions: (yield* Effect.forEach(rows, decodeRow)).flat(), lastSeq: rows.at(-1)!.baseOffset }
 })
 
-const removeFromBacklog = ({ shard, store }: BacklogParts, throughSeq: number): Effect.Effect<void, MetadataError> =>
+const removeFromBacklog = (
+  { shard, store }: Omit<UpkeepParts, "state">,
+  throughSeq: number
+): Effect.Effect<void, MetadataError> =>
   deletePagesBefore(store, [{ topicId: UUID_ZERO, partition: shard, offset: throughSeq + 1 }])
 
 const encodeRow = (shard: number, seq: number, deletions: ReadonlyArray<Deletion>): IndexPage => {

@@ -31,10 +31,14 @@ export interface Share {
 }
 
 /** What an agent needs to write a part of a window. */
-export interface WindowParts {
+/** What all upkeep of a shard works on. */
+export interface UpkeepParts {
   readonly shard: number
   readonly store: MetadataStore["Service"]
   readonly state: () => MutableLogState
+}
+
+export interface WindowParts extends UpkeepParts {
   readonly window: Window
   /** The maximum number of runs in an index page. */
   readonly pageRuns: number

@@ -29,8 +29,8 @@ export const CLOCK_MUTATIONS: ReadonlyArray<Mutation> = [
       LEAPS_BELIEVED,
       {
         file: "core/log/sequenced-log.ts",
-        find: "    steadyMs: () => logClock.steadyMs(),\n    intervalMs",
-        replace: "    steadyMs: () => logClock.nowMs(),\n    intervalMs"
+        find: "    steadyMs: log.steadyMs,\n    intervalMs",
+        replace: "    steadyMs: log.nowMs,\n    intervalMs"
       }
     ],
     scenario: "ages",
