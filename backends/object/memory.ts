@@ -7,14 +7,9 @@
  * deterministic.
  */
 import { Effect } from "effect"
-import {
-  type ObjectHead,
-  type ObjectStore,
-  ObjectStoreError,
-  type ObjectStoreReason
-} from "#core/ports/object-store.ts"
+import { definiteError, type ObjectHead, type ObjectStore, type ObjectStoreReason } from "#core/ports/object-store.ts"
 import { directoriesOf } from "./key-directories.ts"
-import { checkingRequests, invalidRequest, type ListRequest, type PutMode } from "./request-check.ts"
+import { checkingRequests, type ListRequest, type PutMode } from "./request-check.ts"
 import { copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
 import { resolveRange, targetOf } from "./bytes.ts"
 
@@ -23,22 +18,13 @@ export const make = ({ bucket }: { readonly bucket: string }): ObjectStore => {
   /** The number of keys under each directory. */
   const directories = new Map<string, number>()
 
-  const fail = (operation: "put" | "get" | "head", key: string, reason: ObjectStoreReason) =>
-    Effect.fail(
-      new ObjectStoreError({
-        reason,
-        outcome: "definite",
-        operation,
-        bucket,
-        key,
-        cause: new Error(`${reason}: ${key}`)
-      })
-    )
+  const fail = (operation: "put" | "get" | "head", key: string, reason: ObjectStoreReason, why = `${reason}: ${key}`) =>
+    Effect.fail(definiteError(reason, { operation, bucket, key }, why))
 
   const put = (key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode) =>
     Effect.suspend(() => {
       const problem = findDirectoryProblem(key, objects, directories)
-      if (problem !== undefined) return Effect.fail(invalidRequest({ operation: "put", bucket, key, problem }))
+      if (problem !== undefined) return fail("put", key, "InvalidRequest", problem)
       const isThere = objects.has(key)
       if (isThere && mode === "if-absent") return fail("put", key, "AlreadyExists")
       objects.set(key, copyChunks(chunks))

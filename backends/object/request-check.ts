@@ -6,7 +6,7 @@
  * refer to a file outside the bucket.
  */
 import { Effect } from "effect"
-import { type ByteRange, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import { type ByteRange, definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
@@ -25,8 +25,11 @@ const PREFIX_PATTERN = /^[A-Za-z0-9._=/-]*$/
 export type ListRequest = Parameters<ObjectStore["list"]>[0]
 
 export const checkingRequests = (store: ObjectStore): ObjectStore => {
+  const { bucket } = store
   const refusal = (operation: ObjectOperation, key: string, problem: string | undefined) =>
-    problem === undefined ? undefined : Effect.fail(invalidRequest({ operation, bucket: store.bucket, key, problem }))
+    problem === undefined
+      ? undefined
+      : Effect.fail(definiteError("InvalidRequest", { operation, bucket, key }, problem))
   return {
     ...store,
     put: (key, chunks) =>
@@ -91,16 +94,6 @@ const findDeleteProblem = (keys: ReadonlyArray<string>): string | undefined => {
     if (problem !== undefined) return problem
   }
   return undefined
-}
-
-export const invalidRequest = (options: {
-  readonly operation: ObjectOperation
-  readonly bucket: string
-  readonly key: string
-  readonly problem: string
-}): ObjectStoreError => {
-  const { problem, ...place } = options
-  return new ObjectStoreError({ reason: "InvalidRequest", outcome: "definite", ...place, cause: new Error(problem) })
 }
 
 const findRangeProblem = (range: ByteRange): string | undefined => {

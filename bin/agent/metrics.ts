@@ -27,7 +27,7 @@ import { type OwnedBucket } from "#replication/buckets/ownership.ts"
 import { type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { observeMirrors } from "#replication/mirror/status/metrics.ts"
 import { observeSnapshots } from "#replication/snapshots/snapshot-metrics.ts"
-import { observeTransactions } from "#replication/status/sections/transactions/metrics.ts"
+import { observeTransactions } from "#replication/status/sections/transactions/collect.ts"
 import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 interface AgentParts {

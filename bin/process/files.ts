@@ -1,8 +1,8 @@
 /** File system access for commands. Failures are described in words. */
 import { readFile } from "node:fs/promises"
-import { mkdirSync, statSync } from "node:fs"
-import { dirname } from "node:path"
-import { Effect } from "effect"
+import { mkdirSync, readFileSync, statSync } from "node:fs"
+import { dirname, relative } from "node:path"
+import { Effect, Option, Schema } from "effect"
 import { fileText } from "#regions/topology/file-text.ts"
 import { type CommandFailed, invalid } from "./command-failed.ts"
 
@@ -38,6 +38,18 @@ export const readTextFile = (file: string, what: string): Effect.Effect<string, 
     const read = fileText(bytes)
     return "problem" in read ? yield* invalid(`${what}: ${file} ${read.problem}`) : read.text
   })
+
+/** Reads a file that another process has written. Returns undefined if it is missing, unreadable or invalid. */
+export const readJsonFile = <A>(file: string, schema: Schema.Codec<A>): A | undefined => {
+  const text = Option.liftThrowable(() => readFileSync(file, "utf8"))()
+  return Option.getOrUndefined(Option.flatMap(text, Schema.decodeUnknownOption(Schema.fromJsonString(schema))))
+}
+
+/** Shortens a path inside the working directory to a relative path. */
+export const shownPath = (path: string): string => {
+  const shown = relative(process.cwd(), path)
+  return shown === "" || shown.startsWith("..") ? path : shown
+}
 
 /**
  * Creates a directory and its parents.

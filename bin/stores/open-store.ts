@@ -10,7 +10,7 @@ import { type BucketOpening } from "#backends/object/directory/bucket.ts"
 import * as FileStore from "#backends/object/directory/store.ts"
 import * as MemoryStore from "#backends/object/memory.ts"
 import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
-import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import { definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { type BucketAccess } from "#regions/topology/bucket-access.ts"
 import { threadProgram } from "./thread-program.ts"
@@ -84,7 +84,7 @@ const open = (
 }
 
 const notOpened = (bucket: string, reason: ObjectStoreError["reason"], why: string): ObjectStoreError =>
-  new ObjectStoreError({ reason, outcome: "definite", operation: "head", bucket, key: "", cause: new Error(why) })
+  definiteError(reason, { operation: "head", bucket, key: "" }, why)
 
 const isRemote = ({ kind }: TopologyBucket["location"]): boolean => kind !== "file" && kind !== "memory"
 
@@ -102,12 +102,8 @@ const withProxyHint = (error: ObjectStoreError): ObjectStoreError => {
 
 const requireDirectory = (bucket: string, directory: string): Effect.Effect<void, ObjectStoreError> => {
   const place = { operation: "head", bucket, key: "" } as const
-  const noDirectory = new ObjectStoreError({
-    ...place,
-    reason: "InvalidRequest",
-    outcome: "definite",
-    cause: new Error(`${directory} is a file, or is below one: give the bucket a directory`)
-  })
+  const why = `${directory} is a file, or is below one: give the bucket a directory`
+  const noDirectory = notOpened(bucket, "InvalidRequest", why)
   return Effect.flatMap(
     Effect.tryPromise({
       try: () => stat(directory),

@@ -73,6 +73,13 @@ export class ObjectStoreError extends Schema.TaggedError<ObjectStoreError>()("Ob
   }
 }
 
+/** Identifies a call in its error. */
+export type StoreCall = Pick<ObjectStoreError, "operation" | "bucket" | "key">
+
+/** The error of a call that has certainly changed nothing. */
+export const definiteError = (reason: ObjectStoreReason, call: StoreCall, why: string): ObjectStoreError =>
+  new ObjectStoreError({ reason, outcome: "definite", ...call, cause: new Error(why) })
+
 /**
  * `last` requests the final bytes of the object (an HTTP suffix range). Fewer are returned if the object is shorter.
  */

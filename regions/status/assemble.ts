@@ -33,15 +33,13 @@ import {
   type WayStatus,
   isLive
 } from "./overview.ts"
-import { type StandingDatabase } from "./database-loss.ts"
+import { type Prospect, prospectWithout, type Standing, type StandingDatabase, whyNoCommits } from "./region-loss.ts"
 import { statusLimits } from "./limits.ts"
-import { type LogFacts, type TopicFacts } from "./log-facts.ts"
+import { type LogFacts, type PlacementFacts, type TopicFacts } from "./log-facts.ts"
 import { rolesStatusOf } from "./missing-roles.ts"
-import { type PlacementFacts } from "./placement-facts.ts"
 import { moveStatusOf, placementsOf } from "./placement-status.ts"
 import { topicProblemsOf, topicStatesOf, withAffectedTopics } from "./topic-problems.ts"
 import { problemsOf } from "./problems.ts"
-import { type Prospect, type Standing, prospectWithout, whyNoCommits } from "./region-loss.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { roundRate, sinceOf } from "./words.ts"
 

@@ -1,10 +1,12 @@
-/** The topics, drained regions and quorum members in the log state [pure]. Every agent knows them without a request to another agent. */
+/** Reads from the log state what the overview needs [pure]. Every agent knows it without a request to another agent. */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type BucketMembers, bucketMembersOf } from "#regions/bucket-members.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
-import { isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
+import { isInline, pinnedRegionOf, placementOf, placementText, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { type RegionRisk } from "#core/log/features/risks/segment-risks.ts"
+import { type MoveStatus } from "./overview.ts"
 
 export interface LogFacts {
   /** The drained regions. */
@@ -50,3 +52,46 @@ export function* logFacts(state: Pick<LogState, "topics" | "configsOf">): Genera
   }
   return { topics, drained: drainedRegions(state), members: bucketMembersOf(state) }
 }
+
+/** The records that only one region has, although their topics are not pinned to it, and what blocks writes. */
+export interface PlacementFacts {
+  readonly risks: ReadonlyArray<RegionRisk>
+  /** Lists the topics of a region's segments at risk. It visits all runs in memory, so only a problem calls it. */
+  readonly findTopicsAtRisk: (region: string) => ReadonlyArray<string>
+  readonly moves: ReadonlyArray<MoveStatus>
+  readonly unmoved: ReadonlyArray<UnmovedRecords>
+  /** The regions with an agent that is not a member, but serves pinned topics (regions/pinned-lease.ts). */
+  readonly leasedRegions: ReadonlyArray<string>
+  readonly blockedForwarding: ReadonlyArray<BlockedForwarding>
+}
+
+/** The topics whose writes a mirror with `forward` cannot send to its source. */
+export interface BlockedForwarding {
+  readonly mirror: string
+  readonly isPaused: boolean
+  readonly topics: ReadonlyArray<string>
+}
+
+/** A topic that is no longer pinned to the region, which still has the only copy of some of its records. */
+interface UnmovedRecords {
+  readonly topic: string
+  readonly region: string
+}
+
+/** Visits only the partitions that are being moved. Abandoned offsets do not count, because they need no bucket. */
+export const findUnmoved = (
+  state: Pick<LogState, "moves" | "topicById" | "abandoned">
+): ReadonlyArray<UnmovedRecords> =>
+  [...state.moves.values()].flatMap(({ topicId, misplaced }) => {
+    const topic = state.topicById(topicId)
+    if (topic === undefined) return []
+    const sets = [...misplaced].flatMap(([partition, ranges]) =>
+      ranges.flatMap(({ baseOffset, nextOffset, bucketSets }) =>
+        state.abandoned.skipGaps({ topic, partition }, baseOffset) >= nextOffset ? [] : bucketSets
+      )
+    )
+    return [...new Set(sets)]
+      .flatMap((set) => regionOfLocalSet(set) ?? [])
+      .filter((region) => region !== pinnedRegionOf(topic.configs))
+      .map((region) => ({ topic: topic.name, region }))
+  })

@@ -106,7 +106,12 @@ export interface RegionLoss {
     readonly why: string | null
     readonly isByPlacement?: true
   }
+  /** The regions in which the sequencer may run. There are several if the choice cannot be predicted. */
   readonly sequencerRegions: ReadonlyArray<string>
+  /**
+   * The records that would have fewer reachable copies than the write quorum, until copies are repaired or become
+   * reachable again. `segments` is null if their number is unknown.
+   */
   readonly belowQuorum: { readonly extent: "none" | "some" | "all"; readonly segments: number | null }
 }
 

@@ -5,8 +5,7 @@ import { isBucketsOnly } from "../topology/agent-regions.ts"
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "../topology/topology.ts"
 import { type Reporter, sumOfTraffic } from "./agent-report.ts"
 import { type MoveStatus, type PlacementStatus, type RegionLoss } from "./overview.ts"
-import { type TopicFacts } from "./log-facts.ts"
-import { type PlacementFacts } from "./placement-facts.ts"
+import { type PlacementFacts, type TopicFacts } from "./log-facts.ts"
 
 export interface PlacedCluster extends PlacementFacts {
   readonly topology: Pick<Topology, "regions" | "buckets">
@@ -107,18 +106,7 @@ const pinnedWritesOf = (known: PlacedCluster, region: string): Writes => {
 }
 
 /** Keeps only the fields that are part of the status document. */
-export const moveStatusOf = ({
-  topic,
-  isDeleted = false,
-  placement,
-  phase,
-  remainingBytes,
-  totalBytes
-}: MoveStatus): MoveStatus => ({
-  topic,
-  isDeleted,
-  placement,
-  phase,
-  remainingBytes,
-  totalBytes
-})
+export const moveStatusOf = (move: MoveStatus): MoveStatus => {
+  const { topic, isDeleted = false, placement, phase, remainingBytes, totalBytes } = move
+  return { topic, isDeleted, placement, phase, remainingBytes, totalBytes }
+}

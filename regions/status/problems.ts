@@ -11,8 +11,8 @@ import {
   isLive
 } from "./overview.ts"
 import { type Prospect } from "./region-loss.ts"
-import { settingProblems } from "./setting-problems.ts"
-import { topologyProblems } from "./topology-problems.ts"
+import { settingProblems, topologyProblems } from "./topology-problems.ts"
+import { downSince, problem } from "./words.ts"
 
 interface Known extends Pick<Overview, "regions" | "buckets" | "database" | "sequencer"> {
   readonly roles: RolesStatus
@@ -61,13 +61,6 @@ export const withProblems = (overview: Overview, added: ReadonlyArray<StatusProb
     problems: problems.toSpliced(index, 0, ...added)
   }
 }
-
-const problem = (
-  kind: StatusProblem["kind"],
-  name: string,
-  text: string,
-  { why = null, since = null }: Partial<Pick<StatusProblem, "why" | "since">> = {}
-): StatusProblem => ({ kind, name, text, why, since })
 
 const writeProblems = ({ now: { writes }, database }: Known): ReadonlyArray<StatusProblem> =>
   writes.goOn || !database.isAnswering ? [] : [problem("writes", "", "producers cannot write", { why: writes.why })]
@@ -120,15 +113,8 @@ const drainedText = ({ buckets }: Known, { name, isBucketsOnly }: RegionStatus):
   return "is drained: its clients are redirected to other regions"
 }
 
-const lostRegion = ({ name, agents }: RegionStatus): StatusProblem => {
-  // The region has been down since its last agent stopped responding.
-  const since =
-    agents
-      .flatMap((agent) => agent.since ?? [])
-      .toSorted()
-      .at(-1) ?? null
-  return problem("region", name, "has no live agent", { since })
-}
+const lostRegion = (region: RegionStatus): StatusProblem =>
+  problem("region", region.name, "has no live agent", { since: downSince(region) ?? null })
 
 /** Clients notice only a missing role `serve`, so other missing roles do not make the cluster degraded. */
 const unservedRegions = ({ roles }: Known): ReadonlyArray<StatusProblem> =>

@@ -5,8 +5,7 @@
  * belong to. The prediction assumes the worst case, in which all buckets lack the same segments.
  */
 import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { type RegionLoss } from "./overview.ts"
-import { type DatabaseLoss, databaseLossWithout, type StandingDatabase } from "./database-loss.ts"
+import { type DatabaseSurvivalStatus, type RegionLoss } from "./overview.ts"
 
 /** The state of the cluster, as far as its agents know it. */
 export interface Standing {
@@ -38,21 +37,7 @@ export interface StandingBucket {
   readonly isFilling: boolean
 }
 
-export interface Prospect {
-  readonly writes: RegionLoss["writes"]
-  readonly reads: { readonly extent: "all" | "some" | "none"; readonly why: string | null }
-  /** The regions in which the sequencer may run. There are several if the choice cannot be predicted. */
-  readonly sequencerRegions: ReadonlyArray<string>
-  /**
-   * The records that would have fewer reachable copies than the write quorum. They stay in that state until copies are
-   * repaired or become reachable again.
-   */
-  readonly belowQuorum: {
-    readonly extent: "none" | "some" | "all"
-    /** Null if the number is unknown. */
-    readonly segments: number | null
-  }
-}
+export type Prospect = Omit<RegionLoss, "region" | "isLost">
 
 /** Predicts what works without the region `lost`. If `lost` is undefined, the result describes the current state. */
 export const prospectWithout = (standing: Standing, lost: string | undefined): Prospect => {
@@ -184,14 +169,73 @@ const belowQuorumOf = (left: Left): Prospect["belowQuorum"] => {
   const { writes } = standing.bucketSet
   if (domainsOf(left, within) < writes) return { extent: "all", segments: null }
   // Find the buckets that the quorum depends on: if any one of them is removed, the rest do not form a quorum.
-  const needed = within.filter(
-    (bucket) =>
-      domainsOf(
-        left,
-        within.filter((other) => other !== bucket)
-      ) < writes
-  )
+  const needed = within.filter((_, index) => domainsOf(left, within.toSpliced(index, 1)) < writes)
   if (needed.some(({ isFilling }) => isFilling)) return { extent: "some", segments: null }
   const segments = needed.reduce((sum, { missingCopies }) => sum + missingCopies, 0)
   return segments === 0 ? { extent: "none", segments: 0 } : { extent: "some", segments }
 }
+
+export interface StandingDatabase {
+  readonly isAnswering: boolean
+  /** The database completes no commit, although it may respond to reads. */
+  readonly isStalled: boolean
+  /** The regions of the database's servers. The list is empty if they are unknown. */
+  readonly regions: ReadonlyArray<string>
+  /** Undefined for SQLite and in-memory databases, which run on the same machine as all agents. */
+  readonly server?: PostgresServer | CockroachCluster | undefined
+}
+
+interface PostgresServer {
+  readonly kind: "postgres"
+}
+
+interface CockroachCluster extends Pick<DatabaseSurvivalStatus, "goal"> {
+  readonly kind: "cockroachdb"
+  /** The topology's regions that map to the database's primary region. */
+  readonly primaryRegions: ReadonlyArray<string>
+}
+
+interface DatabaseLoss {
+  readonly why: string
+  /** The database may survive, but Meridian has no information that confirms it. */
+  readonly isUnknown: boolean
+}
+
+/** Returns undefined if the database survives. `isAnotherDown` means that a second region has already failed. */
+const databaseLossWithout = (
+  { regions, server }: StandingDatabase,
+  lost: string,
+  isAnotherDown: boolean
+): DatabaseLoss | undefined => {
+  if (regions.length > 0 && regions.every((region) => region === lost)) {
+    return { why: `all servers of the metadata database are in ${lost}`, isUnknown: false }
+  }
+  if (server?.kind === "cockroachdb") return cockroachLoss(server, lost, isAnotherDown)
+  if (server === undefined || (regions.length > 0 && !regions.includes(lost))) return undefined
+  return unknown(`it is not known whether PostgreSQL accepts commits without ${lost}`)
+}
+
+const cockroachLoss = (
+  { goal, primaryRegions }: CockroachCluster,
+  lost: string,
+  isAnotherDown: boolean
+): DatabaseLoss | undefined => {
+  switch (goal) {
+    case "region":
+      return isAnotherDown
+        ? unknown("the metadata database is only guaranteed to survive one region failure")
+        : undefined
+    case "zone":
+      if (primaryRegions.length === 0)
+        return unknown("the primary region of the metadata database is not in the topology")
+      return primaryRegions.includes(lost)
+        ? { why: `all voting replicas of the metadata database are in ${lost}`, isUnknown: false }
+        : undefined
+    case "none":
+      return unknown("the metadata database has no survival goal")
+    case "unknown":
+      return unknown("the survival goal of the metadata database is unknown")
+  }
+}
+
+const unknown = (why: string): DatabaseLoss => ({ why, isUnknown: true })

@@ -1,15 +1,18 @@
 /**
- * Finds agents whose topology differs from that of the other agents, and agents that cannot use their changed topology
- * file [pure].
+ * Finds agents whose topology or shared settings differ from those of the other agents, and agents that cannot use
+ * their changed topology file [pure].
  *
  * The newest topology is the one whose file was written last, by each machine's own clock. An agent that is waiting to
  * restart with a newer file says so in its report. If two files were written at about the same time, they are reported
  * as different, and neither is called older. The same applies to topologies from environment variables, which have no
  * age. Without ages, each agent is compared with the majority.
  */
+import { hash } from "node:crypto"
+import { type Settings, settingsTable } from "#core/config/settings.ts"
 import { type AgentReport, type Reporter } from "./agent-report.ts"
 import { type StatusProblem } from "./overview.ts"
 import { statusLimits } from "./limits.ts"
+import { problem } from "./words.ts"
 
 type Known = NonNullable<AgentReport["topology"]>
 
@@ -32,13 +35,9 @@ const differences = (holders: ReadonlyArray<Holder>): ReadonlyArray<StatusProble
   if (newest === undefined) return []
   return holders
     .filter(({ topology }) => topology.digest !== newest.topology.digest)
-    .map((holder) => ({
-      kind: "agent",
-      name: holder.name,
-      text: `${relationOf(holder, newest)}: ${differenceOf(holder.topology, newest.topology)}`,
-      why: null,
-      since: null
-    }))
+    .map((holder) =>
+      problem("agent", holder.name, `${relationOf(holder, newest)}: ${differenceOf(holder.topology, newest.topology)}`)
+    )
 }
 
 /**
@@ -81,13 +80,44 @@ const refusals = (holders: ReadonlyArray<Holder>): ReadonlyArray<StatusProblem> 
     holders.filter(({ topology }) => topology.refusedWhy !== undefined),
     ({ topology }) => topology.refusedWhy!
   )
-  return [...byReason].map(([why, [first, ...others]]) => ({
-    kind: "agent",
-    name: first!.name,
-    text: `${othersText(others.length)}cannot use the changed topology file`,
-    why,
-    since: null
-  }))
+  return [...byReason].map(([why, [first, ...others]]) =>
+    problem("agent", first!.name, `${othersText(others.length)}cannot use the changed topology file`, { why })
+  )
 }
 
 const othersText = (count: number): string => (count === 0 ? "" : `and ${count} other${count === 1 ? "" : "s"} `)
+
+const SHARED = settingsTable.filter(({ isShared }) => isShared)
+const DIGEST_CHARACTERS = 8
+
+/**
+ * Returns the digests for an agent's report. Agents compare digests instead of values, because values may be long, and
+ * the status is visible to users who may not describe configs.
+ */
+export const sharedSettings = (settings: Settings): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    SHARED.map(({ name, field }) => [name, hash("sha256", String(settings[field])).slice(0, DIGEST_CHARACTERS)])
+  )
+
+/**
+ * Compares each agent's settings with those of the majority. For an agent of another version, only the settings that it
+ * reports are compared. Agents that are waiting to restart are skipped, because their settings are about to change.
+ */
+export const settingProblems = (reports: ReadonlyArray<Reporter>): ReadonlyArray<StatusProblem> => {
+  const holders = reports.flatMap(({ name, report: { topology } }) =>
+    topology?.settings === undefined || topology.waiting === true ? [] : [{ agent: name, digests: topology.settings }]
+  )
+  const differences = SHARED.flatMap(({ name }) => {
+    const told = holders.filter(({ digests }) => name in digests)
+    const byValue = [...Map.groupBy(told, ({ digests }) => digests[name]).values()]
+    const [most, ...others] = byValue.toSorted((left, right) => right.length - left.length)
+    return others.flat().map(({ agent }) => ({ agent, name, other: most![0]!.agent }))
+  })
+  return [...Map.groupBy(differences, ({ agent }) => agent)].map(([agent, own]) => ({
+    kind: "agent",
+    name: agent,
+    text: `differs from agent ${own[0]!.other} in ${own.map(({ name }) => name).join(", ")}`,
+    why: "all agents should have the same value: run `meridian config` on each agent's machine to see where its value comes from",
+    since: null
+  }))
+}

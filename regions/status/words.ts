@@ -1,6 +1,12 @@
 /** Describes the parts of the overview [pure]. The terminal and the status page use the same texts. */
 import { countText, isoTime } from "#core/model/text/formatting.ts"
-import { type BucketStatus, type DatabaseSurvivalStatus, type RegionLoss, type StatusProblem } from "./overview.ts"
+import {
+  type BucketStatus,
+  type DatabaseSurvivalStatus,
+  type RegionLoss,
+  type RegionStatus,
+  type StatusProblem
+} from "./overview.ts"
 
 /** A deleted topic is marked, because a live topic may have the same name. */
 export const storedTopicText = (name: string, isDeleted = false): string => (isDeleted ? `${name} (deleted)` : name)
@@ -11,6 +17,13 @@ export const roundRate = (rate: number): number => (rate >= 10 ? Math.round(rate
 /** Returns the time, in whole seconds, at which something started that has lasted `forMs`. */
 export const sinceOf = (nowMs: number, forMs: number | undefined): string | null =>
   forMs === undefined ? null : isoTime(Math.round((nowMs - forMs) / 1_000) * 1_000)
+
+export const problem = (
+  kind: StatusProblem["kind"],
+  name: string,
+  text: string,
+  { why = null, since = null }: Partial<Pick<StatusProblem, "why" | "since">> = {}
+): StatusProblem => ({ kind, name, text, why, since })
 
 /** The kinds of problem that are displayed with their kind and name in front of the text. */
 const NAMED = new Set<StatusProblem["kind"]>(["region", "bucket", "agent"])
@@ -71,6 +84,12 @@ export const quorumText = ({
 /** Formats the name of an agent group: `analytics (read-only)`. */
 export const agentGroupText = ({ name, isReadOnly }: { readonly name: string; readonly isReadOnly: boolean }): string =>
   isReadOnly ? `${name} (read-only)` : name
+
+/** A region without live agents has been down since its last agent stopped responding. */
+export const downSince = ({ agents }: RegionStatus): string | undefined => {
+  const times = agents.flatMap(({ since }) => since ?? [])
+  return times.toSorted().at(-1)
+}
 
 /** An evacuation removes a region's buckets from the quorum, after which they may be switched off. */
 export const isEvacuated = ({ membership }: BucketStatus): boolean => membership === "leaving" || membership === "left"

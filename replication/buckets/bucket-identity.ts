@@ -28,7 +28,7 @@ import { isObject, parseJson } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import { definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { parseSegmentKey, SEGMENTS_PREFIX } from "#core/segment/segment-key.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { type Incarnation } from "./incarnation.ts"
@@ -223,10 +223,8 @@ const withTimeout = <A>(
   { bucket }: ObjectStore
 ): Effect.Effect<A, ObjectStoreError> => within({ name: bucket }, CLUSTER_KEY, operation, limits.getTimeoutMs, call)
 
-const corrupt = ({ bucket }: ObjectStore, why: string): ObjectStoreError => {
-  const place = { operation: "get", bucket, key: CLUSTER_KEY } as const
-  return new ObjectStoreError({ reason: "Corrupt", outcome: "definite", ...place, cause: new Error(why) })
-}
+const corrupt = ({ bucket }: ObjectStore, why: string): ObjectStoreError =>
+  definiteError("Corrupt", { operation: "get", bucket, key: CLUSTER_KEY }, why)
 
 export const encodeIdentity = ({ clusterId, id, emptySinceMs }: BucketIdentity): Buffer =>
   Buffer.from(`${JSON.stringify({ clusterId, incarnation: id, emptySinceMs })}\n`)

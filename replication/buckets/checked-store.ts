@@ -3,7 +3,7 @@
  * or that have the wrong identity. A refused call has no effect.
  */
 import { Effect } from "effect"
-import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import { definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
 type Operation = ObjectStoreError["operation"]
@@ -21,7 +21,8 @@ export const checkedStore = (
   ): Effect.Effect<A, ObjectStoreError> =>
     Effect.suspend(() => {
       const store = storeFor(operation)
-      return typeof store === "string" ? Effect.fail(unavailable(bucket, operation, key, store)) : run(store)
+      if (typeof store !== "string") return run(store)
+      return Effect.fail(definiteError("Unavailable", { operation, bucket, key }, store))
     })
   return {
     bucket,
@@ -36,13 +37,3 @@ export const checkedStore = (
     deleteMany: (keys) => call("delete", keys[0] ?? "", (store) => store.deleteMany(keys))
   }
 }
-
-export const unavailable = (bucket: string, operation: Operation, key: string, why: string): ObjectStoreError =>
-  new ObjectStoreError({
-    reason: "Unavailable",
-    outcome: "definite",
-    operation,
-    bucket,
-    key,
-    cause: new Error(why)
-  })

@@ -20,6 +20,7 @@ import { causeText } from "#core/model/text/cause-text.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import {
   type Bucket,
+  definiteError,
   type ObjectStore,
   type ObjectStoreCounters,
   type ObjectStoreError
@@ -38,7 +39,7 @@ import {
   claimOf,
   claimOfIdentity
 } from "./bucket-identity.ts"
-import { checkedStore, unavailable } from "./checked-store.ts"
+import { checkedStore } from "./checked-store.ts"
 import { bucketLimits } from "./limits.ts"
 
 export interface OpenedBucket {
@@ -168,7 +169,8 @@ const probe = Effect.fnUntraced(function* (
     // Ignore a read that started before the bucket got its identity.
     else if (guard.state === "ours" && guard.incarnation?.id === incarnation?.id) yield* lost(guard)
   }
-  if (guard.state !== "ours") return yield* unavailable(store.bucket, "get", CLUSTER_KEY, guard.why)
+  if (guard.state === "ours") return
+  return yield* definiteError("Unavailable", { operation: "get", bucket: store.bucket, key: CLUSTER_KEY }, guard.why)
 })
 
 /** Records the bucket replacements that health probes have found, and checks unusable buckets again. */
@@ -221,9 +223,7 @@ const decide = Effect.fnUntraced(function* (
       if (guard.state === "refused") yield* logEvent("bucket.accepted", { bucket: name })
       if (guard.incarnation !== undefined && guard.incarnation.id !== incarnation.id) {
         guard.isExchanged = true
-        yield* logEvent("bucket.replaced", {
-          bucket: name
-        })
+        yield* logEvent("bucket.replaced", { bucket: name })
       }
       guard.state = "ours"
       guard.incarnation = incarnation

@@ -23,7 +23,7 @@ import { type AgentReport } from "#regions/status/agent-report.ts"
 import { type Traffic } from "#regions/status/overview.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { type Counts, RateWindow } from "./rate-window.ts"
-import { sharedSettings } from "#regions/status/setting-problems.ts"
+import { sharedSettings } from "#regions/status/topology-problems.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
@@ -142,25 +142,17 @@ const topicCounts = (traffic: Agent["Service"]["traffic"]): Counts =>
   new Map(
     traffic
       .counts()
-      .map(([name, counts]) => [
-        name,
-        [counts.produceRecords, counts.produceBytes, counts.fetchRecords, counts.fetchBytes]
-      ])
+      .map(([name, own]) => [name, [own.produceRecords, own.produceBytes, own.fetchRecords, own.fetchBytes]])
   )
 
 const bucketCounts = (buckets: ReadonlyArray<OwnedBucket>): Counts =>
   new Map(buckets.map(({ bucket, counters }) => [bucket.name, [counters.put.bytes, counters.get.bytes]]))
 
-const trafficOf = ([
-  recordsWritten = 0,
-  bytesWritten = 0,
-  recordsRead = 0,
-  bytesRead = 0
-]: ReadonlyArray<number>): Traffic => ({
-  recordsWrittenPerSecond: recordsWritten,
-  bytesWrittenPerSecond: bytesWritten,
-  recordsReadPerSecond: recordsRead,
-  bytesReadPerSecond: bytesRead
+const trafficOf = (rates: ReadonlyArray<number>): Traffic => ({
+  recordsWrittenPerSecond: rates[0] ?? 0,
+  bytesWrittenPerSecond: rates[1] ?? 0,
+  recordsReadPerSecond: rates[2] ?? 0,
+  bytesReadPerSecond: rates[3] ?? 0
 })
 
 const sumOf = (rates: Counts): ReadonlyArray<number> => {

@@ -65,11 +65,7 @@ export const make = (options: Options): Effect.Effect<Readiness, never, LogCheck
     const quorum = yield* QuorumStatus
     const clock = yield* Clock.Clock
     const log = yield* LogCheck
-    const state: State = {
-      isStopping: false,
-      responding: new Set(),
-      suspendedSinceMs: new Map()
-    }
+    const state: State = { isStopping: false, responding: new Set(), suspendedSinceMs: new Map() }
     yield* startBackgroundTask({ work: logBucketChanges(state, quorum), pauseMs: statusLimits.readinessProbeMs })
     for (const bucket of options.buckets) yield* startProbing(options, state, quorum, bucket)
     // The agent must report that it is not ready during shutdown, because the Kafka listeners close right after this
@@ -178,11 +174,7 @@ const logBucketChanges = Effect.fnUntraced(function* (state: State, quorum: Quor
       yield* logEvent("bucket.suspended", { bucket: name, why: failure?.why ?? "unknown" })
     } else if (suspendedSinceMs === undefined && loggedSinceMs !== undefined) {
       state.suspendedSinceMs.delete(name)
-      yield* logEvent("bucket.resumed", {
-        bucket: name,
-        awayMs: nowMs - loggedSinceMs,
-        copiesMissed
-      })
+      yield* logEvent("bucket.resumed", { bucket: name, awayMs: nowMs - loggedSinceMs, copiesMissed })
     }
   }
 })
@@ -234,9 +226,9 @@ interface WriteCounters {
 }
 
 /**
- * Detects that an agent's producers write only inline. Such producers do not wait for any bucket, so the agent
- * probes its healthy buckets less often. The probes would otherwise cost more than the packs.
- * `counters` are live. The returned function notices their changes, so it must be called every few seconds.
+ * Detects that an agent's producers write only inline. Such producers do not wait for any bucket, so the agent probes
+ * its healthy buckets less often. The probes would otherwise cost more than the packs. The returned function notices
+ * changes of the live `counters`, so it must be called every few seconds.
  */
 export const watchInlineOnly = (counters: WriteCounters): ((nowMs: number) => boolean) => {
   const inline = { count: 0, changedAtMs: -Infinity }

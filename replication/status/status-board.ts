@@ -27,8 +27,7 @@ import {
   type StatusFacts
 } from "#regions/status/assemble.ts"
 import { statusLimits } from "#regions/status/limits.ts"
-import { logFacts } from "#regions/status/log-facts.ts"
-import { findUnmoved } from "#regions/status/placement-facts.ts"
+import { findUnmoved, logFacts } from "#regions/status/log-facts.ts"
 import { withProblems } from "#regions/status/problems.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { makeMirrorFacts } from "../mirror/plan/status-plans.ts"

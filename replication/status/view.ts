@@ -7,8 +7,8 @@
  * - A value that is not known is shown as `UNKNOWN`, and never as zero or with the tone `good`.
  * - A view escapes nothing. Both renderers treat every string as plain text.
  */
-import { bytesText, countText } from "#core/model/text/formatting.ts"
-import { type Overview, type Shortened, type Traffic } from "#regions/status/overview.ts"
+import { type Overview, type Shortened } from "#regions/status/overview.ts"
+import { type Column, type Content } from "./cell.ts"
 
 /** `Fields` are the fields that the section adds to the status document. */
 export interface SectionView<Fields = unknown> {
@@ -21,19 +21,6 @@ export interface SectionView<Fields = unknown> {
   /** A section without blocks is not shown. */
   readonly view: (status: Overview & Fields) => ReadonlyArray<Block>
 }
-
-/** Planned maintenance has its own tone, so that it does not look like an outage. Each tone is also a CSS class. */
-export type Tone = "good" | "planned" | "unknown" | "warning" | "bad"
-
-export interface Cell {
-  readonly text: string
-  readonly tone?: Tone | "quiet" | "written" | "read" | "command" | undefined
-  /** A second, less important value. */
-  readonly detail?: string
-  /** An explanation, which the page shows as a tooltip. */
-  readonly hint?: string | null
-}
-export type Content = string | Cell
 
 export type Medium = "page" | "terminal"
 
@@ -63,16 +50,6 @@ export interface Row {
   readonly name: string
   readonly cells: () => ReadonlyArray<Content>
   readonly details: (() => ReadonlyArray<Block>) | undefined
-}
-
-export interface Column<Item> {
-  readonly head: string
-  readonly hint?: string
-  /** A `name` is shortened if it does not fit, a `number` is aligned to the right, and a `sentence` wraps. */
-  readonly kind?: "name" | "number" | "sentence"
-  /** Whether narrow screens hide the column. */
-  readonly isOptional?: boolean
-  readonly cell: (item: Item) => Content
 }
 
 export interface Progress {
@@ -137,32 +114,6 @@ export const blocksFor = (medium: Medium, blocks: ReadonlyArray<Block>): Readonl
 
 const isEmpty = (block: Block): boolean =>
   (block.kind === "note" && block.lines.length === 0) || (block.kind === "table" && block.rows.total === 0)
-
-export const cellOf = (content: Content): Cell => (typeof content === "string" ? { text: content } : content)
-
-export const NONE: Cell = { text: "-", tone: "quiet" }
-export const UNKNOWN: Cell = { text: "unknown", tone: "unknown" }
-export const OLDER_AGENT: Cell = { ...UNKNOWN, text: "unknown, because the agent that responded runs an older version" }
-
-export const exactText = (count: number): string => count.toLocaleString("en-US")
-
-export const countCell = (count: number): Cell => ({ text: countText(count), hint: exactText(count) })
-
-const rateCell = (records: number, bytes: number, tone: "written" | "read"): Cell =>
-  records === 0 && bytes === 0 ? NONE : { text: `${countText(records)}/s`, detail: `${bytesText(bytes)}/s`, tone }
-
-export const WRITTEN: Column<Traffic> = {
-  head: "written",
-  kind: "number",
-  isOptional: true,
-  cell: (row) => rateCell(row.recordsWrittenPerSecond, row.bytesWrittenPerSecond, "written")
-}
-
-export const READ: Column<Traffic> = {
-  ...WRITTEN,
-  head: "read",
-  cell: (row) => rateCell(row.recordsReadPerSecond, row.bytesReadPerSecond, "read")
-}
 
 export const nameOf = ({ name }: { readonly name: string }): string => name
 

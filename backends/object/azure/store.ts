@@ -15,6 +15,7 @@ import { type Scope, Effect } from "effect"
 import { type ContainerClient } from "@azure/storage-blob"
 import {
   type ByteRange,
+  definiteError,
   type KeptOfDeleted,
   type ObjectBody,
   type ObjectBytes,
@@ -31,13 +32,20 @@ import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { computeDigest } from "#backends/object/http/digest.ts"
-import { deleteEach, listPages, findPrefixProblem, successorOf } from "#backends/object/http/keys.ts"
-import { partOf, wholeOf } from "#backends/object/http/range.ts"
-import { type CloudBucket, openCloudStore } from "#backends/object/http/store.ts"
+import {
+  type CloudBucket,
+  deleteEach,
+  findPrefixProblem,
+  listPages,
+  openCloudStore,
+  partOf,
+  successorOf,
+  wholeOf
+} from "#backends/object/http/store.ts"
 import { placeText } from "#backends/object/failure-text.ts"
 import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/connections.ts"
 import { clockSkewOf, CloudFault, cloudFault, classifyHttpFault, HttpFault } from "#backends/object/http/fault.ts"
-import { type ListRequest, type ObjectOperation, type PutMode, invalidRequest } from "#backends/object/request-check.ts"
+import { type ListRequest, type ObjectOperation, type PutMode } from "#backends/object/request-check.ts"
 import { type StoreAccess } from "#backends/object/store-access.ts"
 
 export interface AzureStoreOptions extends Omit<HttpConnectionsOptions, "endpoint" | "proxy"> {
@@ -60,7 +68,7 @@ export const make = (options: AzureStoreOptions): Effect.Effect<ObjectStore, Obj
     const access = azureAccess(location, environment, options.access?.credentials)
     const problem = typeof access === "string" ? access : findPrefixProblem(location.prefix)
     if (typeof access === "string" || problem !== undefined) {
-      return Effect.fail(invalidRequest({ operation: "list", bucket, key: "", problem: problem ?? "" }))
+      return Effect.fail(definiteError("InvalidRequest", { operation: "list", bucket, key: "" }, problem ?? ""))
     }
     return openCloudStore(Effect.promise(() => openContainer(options, access)))
   })
@@ -83,37 +91,32 @@ const openContainer = async (options: AzureStoreOptions, access: AzureAccess): P
   if (token !== undefined) pipeline.factories.push(tokenPolicy(token))
   const url = `${serviceUrl.origin}${serviceUrl.pathname === "/" ? "" : serviceUrl.pathname}/${container}`
   const client = new ContainerClient(credential.kind === "sas" ? `${url}?${credential.token}` : url, pipeline)
-  return new AzureContainer({ options, client, connections, credential: credential.kind, token })
+  return new AzureContainer(options, { client, connections, credential: credential.kind, token })
+}
+
+interface AzureConnection {
+  readonly client: ContainerClient
+  readonly connections: HttpConnections
+  readonly credential: AzureErrorResponse["credential"]
+  readonly token: AzureToken | undefined
 }
 
 class AzureContainer implements CloudBucket {
   readonly bucket: string
   readonly #location: AzureLocation
-  readonly #client: ContainerClient
-  readonly #connections: HttpConnections
-  readonly #credential: AzureErrorResponse["credential"]
-  readonly #token: AzureToken | undefined
+  readonly #azure: AzureConnection
   readonly #encryptionScope: string | undefined
 
-  constructor(open: {
-    readonly options: AzureStoreOptions
-    readonly client: ContainerClient
-    readonly connections: HttpConnections
-    readonly credential: AzureErrorResponse["credential"]
-    readonly token: AzureToken | undefined
-  }) {
-    this.bucket = open.options.bucket
-    this.#location = open.options.location
-    this.#client = open.client
-    this.#connections = open.connections
-    this.#credential = open.credential
-    this.#token = open.token
-    this.#encryptionScope = open.options.access?.encryptionKey
+  constructor({ bucket, location, access }: AzureStoreOptions, azure: AzureConnection) {
+    this.bucket = bucket
+    this.#location = location
+    this.#azure = azure
+    this.#encryptionScope = access?.encryptionKey
   }
 
   close(): void {
-    this.#token?.close()
-    this.#connections.close()
+    this.#azure.token?.close()
+    this.#azure.connections.close()
   }
 
   get place(): string {
@@ -123,7 +126,7 @@ class AzureContainer implements CloudBucket {
 
   async put(key: string, chunks: ObjectBody, mode: PutMode, call: BucketCall): Promise<void> {
     const md5 = await computeDigest("md5", chunks, call)
-    const blob = this.#client.getBlockBlobClient(this.#name(key))
+    const blob = this.#azure.client.getBlockBlobClient(this.#name(key))
     await this.#callSdk("put", key, () =>
       blob.upload(unreadBody, bytesOf(chunks), {
         abortSignal: describeTransfer({ call, upload: { chunks, md5 } }),
@@ -149,7 +152,7 @@ class AzureContainer implements CloudBucket {
     // If the end of the range is not a safe integer, it is beyond the end of any object and is omitted.
     const count = length !== undefined && Number.isSafeInteger(offset + length) ? length : undefined
     const { bytes, contentRange } = await this.#callSdk("get", key, async () => {
-      const blob = this.#client.getBlobClient(this.#name(key))
+      const blob = this.#azure.client.getBlobClient(this.#name(key))
       const abortSignal = describeTransfer({ call, into })
       const response = await blob.download(offset, count, { abortSignal, maxRetryRequests: 0 })
       return { bytes: await readStream(response.readableStreamBody), contentRange: response.contentRange }
@@ -158,7 +161,7 @@ class AzureContainer implements CloudBucket {
   }
 
   async head(key: string, { signal }: BucketCall, operation: ObjectOperation = "head"): Promise<ObjectHead> {
-    const blob = this.#client.getBlobClient(this.#name(key))
+    const blob = this.#azure.client.getBlobClient(this.#name(key))
     const { contentLength } = await this.#callSdk(operation, key, () => blob.getProperties({ abortSignal: signal }))
     if (contentLength === undefined) throw cloudFault("Unavailable", "the response has no length")
     return { key, objectBytes: contentLength }
@@ -172,7 +175,7 @@ class AzureContainer implements CloudBucket {
       ...(after === undefined ? {} : { startFrom: this.#name(successorOf(after)) })
     }
     return listPages(request, async (token, maxPageSize) => {
-      const pages = this.#client
+      const pages = this.#azure.client
         .listBlobsFlat(options)
         .byPage({ maxPageSize, ...(token === undefined ? {} : { continuationToken: token }) })
       const page = await this.#callSdk("list", "", () => pages.next())
@@ -189,13 +192,13 @@ class AzureContainer implements CloudBucket {
   async deleteMany(keys: ReadonlyArray<string>, { signal }: BucketCall): Promise<void> {
     await deleteEach(keys, async (key) => {
       await this.#callSdk("delete", key, () =>
-        this.#client.getBlobClient(this.#name(key)).delete({ abortSignal: signal, deleteSnapshots: "include" })
+        this.#azure.client.getBlobClient(this.#name(key)).delete({ abortSignal: signal, deleteSnapshots: "include" })
       )
     })
   }
 
   async keptOfDeleted(prefix: string, { signal }: BucketCall): Promise<KeptOfDeleted | undefined> {
-    const pages = this.#client
+    const pages = this.#azure.client
       .listBlobsFlat({ prefix: this.#name(prefix), abortSignal: signal, includeDeleted: true, includeVersions: true })
       .byPage({ maxPageSize: 1 })
     const page = await this.#callSdk("list", "", () => pages.next())
@@ -223,9 +226,9 @@ class AzureContainer implements CloudBucket {
       if (error instanceof HttpFault) throw new CloudFault(classifyHttpFault(error), failedKey)
       const refused = refusalOf(error)
       if (refused === undefined) throw error
-      if (refused.status === 401) this.#token?.drop()
+      if (refused.status === 401) this.#azure.token?.drop()
       const { account, container } = this.#location
-      const refusal = { operation, account, container, credential: this.#credential, ...refused }
+      const refusal = { operation, account, container, credential: this.#azure.credential, ...refused }
       throw new CloudFault(classifyAzureError(refusal), failedKey)
     }
   }

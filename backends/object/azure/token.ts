@@ -99,16 +99,10 @@ export class AzureToken {
       this.#failure = undefined
       return this.#held
     } catch (error) {
+      const { kind } = this.#identity
       const fault =
         error instanceof HttpFault
-          ? new CloudFault(
-              classifyAzureTokenError({
-                kind: this.#identity.kind,
-                status: 0,
-                code: error.code,
-                message: error.message
-              })
-            )
+          ? new CloudFault(classifyAzureTokenError({ kind, status: 0, code: error.code, message: error.message }))
           : error
       this.#failure = { fault, atMs: performance.now() }
       throw fault

@@ -21,7 +21,7 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import { parseJson } from "#core/model/json.ts"
 import { blockingCalls } from "./call.ts"
 import { BUCKET_MARKER, TEMPORARY_DIRECTORY } from "./layout.ts"
-import { DirectoryFault, errnoOf, isAbsence } from "./error.ts"
+import { DirectoryFault, errnoOf, isAbsence, unlessAbsent } from "./error.ts"
 
 export interface DirectoryBucket {
   readonly bucket: string
@@ -56,12 +56,7 @@ export type BucketOpening = "make" | "mark" | "existing" | "untouched"
 export const openBucket = async (options: BucketOptions): Promise<DirectoryBucket> => {
   const { directory, opening = "make" } = options
   const owner = await readOwnerId()
-  const bucket: DirectoryBucket = {
-    ...options,
-    owner,
-    durableDirectories: new Set(),
-    isClosed: false
-  }
+  const bucket: DirectoryBucket = { ...options, owner, durableDirectories: new Set(), isClosed: false }
   if (!(await hasMarker(bucket))) {
     if (opening === "make") await mkdir(directory, { recursive: true })
     else if (opening !== "mark") throw notThere(bucket)
@@ -198,7 +193,7 @@ const makeBucket = async (bucket: DirectoryBucket): Promise<void> => {
     if (errnoOf(error) !== "EEXIST") throw error
   } finally {
     await handle.close()
-    await unlinkIfThere(temporary)
+    await unlessAbsent(unlink(temporary))
   }
   if (fsync) await syncDirectory(directory)
 }
@@ -215,7 +210,7 @@ const sweepTemporaries = async (bucket: DirectoryBucket): Promise<void> => {
       ownerIsGone.set(owner, isGone)
     }
     const path = join(temporaries, name)
-    if (isGone || (await isAncient(path))) await unlinkIfThere(path)
+    if (isGone || (await isAncient(path))) await unlessAbsent(unlink(path))
   }
 }
 
@@ -233,21 +228,8 @@ const isOwnerGone = async (owner: string, self: string): Promise<boolean> => {
 }
 
 const isAncient = async (path: string): Promise<boolean> => {
-  try {
-    const { mtimeMs } = await stat(path)
-    return Date.now() - mtimeMs > objectStoreLimits.temporaryFileAgeMs
-  } catch (error) {
-    if (isAbsence(error)) return false
-    throw error
-  }
-}
-
-const unlinkIfThere = async (path: string): Promise<void> => {
-  try {
-    await unlink(path)
-  } catch (error) {
-    if (!isAbsence(error)) throw error
-  }
+  const status = await unlessAbsent(stat(path))
+  return status !== undefined && Date.now() - status.mtimeMs > objectStoreLimits.temporaryFileAgeMs
 }
 
 /**

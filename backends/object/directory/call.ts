@@ -12,28 +12,15 @@ export const unlink = promisify(fs.unlink)
 export const rmdir = promisify(fs.rmdir)
 
 /** The system calls that puts and gets use on the bucket's own threads (worker.ts). */
-interface BlockingCalls {
-  readonly open: (path: string, flags: number, mode: number) => number
-  readonly read: (descriptor: number, into: Uint8Array, at: number, length: number, position: number) => number
-  readonly writev: (descriptor: number, chunks: ReadonlyArray<Uint8Array>) => number
-  readonly fdatasync: (descriptor: number) => void
-  readonly link: (from: string, to: string) => void
-  readonly rename: (from: string, to: string) => void
-  readonly fstat: (descriptor: number) => fs.Stats
-  readonly stat: (path: string) => fs.Stats
-  readonly close: (descriptor: number) => void
-  readonly unlink: (path: string) => void
-}
-
-export const blockingCalls: BlockingCalls = {
+export const blockingCalls = {
   open: fs.openSync,
-  read: (descriptor, into, at, length, position) => fs.readSync(descriptor, into, at, length, position),
-  writev: (descriptor, chunks) => fs.writevSync(descriptor, chunks),
+  read: fs.readSync,
+  writev: fs.writevSync,
   fdatasync: fs.fdatasyncSync,
   link: fs.linkSync,
   rename: fs.renameSync,
-  fstat: (descriptor) => fs.fstatSync(descriptor),
-  stat: (path) => fs.statSync(path),
+  fstat: fs.fstatSync,
+  stat: fs.statSync,
   close: fs.closeSync,
   unlink: fs.unlinkSync
 }
@@ -57,13 +44,4 @@ export interface DirectoryCall<A> {
   readonly isAbandoned: () => boolean
   readonly succeed: (result: A) => void
   readonly fail: (failure: CallFailure) => void
-}
-
-/** Ignores the errors of a cleanup that does not affect the call's result. */
-export const ignoringErrors = async (work: Promise<unknown>): Promise<void> => {
-  try {
-    await work
-  } catch {
-    // A leftover temporary file is removed when the bucket is next opened.
-  }
 }

@@ -34,6 +34,10 @@ export const isAbsence = (error: unknown): boolean => {
   return errno === "ENOENT" || errno === "ENOTDIR"
 }
 
+/** Returns undefined if the call fails because its path does not exist. */
+export const unlessAbsent = <A>(call: Promise<A>): Promise<A | undefined> =>
+  call.catch((error: unknown) => (isAbsence(error) ? undefined : Promise.reject(error as Error)))
+
 export const reasonOf = (error: unknown): ObjectStoreReason =>
   error instanceof DirectoryFault ? error.reason : (REASON_BY_ERRNO[errnoOf(error)] ?? "Unavailable")
 

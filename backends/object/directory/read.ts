@@ -10,7 +10,7 @@ import { type ObjectHead } from "#core/ports/object-store.ts"
 import { findKeyProblem, type ListRequest } from "#backends/object/request-check.ts"
 import { type DirectoryBucket, requireBucket } from "./bucket.ts"
 import { type DirectoryCall, stat } from "./call.ts"
-import { DirectoryFault, isAbsence } from "./error.ts"
+import { DirectoryFault, isAbsence, unlessAbsent } from "./error.ts"
 
 export const headFile = async (
   bucket: DirectoryBucket,
@@ -74,8 +74,9 @@ const walk = async (
       continue
     }
     if (findKeyProblem(next) !== undefined) continue
-    const objectBytes = await readSize(`${bucket.directory}/${next}`)
-    if (objectBytes !== undefined) found.push({ key: next, objectBytes })
+    // The file may have been deleted in the meantime.
+    const status = await unlessAbsent(stat(`${bucket.directory}/${next}`))
+    if (status !== undefined) found.push({ key: next, objectBytes: status.size })
   }
   return found
 }
@@ -88,22 +89,14 @@ const listNames = async (
 ): Promise<ReadonlyArray<string>> => {
   if (directory !== "" && findKeyProblem(directory.slice(0, -1)) !== undefined) return []
   const names: Array<string> = []
-  for (const entry of await readEntries(`${bucket.directory}/${directory}`)) {
+  for (const entry of (await unlessAbsent(readdir(`${bucket.directory}/${directory}`, { withFileTypes: true }))) ??
+    []) {
     const { name } = entry
     if (entry.isDirectory()) {
       if (mayHold(`${directory}${name}/`, request)) names.push(`${name}/`)
     } else if (entry.isFile() && isWanted(directory + name, request)) names.push(name)
   }
   return names.sort()
-}
-
-const readEntries = async (path: string) => {
-  try {
-    return await readdir(path, { withFileTypes: true })
-  } catch (error) {
-    if (isAbsence(error)) return []
-    throw error
-  }
 }
 
 const isWanted = (key: string, { prefix, after }: ListRequest): boolean =>
@@ -113,14 +106,4 @@ const isWanted = (key: string, { prefix, after }: ListRequest): boolean =>
 const mayHold = (directory: string, { prefix, after }: ListRequest): boolean => {
   if (!directory.startsWith(prefix) && !prefix.startsWith(directory)) return false
   return after === undefined || directory > after || after.startsWith(directory)
-}
-
-/** Returns undefined if the file was deleted in the meantime. */
-const readSize = async (path: string): Promise<number | undefined> => {
-  try {
-    return (await stat(path)).size
-  } catch (error) {
-    if (isAbsence(error)) return undefined
-    throw error
-  }
 }

@@ -9,10 +9,16 @@
 import { type Scope, Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import {
+  definiteError,
+  type ObjectBytes,
+  type ObjectStore,
+  ObjectStoreError,
+  type StoreCall
+} from "#core/ports/object-store.ts"
 import { WorkPriority } from "#core/ports/workers.ts"
 import { type DirectoryBucket, type BucketOptions, openBucket, requireBucket } from "./bucket.ts"
-import { type DirectoryCall, ignoringErrors, rmdir, stat, unlink } from "./call.ts"
+import { type CallFailure, type DirectoryCall, rmdir, stat, unlink } from "./call.ts"
 import { DirectoryFault, fixOf, isAbsence, outcomeOf, reasonOf } from "./error.ts"
 import { BUCKET_MARKER } from "./layout.ts"
 import { headFile, listFiles } from "./read.ts"
@@ -180,37 +186,13 @@ const runLimited = <A>(
   })
 
 const unavailable = ({ bucket, operation, key }: Omit<CallPlace<never>, "onGiveUp">, why: string): ObjectStoreError =>
-  new ObjectStoreError({
-    reason: "Unavailable",
-    outcome: "definite",
-    operation,
-    bucket: bucket.bucket,
-    key,
-    cause: new Error(`${bucket.directory}: ${why}`)
-  })
+  definiteError("Unavailable", { operation, bucket: bucket.bucket, key }, `${bucket.directory}: ${why}`)
 
 /** Converts the failure of a call to an `ObjectStoreError`. */
-export const toObjectStoreError = (options: {
-  readonly operation: ObjectOperation
-  readonly bucket: string
-  readonly key: string
-  /** True if the call had already issued a system call that may change what readers see (see error.ts). */
-  readonly changing: boolean
-  readonly cause: unknown
-}): ObjectStoreError => {
-  const { changing, ...rest } = options
-  const reason = reasonOf(options.cause)
-  return new ObjectStoreError({
-    ...rest,
-    cause: explained(options.cause),
-    reason,
-    outcome: outcomeOf(reason, changing)
-  })
-}
-
-const explained = (cause: unknown): unknown => {
-  const text = fixOf(cause)
-  return text === undefined ? cause : new Error(text, { cause })
+export const toObjectStoreError = ({ changing, cause, ...call }: StoreCall & CallFailure): ObjectStoreError => {
+  const [reason, fix] = [reasonOf(cause), fixOf(cause)]
+  const explained = fix === undefined ? cause : new Error(fix, { cause })
+  return new ObjectStoreError({ ...call, cause: explained, reason, outcome: outcomeOf(reason, changing) })
 }
 
 /**
@@ -235,7 +217,8 @@ const deleteFiles = async (
       return
     }
   }
-  for (const directory of directories) await ignoringErrors(removeEmpty(bucket, directory))
+  // The cleanup does not affect the result of the call.
+  for (const directory of directories) await removeEmpty(bucket, directory).catch(() => {})
   call.succeed()
 }
 

@@ -8,11 +8,10 @@
 import { parentPort, workerData } from "node:worker_threads"
 import { lowerPriority } from "#backends/threads/background-priority.ts"
 import { assert } from "#core/model/assert.ts"
-import { ResponseBatcher } from "./response-batcher.ts"
+import { type GetRequest, type PutRequest, ResponseBatcher, type ThreadOptions, type ToThread } from "./messages.ts"
 import type { DirectoryBucket } from "./bucket.ts"
 import { DirectoryFault, fixOf, reasonOf } from "./error.ts"
 import { getFile } from "./get.ts"
-import type { GetRequest, PutRequest, ThreadOptions, ToThread } from "./messages.ts"
 import { putFile } from "./put.ts"
 
 assert(parentPort !== null, "this script must run in a worker thread")

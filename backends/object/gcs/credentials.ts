@@ -6,13 +6,16 @@
  * credentials are needed, because loading takes 30 ms from the bundle and ten times as long from the sources. The SDK
  * caches and renews tokens, and all waiting calls share one token request.
  */
+import * as http from "node:http"
+import * as https from "node:https"
 import { type StorageOptions } from "@google-cloud/storage"
 import type { AuthClient } from "google-auth-library"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { classifyGcsTokenError } from "./error.ts"
-import { bypassProxyForMetadata, makeTokenTransport } from "./token-transport.ts"
 import { CloudFault } from "#backends/object/http/fault.ts"
-import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
+import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
+import { limits } from "#core/model/limits.ts"
+import { guardTunnels } from "#backends/proxy-tunnels.ts"
 
 /** Returns the headers that authorize one request. Rejects with CloudFault. */
 export type Authorize = () => Promise<Readonly<Record<string, string>>>
@@ -114,4 +117,59 @@ const tokenErrorOf = (error: unknown): Parameters<typeof classifyGcsTokenError>[
   const code = typeof oauth === "string" ? oauth : typeof fields.code === "string" ? fields.code : ""
   const status = typeof fields.response?.status === "number" ? fields.response.status : 0
   return { status, code, message: typeof fields.message === "string" ? fields.message : "" }
+}
+
+type AgentChoice = (url: URL) => http.Agent
+
+/**
+ * A federated or impersonating client has an inner client, to which the SDK passes none of its options. These fields are
+ * not public. If the SDK renames them, test/unit/object/proxy-tunnels.test.ts fails.
+ */
+interface SdkClient extends Pick<AuthClient, "transporter"> {
+  readonly stsCredential?: SdkClient
+  readonly sourceClient?: SdkClient
+}
+
+/**
+ * Returns a function that gives a client's token requests a timeout and our own proxy agent. It may be called again for
+ * the same client. The SDK's proxy agent never closes a connection to a proxy that does not respond.
+ */
+const makeTokenTransport = (proxy: ProxyVariables | undefined): ((client: AuthClient) => void) => {
+  const agent = makeProxyAgents(proxy)
+  const configure = ({ transporter: { defaults }, stsCredential, sourceClient }: SdkClient): void => {
+    defaults.timeout = limits.putStuckMs
+    // A client with a certificate already has an agent.
+    if (agent !== undefined) defaults.agent ??= agent
+    for (const inner of [stsCredential, sourceClient]) if (inner !== undefined) configure(inner)
+  }
+  return configure
+}
+
+const METADATA_URLS = ["http://169.254.169.254", "http://metadata.google.internal."]
+
+/**
+ * Makes the SDK reach the machine's metadata service directly, because a proxy cannot reach it. These requests accept
+ * no options, so only the environment can exempt them. The entries are URLs, which match nothing in Node's own clients.
+ */
+export const bypassProxyForMetadata = (): void => {
+  const { GCE_METADATA_IP, GCE_METADATA_HOST, NO_PROXY, no_proxy } = process.env
+  const host = [GCE_METADATA_IP, GCE_METADATA_HOST].find(Boolean)
+  const urls = host === undefined ? METADATA_URLS : [/^https?:\/\//.test(host) ? host : `http://${host}`]
+  const origins = urls.flatMap((url) => URL.parse(url)?.origin ?? [])
+  // Node prefers the lower-case variable. It keeps the old value, because `fetch` may accept `*` only by itself.
+  if (NO_PROXY !== undefined) process.env["no_proxy"] ??= NO_PROXY
+  process.env["NO_PROXY"] = [...new Set([...((NO_PROXY ?? no_proxy)?.split(",") ?? []), ...origins])].join()
+}
+
+/** If the bucket has no proxy, the environment's proxy applies, as it does in the SDK. */
+const makeProxyAgents = (proxy: ProxyVariables | undefined): AgentChoice | undefined => {
+  const { HTTPS_PROXY, https_proxy, HTTP_PROXY, http_proxy, NO_PROXY, no_proxy } = process.env
+  const url = [proxy?.HTTPS_PROXY, HTTPS_PROXY, https_proxy, HTTP_PROXY, http_proxy].find(Boolean)
+  // The SDK reports an invalid URL without quoting its password.
+  if (url === undefined || !URL.canParse(url)) return undefined
+  const proxyEnv = { HTTPS_PROXY: url, NO_PROXY: proxy?.NO_PROXY ?? NO_PROXY ?? no_proxy }
+  const tunnels = guardTunnels(new https.Agent({ proxyEnv }))
+  // Only a machine's own metadata service issues tokens without TLS.
+  const direct = new http.Agent()
+  return ({ protocol }) => (protocol === "https:" ? tunnels : direct)
 }

@@ -91,7 +91,6 @@ const fixOf = (refusal: GcsErrorResponse): string | undefined => {
     case 407:
       return PROXY_FIX
     case 429:
-      return THROTTLED
     case 503:
       return THROTTLED
     default:

@@ -15,6 +15,7 @@ import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import {
   type ByteRange,
+  definiteError,
   type KeptOfDeleted,
   type ObjectBody,
   type ObjectBytes,
@@ -26,9 +27,16 @@ import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { crcText, rangeHeader } from "#backends/object/bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { computeDigest } from "#backends/object/http/digest.ts"
-import { deleteEach, listPages, findPrefixProblem, successorOf } from "#backends/object/http/keys.ts"
-import { partOf, wholeOf } from "#backends/object/http/range.ts"
-import { type CloudBucket, openCloudStore } from "#backends/object/http/store.ts"
+import {
+  type CloudBucket,
+  deleteEach,
+  findPrefixProblem,
+  listPages,
+  openCloudStore,
+  partOf,
+  successorOf,
+  wholeOf
+} from "#backends/object/http/store.ts"
 import { placeText } from "#backends/object/failure-text.ts"
 import { type Authorize, anonymous, findCredentialsProblem, loadGoogleCredentials } from "./credentials.ts"
 import { classifyGcsError } from "./error.ts"
@@ -40,7 +48,7 @@ import {
   type HttpRequest
 } from "#backends/object/http/connections.ts"
 import { clockSkewOf, CloudFault, cloudFault, classifyHttpFault, HttpFault } from "#backends/object/http/fault.ts"
-import { type ListRequest, type ObjectOperation, type PutMode, invalidRequest } from "#backends/object/request-check.ts"
+import { type ListRequest, type ObjectOperation, type PutMode } from "#backends/object/request-check.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
@@ -76,7 +84,7 @@ export const make = (options: GcsStoreOptions): Effect.Effect<ObjectStore, Objec
     const problem =
       typeof endpoint === "string" ? endpoint : findCredentialsProblem(options.access?.credentials["json"])
     if (typeof endpoint === "string" || problem !== undefined) {
-      return Effect.fail(invalidRequest({ operation: "list", bucket, key: "", problem: problem ?? "" }))
+      return Effect.fail(definiteError("InvalidRequest", { operation: "list", bucket, key: "" }, problem ?? ""))
     }
     return openCloudStore(Effect.sync(() => new GcsBucket(options, endpoint)))
   })
@@ -284,20 +292,17 @@ const verifyCrc = async ({ body, headers }: HttpResponse, call: BucketCall): Pro
  */
 const withTimeout = <A>(promise: Promise<A>, signal: AbortSignal, refuse: (why: string) => CloudFault): Promise<A> =>
   new Promise((resolve, reject) => {
-    const end = (act: () => void) => () => {
+    const { cloudRequestMs } = objectStoreLimits
+    const end = (): void => {
       clearTimeout(timer)
       signal.removeEventListener("abort", abandon)
-      act()
     }
-    const late = `no response within ${objectStoreLimits.cloudRequestMs} ms`
-    const timer = setTimeout(
-      end(() => reject(refuse(late))),
-      objectStoreLimits.cloudRequestMs
-    )
-    const abandon = end(() => reject(refuse("the caller cancelled the call")))
+    const giveUp = (why: string): void => {
+      end()
+      reject(refuse(why))
+    }
+    const abandon = (): void => giveUp("the caller cancelled the call")
+    const timer = setTimeout(() => giveUp(`no response within ${cloudRequestMs} ms`), cloudRequestMs)
     signal.addEventListener("abort", abandon)
-    promise.then(
-      (value) => end(() => resolve(value))(),
-      (error: unknown) => end(() => reject(error as Error))()
-    )
+    promise.finally(end).then(resolve, reject)
   })

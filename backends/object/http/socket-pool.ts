@@ -2,10 +2,12 @@
 import * as http from "node:http"
 import * as https from "node:https"
 import * as tls from "node:tls"
+import dns from "node:dns"
+import { type TcpNetConnectOpts } from "node:net"
 import { limits } from "#core/model/limits.ts"
-import { ANY_FAMILY, IPV6_FIRST } from "#backends/object/connect-options.ts"
 import type { ProxyVariables } from "#backends/object/store-access.ts"
 import { guardTunnels } from "#backends/proxy-tunnels.ts"
+import { objectStoreLimits } from "#backends/object/limits.ts"
 import { allowDiversions } from "./body-diversion.ts"
 
 /** These options are plain data, so that the main thread can send them to a worker thread. */
@@ -58,4 +60,24 @@ const makeSecureContext = (): tls.SecureContext => {
   const ciphers = tls.DEFAULT_CIPHERS.split(":")
   ciphers.sort((one, other) => Number(other === FASTEST_CIPHER) - Number(one === FASTEST_CIPHER))
   return tls.createSecureContext({ ciphers: ciphers.join(":") })
+}
+
+/**
+ * Controls how a connection to a store chooses among the addresses of its host name.
+ *
+ * By default, Node tries the addresses one after another, and gives up on each one except the last after 250 ms. That
+ * is less than a round trip between distant regions. A distant bucket would be reached only at its last address, and
+ * not at all if this machine has no route for that address's family (IPv4 or IPv6).
+ */
+type ConnectOptions = Pick<TcpNetConnectOpts, "autoSelectFamilyAttemptTimeout" | "lookup">
+
+export const ANY_FAMILY: ConnectOptions = { autoSelectFamilyAttemptTimeout: objectStoreLimits.storeAttemptMs }
+
+/**
+ * Tries IPv6 first, because IPv4 packets may be dropped silently, for example behind an egress-only gateway. If IPv6
+ * has no route, the attempt fails immediately and IPv4 is tried next.
+ */
+export const IPV6_FIRST: ConnectOptions = {
+  autoSelectFamilyAttemptTimeout: objectStoreLimits.storeIpv6AttemptMs,
+  lookup: (host, options, callback) => dns.lookup(host, { ...options, order: "ipv6first" }, callback)
 }

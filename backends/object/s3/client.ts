@@ -17,7 +17,7 @@ import { computeDigest } from "#backends/object/http/digest.ts"
 import type { HttpFaultKind } from "#backends/object/http/exchange.ts"
 import { HttpFault } from "#backends/object/http/fault.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { type AwsCredentialSource, withCredentialsTimeout } from "./credentials.ts"
+import { type AwsCredentialSource, type AwsKeys, withCredentialsTimeout } from "./credentials.ts"
 import { ExpressSession, type SessionCredentials, SessionFailed } from "./express-session.ts"
 import { type S3Failure } from "./error.ts"
 import { RequestHandler, Upload } from "./request-handler.ts"
@@ -105,23 +105,10 @@ const keysIn = ({ accessKeyId, secretAccessKey, sessionToken }: StoreAccess["cre
     ? undefined
     : { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) }
 
-interface AwsKeys {
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  readonly sessionToken?: string
-}
-
 /** Saves a sixth of the SDK's work for each request, all of which runs on the main thread. */
 const removeUnusedMiddleware = ({ middlewareStack }: S3Client): void => {
-  for (const name of [
-    "logger",
-    "recursionDetection",
-    "addExpectContinue",
-    "regionRedirectEndpoint",
-    "regionRedirect"
-  ]) {
-    middlewareStack.remove(`${name}Middleware`)
-  }
+  const unused = ["logger", "recursionDetection", "addExpectContinue", "regionRedirectEndpoint", "regionRedirect"]
+  for (const name of unused) middlewareStack.remove(`${name}Middleware`)
   // The SDK positions its signer relative to the retry middleware, so an empty middleware must take that one's place.
   middlewareStack.add((next) => next, {
     name: "retryMiddleware",

@@ -11,7 +11,7 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 
 /** The SDK's type for all credential providers. */
 export type AwsCredentialSource = ReturnType<typeof fromNodeProviderChain>
-type AwsKeys = Awaited<ReturnType<AwsCredentialSource>>
+export type AwsKeys = Awaited<ReturnType<AwsCredentialSource>>
 
 /** `make` must create a source that shares no state with earlier ones. */
 export const withCredentialsTimeout = (make: () => AwsCredentialSource): AwsCredentialSource => {

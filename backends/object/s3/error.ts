@@ -18,7 +18,7 @@
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import { responseText, DAMAGED_FIX, failureText, placeText, PROXY_FIX } from "#backends/object/failure-text.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
-import { s3Permission } from "./permission.ts"
+import { partitionOfRegion } from "#core/ports/cloud-endpoints.ts"
 
 /** The facts about a failure, as plain data without the SDK's classes. */
 export interface S3Failure {
@@ -169,14 +169,8 @@ const NOT_LISTENING: Row = {
 const BROKEN: Row = { reason: "Unavailable" }
 const PROXIED: Row = { reason: "Unavailable", fix: PROXY_FIX }
 const NOT_HTTP: Row = { reason: "Unavailable", fix: "the response does not come from S3: check the endpoint" }
-const DAMAGED: Row = {
-  reason: "Unavailable",
-  fix: DAMAGED_FIX
-}
-const CLOCK_SKEW: Row = {
-  reason: "Unavailable",
-  fix: "this machine's clock is wrong: synchronise it (chrony, ntpd)"
-}
+const DAMAGED: Row = { reason: "Unavailable", fix: DAMAGED_FIX }
+const CLOCK_SKEW: Row = { reason: "Unavailable", fix: "this machine's clock is wrong: synchronise it (chrony, ntpd)" }
 const EXPIRED: Row = {
   reason: "AccessDenied",
   fix: "the credentials have expired: renew them, or use a role that the SDK renews by itself"
@@ -319,3 +313,31 @@ const NEVER_SENT: ReadonlySet<string> = new Set([
   "ENFILE",
   "EADDRNOTAVAIL"
 ])
+
+/** Returns the IAM action and resource that an operation on an AWS bucket needs. */
+const s3Permission = (place: S3Place): { readonly action: string; readonly resource: string } => {
+  const { operation, bucket, prefix, region, isExpress } = place
+  const partition = partitionOfRegion(region).name
+  // A directory bucket has a single permission for everything that a session does.
+  if (isExpress) {
+    return { action: "s3express:CreateSession", resource: `arn:${partition}:s3express:*:*:bucket/${bucket}` }
+  }
+  // The alias of an S3 access point starts with the access point's name. A long name is truncated in the alias.
+  const accessPoint = /^(.+)-[a-z0-9]+-s3alias$/.exec(bucket)?.[1]
+  const [resource, objects] =
+    accessPoint === undefined
+      ? [`arn:${partition}:s3:::${bucket}`, ""]
+      : [`arn:${partition}:s3:${region ?? "*"}:*:accesspoint/${accessPoint}*`, "object/"]
+  return {
+    action: ACTIONS[operation],
+    resource: operation === "list" ? resource : `${resource}/${objects}${prefix}*`
+  }
+}
+
+const ACTIONS = {
+  put: "s3:PutObject",
+  get: "s3:GetObject",
+  head: "s3:GetObject",
+  list: "s3:ListBucket",
+  delete: "s3:DeleteObject"
+} as const

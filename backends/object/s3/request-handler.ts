@@ -11,7 +11,7 @@ import { buildQueryString, type HttpRequest, HttpResponse } from "@smithy/core/p
 import { NodeHttpHandler } from "@smithy/node-http-handler"
 import { limits } from "#core/model/limits.ts"
 import type { ObjectBody } from "#core/ports/object-store.ts"
-import { ANY_FAMILY, IPV6_FIRST } from "#backends/object/connect-options.ts"
+import { ANY_FAMILY, IPV6_FIRST } from "#backends/object/http/socket-pool.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/connections.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"

@@ -288,14 +288,8 @@ const toError = (bucket: S3Bucket, call: CallSummary, error: unknown): ObjectSto
   const failure = failureOf(error)
   const { operation } = call
   const { location, region, session } = bucket
-  const place = {
-    operation,
-    bucket: location.bucket,
-    prefix: location.prefix,
-    region,
-    endpoint: location.endpoint,
-    isExpress: location.kind === "s3-express"
-  }
+  const { prefix, endpoint, kind } = location
+  const place = { operation, bucket: location.bucket, prefix, region, endpoint, isExpress: kind === "s3-express" }
   const shared = { operation, bucket: bucket.name, key: error instanceof KeyFailed ? error.key : call.key }
   if (session !== undefined && isSessionOver(failure)) {
     session.drop()

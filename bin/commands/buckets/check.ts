@@ -8,7 +8,7 @@
 import { randomBytes, randomUUID } from "node:crypto"
 import { Effect, Option, Schedule, Schema, type Scope } from "effect"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { type KeptOfDeleted, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import { type ByteRange, type KeptOfDeleted, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
 import { inspectBucket } from "#replication/buckets/bucket-identity.ts"
 import { programLimits } from "../../limits.ts"
@@ -83,14 +83,8 @@ export const checkBucket = (bucket: TopologyBucket): Effect.Effect<CheckedBucket
     const warning = store === undefined || !isDeleted ? undefined : yield* checkDeletedRetention(store, run, bucket)
     const look = store === undefined ? undefined : yield* inspectBucket(store)
     const identity = look?.kind === "marked" ? look : undefined
-    return {
-      name: bucket.name,
-      kind: bucket.location.kind,
-      steps,
-      cluster: identity?.clusterId,
-      incarnation: identity?.id,
-      warning
-    }
+    const { name, location } = bucket
+    return { name, kind: location.kind, steps, cluster: identity?.clusterId, incarnation: identity?.id, warning }
   })
 
 /** A store that retains deleted objects continues to bill for them. */
@@ -137,10 +131,7 @@ const stepsOf = (store: ObjectStore, run: string): ReadonlyArray<Step> => {
   const key = `${run}/a`
   const raced = `${run}/b`
   const body = randomBytes(BODY_BYTES)
-  const bytesAt = (
-    from: number,
-    range?: { readonly offset: number; readonly length: number } | { readonly last: number }
-  ) =>
+  const bytesAt = (from: number, range?: ByteRange) =>
     Effect.flatMap(store.get(key, range), ({ bytes, objectBytes }) => {
       const expected =
         range === undefined ? body : body.subarray(from, from + ("last" in range ? range.last : range.length))
@@ -255,13 +246,8 @@ export const reportOf = (checked: ReadonlyArray<CheckedBucket>): string => {
     cluster === undefined ? [] : [`${name} belongs to cluster ${cluster}`]
   )
   const warnings = warningsOf(checked).map((warning) => `warning: ${warning}`)
-  return [
-    ...table,
-    ...(owned.length === 0 ? [] : ["", ...owned]),
-    ...(warnings.length === 0 ? [] : ["", ...warnings]),
-    ...(problems.length === 0 ? [] : ["", ...problems]),
-    ""
-  ].join("\n")
+  const paragraphs = [table, owned, warnings, problems].filter((lines) => lines.length > 0)
+  return paragraphs.map((lines) => `${lines.join("\n")}\n`).join("\n")
 }
 
 const warningsOf = (checked: ReadonlyArray<CheckedBucket>): ReadonlyArray<string> => [

@@ -13,8 +13,7 @@ import { readTopology } from "../../process/topology-file.ts"
 import { hasTopology } from "../../process/topology-source.ts"
 import { WantsJson } from "../shared/output.ts"
 import { drillLimits } from "./limits.ts"
-import { type Target } from "./target.ts"
-import { type TargetPlan, type DrillPlan } from "./plan.ts"
+import { type DrillPlan, type Target, type TargetPlan } from "./plan.ts"
 import { type Screen } from "./screen.ts"
 
 export const openDeployment = Effect.fnUntraced(function* (

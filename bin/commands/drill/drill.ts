@@ -5,7 +5,8 @@
  * However the drill ends, it restores the region and deletes its topics. The exit code is 0 only if the verification
  * passed.
  */
-import { join, relative, resolve } from "node:path"
+import { join, resolve } from "node:path"
+import { writeFileSync } from "node:fs"
 import { Cause, Effect, Exit, Option, type Scope } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
@@ -14,13 +15,12 @@ import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { readCommandSecurity } from "../shared/cluster-client.ts"
 import { jsonText, quietly, report as printReport, WantsJson } from "../shared/output.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
-import { openDeployment } from "./deployment.ts"
 import { failureText } from "../shared/failure-text.ts"
+import { explainFileError, makeDirectories, shownPath } from "../../process/files.ts"
+import { openDeployment } from "./deployment.ts"
 import { drillLimits } from "./limits.ts"
-import { connectCluster, type Load, startLoad } from "./load.ts"
-import { createQuorumTopic, topicCreator } from "./topics.ts"
-import { type Target } from "./target.ts"
-import { type DrillFlags, type DrillPlan, planDrill } from "./plan.ts"
+import { connectCluster, type Load, startLoad, createQuorumTopic, topicCreator } from "./load.ts"
+import { type Target, type DrillFlags, type DrillPlan, planDrill } from "./plan.ts"
 import { startPlacements } from "./placements.ts"
 import { openPlayground } from "./playground.ts"
 import { findObstacle, type ProcessorOptions, startProcessors } from "./processors.ts"
@@ -34,10 +34,9 @@ import {
   secondsText,
   transactionProblemsOf,
   type TransactionsReport,
-  verdictText
+  verdictText,
+  type DrillRecord
 } from "./report.ts"
-import { writeFileSync } from "node:fs"
-import { explainFileError, makeDirectories } from "../../process/files.ts"
 import { abortedPage, reportPage } from "./report-page.ts"
 import { Screen } from "./screen.ts"
 import { startPlayground } from "./temporary-playground.ts"
@@ -93,13 +92,7 @@ const reportAbort = Effect.fnUntraced(function* (
 })
 
 const filesText = (files: ReadonlyArray<string>): string =>
-  files.map((file) => `  report  ${shownFile(file)}\n`).join("")
-
-/** Shortens a path inside the working directory to a relative path. */
-const shownFile = (file: string): string => {
-  const shown = relative(process.cwd(), file)
-  return shown.startsWith("..") ? file : shown
-}
+  files.map((file) => `  report  ${shownPath(file)}\n`).join("")
 
 /**
  * Opens the cluster under test. `keep` preserves a temporary playground's data for debugging, and returns its
@@ -285,13 +278,7 @@ interface StartedDrill {
   readonly version: string
 }
 
-const recordOf = ({
-  plan,
-  target,
-  screen,
-  startedAt,
-  version
-}: StartedDrill): Omit<AbortedReport, "verdict" | "problems"> => ({
+const recordOf = ({ plan, target, screen, startedAt, version }: StartedDrill): Omit<DrillRecord, "problems"> => ({
   format: 1,
   startedAt: startedAt.toISOString(),
   endedAt: new Date().toISOString(),

@@ -1,6 +1,6 @@
 /**
- * The clients of a drill. Each region has a producer that writes at a steady rate and a consumer that reads every
- * record.
+ * The clients of a drill, and their topics. Each region has a producer that writes at a steady rate and a consumer that
+ * reads every record.
  *
  * Like a real client, each client bootstraps only from the addresses of its own region. After a pause, a producer sends
  * its backlog. A record's key identifies its producer, and its value is the record's number.
@@ -11,13 +11,14 @@ import { type Cluster, makeCluster } from "#core/client/cluster.ts"
 import { consume, eachRecord } from "#core/client/reading/consumer.ts"
 import { leaderIn } from "#core/client/leaders.ts"
 import { makeProducer, type Producer } from "#core/client/producer.ts"
-import { offsetAt } from "#core/client/admin/topics.ts"
+import { offsetAt, createTopic, deleteTopic } from "#core/client/admin/topics.ts"
 import { type Connector } from "#core/ports/connector.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
-import { DeliveryCheck } from "./delivery-check.ts"
 import { failureText } from "../shared/failure-text.ts"
+import { DeliveryCheck } from "./delivery-check.ts"
 import { drillLimits } from "./limits.ts"
-import { Pauses } from "./pauses.ts"
+import { Pauses, lengthOf } from "./pauses.ts"
 import { type DrillRegion } from "./plan.ts"
 import { type ClientReport, type LoadResult, secondsText } from "./report.ts"
 import { type Screen } from "./screen.ts"
@@ -101,16 +102,8 @@ export const startLoad = Effect.fnUntraced(function* (
       (partition) => Effect.result(offsetAt(steady, { topic, partition }, "latest", drillLimits.drillDrainMs)),
       { concurrency: "unbounded" }
     )
-    yield* Effect.forEach(
-      consumers,
-      (consumer) =>
-        finishConsumer(
-          screen,
-          consumer,
-          ends.map((end) => (end._tag === "Success" ? end.success : Number.POSITIVE_INFINITY))
-        ),
-      { concurrency: "unbounded" }
-    )
+    const offsets = ends.map((end) => (end._tag === "Success" ? end.success : Number.POSITIVE_INFINITY))
+    yield* Effect.forEach(consumers, (each) => finishConsumer(screen, each, offsets), { concurrency: "unbounded" })
   })
   const clients = [...producers, ...consumers].map(({ client }) => client)
   yield* awaitFirstSuccesses(clients, screen)
@@ -123,17 +116,13 @@ export const startLoad = Effect.fnUntraced(function* (
 const resultOf = (check: DeliveryCheck, clients: ReadonlyArray<Client>): LoadResult => {
   const delivery = check.result()
   const readBy = (region: string): number => delivery.consumers.find(({ consumer }) => consumer === region)!.read
-  return {
-    delivery,
-    clients: clients.map(({ kind, region, pauses, problem }) => ({
-      kind,
-      region,
-      records: kind === "producer" ? check.acknowledged(region) : readBy(region),
-      longestPause: pauses.longest,
-      pauses: pauses.reported,
-      ...(problem === undefined ? {} : { problem })
-    }))
-  }
+  const recordsOf = ({ kind, region }: Client) => (kind === "producer" ? check.acknowledged(region) : readBy(region))
+  return { delivery, clients: clients.map((client) => clientReportOf(client, recordsOf(client))) }
+}
+
+export const clientReportOf = ({ kind, region, pauses, problem }: Client, records: number): ClientReport => {
+  const report = { kind, region, records, longestPause: pauses.longest, pauses: pauses.reported }
+  return problem === undefined ? report : { ...report, problem }
 }
 
 const awaitFirstSuccesses = Effect.fnUntraced(function* (
@@ -199,11 +188,7 @@ export const noteSuccess = (screen: Timeline, client: Client, cluster: Cluster, 
   client.agent = agent
   const verb = VERBS[client.kind]
   if (pause !== undefined) {
-    screen.report(
-      nameOf(client),
-      `${verb} again after ${secondsText(pause.toMs - pause.fromMs)}, through ${agent}`,
-      atMs
-    )
+    screen.report(nameOf(client), `${verb} again after ${secondsText(lengthOf(pause))}, through ${agent}`, atMs)
   } else if (hasMoved) screen.report(nameOf(client), `now ${verb} through ${agent}`, atMs)
 }
 
@@ -308,3 +293,40 @@ const finishConsumer = Effect.fnUntraced(function* (
   }
   yield* Fiber.interrupt(fiber)
 })
+
+/** Creates a temporary topic. The topic is deleted when the scope closes, after the clients have stopped. */
+export type CreateTopic = (
+  name: string,
+  configs: Readonly<Record<string, string>>
+) => Effect.Effect<string, CommandFailed, Scope.Scope | Connector>
+
+export const topicCreator =
+  (cluster: Effect.Effect<Cluster, never, Scope.Scope | Connector>): CreateTopic =>
+  (name, configs) => {
+    const { drillPartitions: partitions, drillTopicMs: timeoutMs } = drillLimits
+    return Effect.acquireRelease(
+      cluster.pipe(
+        Effect.flatMap((made) => createTopic(made, { name, partitions, configs }, timeoutMs)),
+        Effect.scoped,
+        Effect.mapError((error) => failed(`could not create topic ${name}: ${failureText(error)}`)),
+        Effect.as(name)
+      ),
+      // The deletion opens new connections, because clients in a closing scope cannot reconnect.
+      () =>
+        cluster.pipe(
+          Effect.flatMap((made) => deleteTopic(made, name, timeoutMs)),
+          Effect.scoped,
+          Effect.catch((error) =>
+            Effect.sync(() =>
+              process.stderr.write(`could not delete topic ${name}; delete it by hand: ${failureText(error)}\n`)
+            )
+          )
+        )
+    )
+  }
+
+/** The cluster's default may be another placement. A cluster that does not know the config has only `quorum`. */
+export const createQuorumTopic = (create: CreateTopic, name: string): ReturnType<CreateTopic> =>
+  Effect.catch(create(name, { [PLACEMENT_CONFIG]: "quorum" }), (error) =>
+    error.message.includes("INVALID_CONFIG") ? create(name, {}) : Effect.fail(error)
+  )

@@ -8,9 +8,8 @@ import { Effect, Exit, Scope } from "effect"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
-import { type Load, type LoadOptions, startLoad } from "./load.ts"
+import { type CreateTopic, type Load, type LoadOptions, startLoad } from "./load.ts"
 import { type PlacementReport } from "./report.ts"
-import { type CreateTopic } from "./topics.ts"
 
 interface Options extends LoadOptions {
   readonly createTopic: CreateTopic

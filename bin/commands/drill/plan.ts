@@ -1,8 +1,12 @@
 /** Validates the flags of `meridian drill` and turns them into a plan [pure]. */
+import { type Effect } from "effect"
 import { type Address, parseAddress } from "#core/client/address-book.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type Topology } from "#regions/topology/topology.ts"
 import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
+import { type CommandFailed } from "../../process/command-failed.ts"
 
 export interface DrillFlags {
   readonly killRegion: string
@@ -132,4 +136,19 @@ export const parseRegions = (text: string): OrProblem<ReadonlyArray<DrillRegion>
   }
   if (regions.size < 2) return "lists only one region: add the others as REGION=HOST:PORT, separated by commas"
   return Array.from(regions, ([name, bootstrap]) => ({ name, bootstrap }))
+}
+
+/** The opened cluster under test: how to reach its regions, and how to take one of them down. */
+export interface Target {
+  readonly description: string
+  readonly regions: ReadonlyArray<DrillRegion>
+  /** The database in which the drill observes agents and repairs. It is undefined if no topology was given. */
+  readonly watched: { readonly store: MetadataStore["Service"]; readonly topology: Topology } | undefined
+  /** Takes the region down, and returns a description of what was cut off. */
+  readonly cut: Effect.Effect<ReadonlyArray<string>, CommandFailed>
+  /** Restores the region, and returns when the playground, the command or the operator reports that this is done. */
+  readonly restore: Effect.Effect<void, CommandFailed>
+  /** Restores the region after the drill was aborted. Unlike `restore`, it does not wait for the operator. */
+  readonly restoreAfterAbort: Effect.Effect<void, CommandFailed>
+  readonly notCut: ReadonlyArray<string>
 }

@@ -23,8 +23,7 @@ import { PORTS_PER_REGION } from "../playground/plan.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { drillLimits } from "./limits.ts"
-import { type Target } from "./target.ts"
-import { type DrillPlan } from "./plan.ts"
+import { type DrillPlan, type Target } from "./plan.ts"
 
 /** The parts of a playground that do not fail with a region. */
 const NOT_CUT = [

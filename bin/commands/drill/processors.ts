@@ -21,7 +21,7 @@ import { type Connector } from "#core/ports/connector.ts"
 import { DeliveryCheck } from "./delivery-check.ts"
 import { failureText } from "../shared/failure-text.ts"
 import { drillLimits } from "./limits.ts"
-import { type Client, clientOf, connectCluster, noteFailure, noteSuccess, PARTITIONS } from "./load.ts"
+import { type Client, clientOf, clientReportOf, connectCluster, noteFailure, noteSuccess, PARTITIONS } from "./load.ts"
 import { type DrillRegion } from "./plan.ts"
 import { type TransactionsReport } from "./report.ts"
 import { type Screen } from "./screen.ts"
@@ -252,12 +252,5 @@ const reportOf = (
   aborted: processors.reduce((sum, { ended }) => sum + ended.abort, 0),
   isReadToEnd: isRead,
   delivery: check.result(),
-  clients: processors.map(({ client: { kind, region, pauses, problem } }) => ({
-    kind,
-    region,
-    records: check.acknowledged(region),
-    longestPause: pauses.longest,
-    pauses: pauses.reported,
-    ...(problem === undefined ? {} : { problem })
-  }))
+  clients: processors.map(({ client }) => clientReportOf(client, check.acknowledged(client.region)))
 })

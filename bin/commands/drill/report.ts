@@ -54,7 +54,7 @@ export type TransactionsReport =
     }
 
 /** The fields that every report has, even if the drill was aborted. */
-interface DrillRecord {
+export interface DrillRecord {
   readonly format: 1
   /** The reasons why the drill did not pass. */
   readonly problems: ReadonlyArray<string>
@@ -100,20 +100,17 @@ export const problemsOf = (
   delivery: DeliveryResult,
   clients: ReadonlyArray<ClientReport>,
   healing: { readonly isWatched: boolean; readonly hasHealed: boolean }
-): ReadonlyArray<string> => {
-  const { lost, doubled, outOfOrder, unknown, acknowledged } = delivery
-  const problems = [
-    [lost, "lost"],
-    [doubled, "duplicated"],
-    [outOfOrder, "out of order"],
-    [unknown, "read that no producer sent"]
-  ] as const
-  return [
-    ...problems.flatMap(([count, what]) => (count === 0 ? [] : [`${recordsText(count)} ${what}`])),
-    ...(acknowledged === 0 ? ["no record was acknowledged, so nothing is proven"] : []),
-    ...clientProblems(clients),
-    ...(healing.isWatched && !healing.hasHealed ? ["the region did not recover in time"] : [])
-  ]
+): ReadonlyArray<string> => [
+  ...deliveryProblems(delivery, "read that no producer sent"),
+  ...(delivery.acknowledged === 0 ? ["no record was acknowledged, so nothing is proven"] : []),
+  ...clientProblems(clients),
+  ...(healing.isWatched && !healing.hasHealed ? ["the region did not recover in time"] : [])
+]
+
+const deliveryProblems = (delivery: DeliveryResult, unknownText: string): ReadonlyArray<string> => {
+  const { lost, doubled, outOfOrder, unknown } = delivery
+  const counts = Object.entries({ lost, duplicated: doubled, "out of order": outOfOrder, [unknownText]: unknown })
+  return counts.flatMap(([what, count]) => (count === 0 ? [] : [`${recordsText(count)} ${what}`]))
 }
 
 const clientProblems = (clients: ReadonlyArray<ClientReport>): ReadonlyArray<string> =>
@@ -123,14 +120,8 @@ const clientProblems = (clients: ReadonlyArray<ClientReport>): ReadonlyArray<str
 export const transactionProblemsOf = (transactions: TransactionsReport): ReadonlyArray<string> => {
   if (!transactions.wasRun) return []
   const { delivery, clients, isReadToEnd } = transactions
-  const problems = [
-    [delivery.lost, "lost"],
-    [delivery.doubled, "duplicated"],
-    [delivery.outOfOrder, "out of order"],
-    [delivery.unknown, "read although they were aborted"]
-  ] as const
   return [
-    ...problems.flatMap(([count, what]) => (count === 0 ? [] : [`transactions: ${recordsText(count)} ${what}`])),
+    ...deliveryProblems(delivery, "read although they were aborted").map((problem) => `transactions: ${problem}`),
     ...(isReadToEnd ? [] : ["transactions: the consumer did not reach the end of the output in time"]),
     ...clientProblems(clients)
   ]
@@ -153,8 +144,7 @@ export const placementRows = (report: DrillReport): ReadonlyArray<ReadonlyArray<
       secondsText(Math.max(...clients.map((client) => (client.kind === kind ? lengthOf(client.longestPause) : 0))))
     return [
       placement,
-      countText(delivery.acknowledged),
-      countText(delivery.lost),
+      ...[delivery.acknowledged, delivery.lost].map(countText),
       pauseOf("producer"),
       pauseOf("consumer")
     ]

@@ -1,14 +1,15 @@
 /** Starts a playground for one drill, as a child process with a temporary directory. */
-import { type ChildProcess, spawn } from "node:child_process"
+import { type ChildProcess } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { createInterface } from "node:readline"
 import { Effect, type Scope } from "effect"
-import { ENVIRONMENT, NODE_FLAGS } from "../../launcher/process-settings.mjs"
-import { LOOPBACK } from "../playground/address.ts"
+import { spawnProgram } from "../playground/agent-process.ts"
+import { LOOPBACK } from "../playground/plan.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type EventName } from "#core/telemetry/log-events.ts"
+import { parseJson } from "#core/model/json.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { checkPort } from "../../process/port-check.ts"
 import { drillLimits } from "./limits.ts"
@@ -42,7 +43,7 @@ export const startPlayground = Effect.fnUntraced(function* (
   )
   const ports = ["--port-base", String(portBase), "--http-port-base", String(httpPortBase)]
   const child = yield* Effect.acquireRelease(
-    Effect.sync(() => spawnPlayground(["--dir", dir, "--log-format", "json", ...ports])),
+    Effect.sync(() => spawnProgram(["playground", "--dir", dir, "--log-format", "json", ...ports])),
     stopPlayground
   )
   const lastErrors: Array<string> = []
@@ -66,15 +67,6 @@ export const startPlayground = Effect.fnUntraced(function* (
   })
   return { dir: resolve(dir), keep: () => (isKept = true) }
 })
-
-/** The IPC channel makes the playground exit with this process, even after `kill -9`. */
-const spawnPlayground = (args: ReadonlyArray<string>): ChildProcess =>
-  spawn(process.execPath, [...NODE_FLAGS, process.argv[1]!, "playground", ...args], {
-    stdio: ["ignore", "pipe", "pipe", "ipc"],
-    // Ctrl-C must reach only the drill, which then stops the playground.
-    detached: true,
-    env: { ...ENVIRONMENT, ...process.env }
-  })
 
 const stopPlayground = (child: ChildProcess): Effect.Effect<void> => {
   if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return Effect.void
@@ -109,19 +101,14 @@ interface LogLine {
 
 /** Parses a line of the playground's log, and describes it if an agent stops or resumes writing to a bucket. */
 export const eventOf = (line: string): LogLine => {
-  let fields: Readonly<Record<string, unknown>> = {}
-  try {
-    fields = JSON.parse(line) as typeof fields
-  } catch {
-    // The line is not a log event. Node itself may have printed it.
-  }
+  // Node itself may have printed the line, which is then not JSON.
+  const fields = Object(parseJson(line)) as Readonly<Record<string, unknown>>
   const textOf = (name: string): string => (typeof fields[name] === "string" ? fields[name] : "")
-  const event = textOf("event")
   const timelineText: Readonly<Partial<Record<EventName, string>>> = {
     "bucket.suspended": `stops waiting for bucket ${textOf("bucket")}`,
     "bucket.resumed": `writes to bucket ${textOf("bucket")} again`
   }
-  const text = textOf("error") === "" ? event || line : textOf("error")
+  const text = textOf("error") || textOf("event") || line
   return {
     level: textOf("level"),
     agent: textOf("agent"),

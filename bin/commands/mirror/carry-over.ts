@@ -6,9 +6,9 @@ import { type LatePartitions } from "#replication/mirror/carry-over/late-ranges.
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { dryRunNote, type Lines, linesText, listed, print, report } from "../shared/output.ts"
-import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 
-export interface CarryOverFlags extends Pick<TopicFlags, "name" | "topics" | "excludedTopics"> {
+export interface CarryOverFlags extends Selection {
   readonly dryRun: boolean
 }
 

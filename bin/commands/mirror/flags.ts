@@ -6,9 +6,11 @@ import { argument, clusterFlags, dryRun, optional, text, toggle, topicPatterns }
 const load = () => import("./mirror.ts")
 
 const name = argument("name", "Name of the mirror")
+const excludedTopics = topicPatterns("exclude-topic", 0, "to exclude")
 const topics = topicPatterns("topic", 0, "to select (default: all topics of the mirror)")
 const requiredTopics = topicPatterns("topic", 1, "to select")
-const excludedTopics = topicPatterns("exclude-topic", 0, "to exclude")
+const selection = { name, topics, excludedTopics }
+const requiredSelection = { ...selection, topics: requiredTopics }
 const verbose = toggle("verbose", "List all topics and groups, instead of only the first ones")
 const allowAbandoned = toggle(
   "allow-abandoned",
@@ -62,7 +64,7 @@ const plan = command("plan", {
     "Shows the stage of each topic, which clients still use the source, what blocks the promotion, and the next step",
   changes: "nothing",
   examples: ["meridian mirror plan old --topic 'orders-*'"],
-  flags: { name, topics, excludedTopics, verbose, ...clusterFlags },
+  flags: { ...selection, verbose, ...clusterFlags },
   run: async (flags) => (await load()).plan(flags)
 })
 
@@ -83,7 +85,7 @@ const verify = command("verify", {
     "Compares the mirror topics, and the promoted topics that are fed back, with their source, while both stay in use",
   changes: "nothing",
   examples: ["meridian mirror verify old"],
-  flags: { name, topics, excludedTopics, ...clusterFlags },
+  flags: { ...selection, ...clusterFlags },
   run: async (flags) => (await import("./verify.ts")).verify(flags)
 })
 
@@ -91,14 +93,7 @@ const restart = command("restart", {
   summary: "Deletes mirror topics with their committed offsets, and copies them again if they still match",
   changes: "irreversibly",
   examples: ["meridian mirror restart old --topic orders --dry-run"],
-  flags: {
-    name,
-    topics: requiredTopics,
-    excludedTopics,
-    withoutSource,
-    dryRun: dryRun("which topics would be deleted"),
-    ...clusterFlags
-  },
+  flags: { ...requiredSelection, withoutSource, dryRun: dryRun("which topics would be deleted"), ...clusterFlags },
   run: async (flags) => (await load()).restart(flags)
 })
 
@@ -107,9 +102,7 @@ const promote = command("promote", {
   changes: "irreversibly",
   examples: ["meridian mirror promote old --topic orders --dry-run"],
   flags: {
-    name,
-    topics,
-    excludedTopics,
+    ...selection,
     withoutSource: toggle(
       "without-source",
       "Promote without contacting the source, which is down; anything not yet copied is lost"
@@ -134,14 +127,7 @@ const rollback = command("rollback", {
   summary: "Makes the source the owner of promoted topics again, and resumes mirroring; needs `reverse: true`",
   changes: "reversibly",
   examples: ["meridian mirror rollback old --topic orders"],
-  flags: {
-    name,
-    topics,
-    excludedTopics,
-    dryRun: dryRun("what the rollback would wait for or refuse"),
-    verbose,
-    ...clusterFlags
-  },
+  flags: { ...selection, dryRun: dryRun("what the rollback would wait for or refuse"), verbose, ...clusterFlags },
   run: async (flags) => (await import("./rollback.ts")).rollback(flags)
 })
 
@@ -149,7 +135,7 @@ const carryOver = command("carry-over", {
   summary: "Appends the records that reached the source after the promotion to the promoted topics, exactly once",
   changes: "irreversibly",
   examples: ["meridian mirror carry-over old --dry-run"],
-  flags: { name, topics, excludedTopics, dryRun: dryRun("the number of late records"), ...clusterFlags },
+  flags: { ...selection, dryRun: dryRun("the number of late records"), ...clusterFlags },
   run: async (flags) => (await import("./carry-over.ts")).carryOver(flags)
 })
 
@@ -157,14 +143,7 @@ const endFeed = command("end-feed", {
   summary: "Permanently stops feeding promoted topics back to the source, after which they cannot be rolled back",
   changes: "irreversibly",
   examples: ["meridian mirror end-feed old --topic orders --dry-run"],
-  flags: {
-    name,
-    topics: requiredTopics,
-    excludedTopics,
-    allowAbandoned,
-    dryRun: dryRun("which feeds would end"),
-    ...clusterFlags
-  },
+  flags: { ...requiredSelection, allowAbandoned, dryRun: dryRun("which feeds would end"), ...clusterFlags },
   run: async (flags) => (await load()).endFeed(flags)
 })
 
@@ -199,23 +178,11 @@ const remove = command("delete", {
   run: async (flags) => (await load()).remove(flags)
 })
 
+const copying = [apply, list, status, plan, pause, resume, verify, restart] as const
+const takingOver = [promote, rollback, carryOver, endFeed, confirmOwner] as const
+
 export const mirror = commandGroup(
   "mirror",
   "Copies topics from another Kafka cluster at the same offsets, and takes over from it",
-  [
-    apply,
-    list,
-    status,
-    plan,
-    pause,
-    resume,
-    verify,
-    restart,
-    promote,
-    rollback,
-    carryOver,
-    endFeed,
-    confirmOwner,
-    remove
-  ]
+  [...copying, ...takingOver, remove]
 ).pipe(listedIn("topics", 4))

@@ -24,19 +24,19 @@ import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
 import { type Detail, previewText, summaryText } from "./text.ts"
 
-export type MirrorFlags = ClusterFlags & { readonly name: string }
+type MirrorFlags = ClusterFlags & { readonly name: string }
 
-/** The topic patterns of a command. An empty list means all topics of the mirror. */
-export type TopicFlags = MirrorFlags & {
+/** The topics of a mirror that a command applies to. An empty list of patterns means all of them. */
+export interface Selection {
+  readonly name: string
   readonly topics: ReadonlyArray<string>
   readonly excludedTopics: ReadonlyArray<string>
 }
 
+export type TopicFlags = ClusterFlags & Selection
+
 /** Returns the patterns in the form that agents expect. */
-export const patternsOf = ({
-  topics,
-  excludedTopics
-}: Pick<TopicFlags, "topics" | "excludedTopics">): ReadonlyArray<string> => [
+export const patternsOf = ({ topics, excludedTopics }: Omit<Selection, "name">): ReadonlyArray<string> => [
   ...topics,
   ...excludedTopics.map((pattern) => `${EXCLUDING}${pattern}`)
 ]

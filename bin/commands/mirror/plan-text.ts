@@ -2,7 +2,6 @@
  * Formats the output of `meridian mirror plan` [pure]. Clients and steps are listed once with all of their topics, so the
  * output stays short for thousands of topics.
  */
-import { type Shortened } from "#regions/status/overview.ts"
 import { type MirrorPlan, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import {
   blockersHeading,
@@ -28,10 +27,10 @@ export const planText = (plan: MirrorPlan, detail: Detail): string => {
   const { name, time, sync } = plan
   const topics = plan.topics.shown
   const section = (heading: string, lines: Lines): Lines => listed(heading, shortened(lines, detail))
-  const byClient = <Item>(
-    listOf: (topic: TopicPlan) => Shortened<Item> | null,
-    textOf: (item: Item) => string
-  ): Lines => withTopics(topics, (topic) => listOf(topic)?.shown.map(textOf) ?? [], detail).toSorted()
+  const clients = (heading: string, textsOf: (topic: TopicPlan) => Lines | undefined): Lines => {
+    const groups = groupByTexts(topics, (topic) => textsOf(topic) ?? [])
+    return section(heading, groups.map(([text, some]) => `${text}: ${topicsText(some, detail)}`).toSorted())
+  }
   return linesText(
     [planSummaryText(plan), ...(sync === undefined ? [] : [`initial sync: ${syncText(sync)}`])],
     tableLines(topics, detail),
@@ -41,21 +40,11 @@ export const planText = (plan: MirrorPlan, detail: Detail): string => {
         all?.total ? [`${topic}: ${listText(all, (each) => sourceProducerText(each, time))}`] : []
       )
     ),
-    section(
-      "groups that read at the source",
-      byClient(
-        ({ sourceGroups }) => sourceGroups,
-        (each) => sourceGroupText(each, time)
-      )
+    clients("groups that read at the source", (topic) =>
+      topic.sourceGroups?.shown.map((each) => sourceGroupText(each, time))
     ),
-    section(
-      "producers that have moved",
-      byClient(({ movedProducers }) => movedProducers, movedProducerName)
-    ),
-    section(
-      "groups that have moved",
-      byClient(({ movedGroups }) => movedGroups, String)
-    ),
+    clients("producers that have moved", ({ movedProducers }) => movedProducers?.shown.map(movedProducerName)),
+    clients("groups that have moved", ({ movedGroups }) => movedGroups?.shown.map(String)),
     ...Array.from(Map.groupBy(topics, blockersHeading), ([heading, some]) =>
       section(heading, blockerLines(some, detail))
     ),
@@ -97,9 +86,6 @@ const groupByTexts = (
     ([text, some]) => [text, some.map(({ topic }) => topic)]
   )
 }
-
-const withTopics = (topics: Topics, textsOf: (topic: TopicPlan) => Lines, detail: Detail): Lines =>
-  groupByTexts(topics, textsOf).map(([text, some]) => `${text}: ${topicsText(some, detail)}`)
 
 const blockerLines = (topics: Topics, detail: Detail): Lines =>
   groupByTexts(topics, ({ blockers }) => blockers).map(([text, some]) => `${topicsText(some, detail)}: ${text}`)

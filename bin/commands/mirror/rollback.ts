@@ -3,11 +3,11 @@ import { Effect } from "effect"
 import { plural } from "#core/model/text/formatting.ts"
 import { isRollbackInProgress, type Rollback, type RollbackTopic } from "#replication/mirror/ownership/rollback.ts"
 import { programLimits } from "../../limits.ts"
-import { dryRunNote, linesText, listed, print, report } from "../shared/output.ts"
-import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import { dryRunNote, linesText, listed, progressPrinter, report } from "../shared/output.ts"
+import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 import { type Detail, refusalText, shortened } from "./text.ts"
 
-export interface RollbackFlags extends Pick<TopicFlags, "name" | "topics" | "excludedTopics">, Detail {
+export interface RollbackFlags extends Selection, Detail {
   readonly dryRun: boolean
 }
 
@@ -16,11 +16,10 @@ export const rollback = (flags: TopicFlags & RollbackFlags) => withCluster(flags
 export const rollBackTopics = Effect.fnUntraced(function* (send: Send, flags: RollbackFlags) {
   const { name, dryRun } = flags
   const request = { name, topics: patternsOf(flags), isDryRun: dryRun }
-  let [response, printed] = [yield* send("rollback", request), ""]
+  const showProgress = progressPrinter()
+  let response = yield* send("rollback", request)
   while (isRollbackInProgress(response, dryRun)) {
-    const progress = progressText(response)
-    if (progress !== printed) yield* print(`${progress}\n`)
-    printed = progress
+    yield* showProgress(progressText(response))
     yield* Effect.sleep(programLimits.mirrorPromoteCheckMs)
     response = yield* send("rollback", request)
   }

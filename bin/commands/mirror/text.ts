@@ -50,17 +50,7 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
   })
   return linesText(
     rows.length === 0 ? [] : [...textTable(["topic", "partitions", ""], rows), ...hidden],
-    listed(
-      "not matched",
-      Array.from(
-        Map.groupBy(others, ({ why }) => why),
-        ([why, some]) =>
-          `${shortened(
-            some.map(({ sourceTopic }) => sourceTopic),
-            detail
-          ).join(", ")}: ${why}`
-      )
-    ),
+    listed("not matched", unmatchedLines(others, detail)),
     placementLines(preview.placements ?? [], detail),
     forecastLines(preview.forecasts ?? [], detail),
     listed("skipped", skipped),
@@ -72,6 +62,12 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
     ]
   )
 }
+
+const unmatchedLines = (others: SourcePreview["others"], detail: Detail): Lines =>
+  [...Map.groupBy(others, ({ why }) => why)].map(([why, some]) => {
+    const topics = some.map(({ sourceTopic }) => sourceTopic)
+    return `${shortened(topics, detail).join(", ")}: ${why}`
+  })
 
 const placementLines = (changes: ReadonlyArray<PlacementChange>, detail: Detail): Lines => {
   const groups = Map.groupBy(changes, ({ from, to }) => (from === undefined ? to : `from ${from} to ${to}`))
@@ -85,18 +81,13 @@ const placementLines = (changes: ReadonlyArray<PlacementChange>, detail: Detail)
 
 /** Lists the topics by the reason why their offsets are the same at the source, or are not. */
 export const forecastLines = (forecasts: ReadonlyArray<OffsetForecast>, detail: Detail): Lines => {
-  const lines = Array.from(
-    Map.groupBy(forecasts, ({ why }) => why),
-    ([why, some]) => {
-      const topics = shortened(
-        some.map(({ topic }) => topic),
-        detail
-      ).join(", ")
-      return some[0]!.isIdentical
-        ? `${topics}: identical in both clusters, because ${why}`
-        : `${topics}: different, because ${why}; committed offsets are translated, but offsets that are stored outside Kafka are not`
-    }
-  )
+  const lines = [...Map.groupBy(forecasts, ({ why }) => why)].map(([why, some]) => {
+    const names = some.map(({ topic }) => topic)
+    const topics = shortened(names, detail).join(", ")
+    return some[0]!.isIdentical
+      ? `${topics}: identical in both clusters, because ${why}`
+      : `${topics}: different, because ${why}; committed offsets are translated, but offsets that are stored outside Kafka are not`
+  })
   return listed("offsets after the promotion", lines)
 }
 
@@ -114,9 +105,6 @@ export const summaryText = ({ name, isPaused, topics, promoted }: MirrorSummary)
   `mirror ${name}${isPaused ? " (paused)" : ""}: ${plural(topics, "topic")}${promoted === 0 ? "" : `, ${promoted} promoted`}`
 
 export const groupsText = (groups: ReadonlyArray<GroupSync>): string => {
-  const counts = Array.from(
-    Map.groupBy(groups, ({ state }) => state),
-    ([state, { length }]) => `${length} ${state}`
-  )
+  const counts = [...Map.groupBy(groups, ({ state }) => state)].map(([state, { length }]) => `${length} ${state}`)
   return `groups: ${counts.length === 0 ? "none" : counts.join(", ")}`
 }

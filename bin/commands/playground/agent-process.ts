@@ -126,9 +126,7 @@ const runOnce = Effect.fnUntraced(function* (
     )
   })
   const why = yield* Effect.onInterrupt(
-    Effect.callback<string>((resume) => {
-      void exited.then((text) => resume(Effect.succeed(text)))
-    }),
+    Effect.promise(() => exited),
     () => stop(child, exited, options)
   )
   removePidFile(options)
@@ -144,12 +142,19 @@ process.once("exit", () => {
   for (const child of running) child.kill("SIGKILL")
 })
 
-const start = (options: AgentProcessOptions, onMessage: (message: AgentMessage) => void): ChildProcess => {
-  const child = spawn(process.execPath, [...NODE_FLAGS, process.argv[1]!, "agent", "--supervised", ...options.args], {
+/**
+ * Starts another command of this program. The IPC channel makes the child exit with this process, even after `kill -9`.
+ * Ctrl-C does not reach the child, so the caller must stop it.
+ */
+export const spawnProgram = (args: ReadonlyArray<string>): ChildProcess =>
+  spawn(process.execPath, [...NODE_FLAGS, process.argv[1]!, ...args], {
     stdio: ["ignore", "pipe", "pipe", "ipc"],
     detached: true,
     env: { ...ENVIRONMENT, ...process.env }
   })
+
+const start = (options: AgentProcessOptions, onMessage: (message: AgentMessage) => void): ChildProcess => {
+  const child = spawnProgram(["agent", "--supervised", ...options.args])
   running.add(child)
   child.once("close", () => running.delete(child))
   child.on("message", (message) => {

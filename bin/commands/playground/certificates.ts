@@ -14,7 +14,7 @@ import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { explainFileError } from "../../process/files.ts"
 import { type Certificate, issueCertificate } from "../../security/certificate-authority.ts"
 import { isForHost } from "../../security/certificate-check.ts"
-import { LOOPBACK } from "./address.ts"
+import { LOOPBACK } from "./plan.ts"
 
 const DAY_MS = 86_400_000
 const AUTHORITY_DAYS = 3_650

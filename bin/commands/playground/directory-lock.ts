@@ -6,19 +6,20 @@
  */
 import { execFileSync } from "node:child_process"
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
-import { Effect, type Scope } from "effect"
+import { Effect, Schema, type Scope } from "effect"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
-import { explainFileError } from "../../process/files.ts"
+import { explainFileError, readJsonFile } from "../../process/files.ts"
 import { isAlive } from "#backends/is-alive.ts"
 
 export const LOCK_FILE = "playground.lock"
 
-interface Owner {
-  readonly pid: number
+const Owner = Schema.Struct({
+  pid: Schema.Finite,
   /** When the process started, in a form that depends on the system. Empty if that is unknown. */
-  readonly startedAt: string
-}
+  startedAt: Schema.String
+})
+type Owner = typeof Owner.Type
 
 interface DirectoryLock {
   /** Whether the previous owner died without releasing the lock. */
@@ -30,11 +31,10 @@ export const acquire = (path: string): Effect.Effect<DirectoryLock, CommandFaile
   Effect.acquireRelease(
     Effect.try({
       try: () => take(path),
-      catch: (error) => {
-        return error instanceof LockedByOther
+      catch: (error) =>
+        error instanceof LockedByOther
           ? invalid(error.message)
           : invalid(`cannot write ${path}: ${explainFileError(error)}; choose another directory with --dir`)
-      }
     }),
     () => Effect.sync(() => release(path))
   )
@@ -49,7 +49,7 @@ const take = (path: string): DirectoryLock => {
     // The second attempt follows the removal of a stale lock. Another process may take the lock in between.
     for (let attempt = 0; attempt < 2; attempt++) {
       if (linked(own, path)) return { wasStale }
-      const owner = readOwner(path)
+      const owner = readJsonFile(path, Owner)
       if (owner !== undefined && isRunning(owner)) {
         throw new LockedByOther(
           `a playground (pid ${owner.pid}) is already running in this directory; stop it or choose another with --dir`
@@ -80,7 +80,7 @@ const removeStale = (path: string): void => {
   const aside = `${path}.stale-${process.pid}`
   try {
     renameSync(path, aside)
-    const moved = readOwner(aside)
+    const moved = readJsonFile(aside, Owner)
     // Another process has already replaced the stale lock. The renamed file is that process's valid lock, so it is put
     // back.
     if (moved !== undefined && isRunning(moved)) linked(aside, path)
@@ -92,18 +92,7 @@ const removeStale = (path: string): void => {
 }
 
 const release = (path: string): void => {
-  if (readOwner(path)?.pid === process.pid) rmSync(path, { force: true })
-}
-
-const readOwner = (path: string): Owner | undefined => {
-  try {
-    const owner = JSON.parse(readFileSync(path, "utf8")) as Partial<Owner>
-    return typeof owner.pid === "number" && typeof owner.startedAt === "string"
-      ? { pid: owner.pid, startedAt: owner.startedAt }
-      : undefined
-  } catch {
-    return undefined
-  }
+  if (readJsonFile(path, Owner)?.pid === process.pid) rmSync(path, { force: true })
 }
 
 const ownerOfThisProcess = (): Owner => ({ pid: process.pid, startedAt: startedAt(process.pid) })

@@ -5,27 +5,31 @@
  * A request contains the drill's pid and an end time. So the region recovers by itself if the drill is killed, and the
  * drill does not need to know which processes were stopped or which directories were moved.
  */
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { Schema } from "effect"
 import { isAlive } from "#backends/is-alive.ts"
+import { readJsonFile } from "../../process/files.ts"
 
-export interface OutageRequest {
+const OutageRequest = Schema.Struct({
   /** A random id, which the response repeats. */
-  readonly id: string
-  readonly region: string
-  readonly how: "kill" | "freeze"
+  id: Schema.String,
+  region: Schema.String,
+  how: Schema.Literals(["kill", "freeze"]),
   /** The requesting process. The outage ends when this process exits. */
-  readonly pid: number
+  pid: Schema.Int.check(Schema.isGreaterThan(0)),
   /** The end of the outage, in milliseconds since 1970. */
-  readonly untilMs: number
-}
+  untilMs: Schema.Finite
+})
+export type OutageRequest = typeof OutageRequest.Type
 
-export interface OutageResponse {
-  readonly id: string
-  readonly state: "away" | "back" | "failed"
+const OutageResponse = Schema.Struct({
+  id: Schema.String,
+  state: Schema.Literals(["away", "back", "failed"]),
   /** A message for the user: what was taken down, or why that failed. */
-  readonly text: string
-}
+  text: Schema.String
+})
+export type OutageResponse = typeof OutageResponse.Type
 
 const requestFile = (dir: string): string => join(dir, "outage.json")
 const responseFile = (dir: string): string => join(dir, "outage-answer.json")
@@ -36,7 +40,7 @@ export const respondToOutage = (dir: string, response: OutageResponse): void =>
 
 /** Ends the outage, unless another request has replaced this one. */
 export const endOutage = (dir: string, id: string): void => {
-  if (readOutageRequest(dir)?.id === id) rmSync(requestFile(dir), { force: true })
+  if (readJsonFile(requestFile(dir), OutageRequest)?.id === id) rmSync(requestFile(dir), { force: true })
 }
 
 export const forgetOutages = (dir: string): void => {
@@ -44,42 +48,17 @@ export const forgetOutages = (dir: string): void => {
   rmSync(responseFile(dir), { force: true })
 }
 
-/** Returns undefined if there is no valid request. */
-const readOutageRequest = (dir: string): OutageRequest | undefined => {
-  const { id, region, how, pid, untilMs } = read(requestFile(dir)) as Partial<OutageRequest>
-  const isValid =
-    typeof id === "string" &&
-    typeof region === "string" &&
-    (how === "kill" || how === "freeze") &&
-    Number.isSafeInteger(pid) &&
-    pid! > 0 &&
-    Number.isFinite(untilMs)
-  return isValid ? { id, region, how, pid: pid!, untilMs: untilMs! } : undefined
-}
-
 /** Returns the request if its process is still alive and its end time has not passed. */
 export const readActiveOutage = (dir: string): OutageRequest | undefined => {
-  const found = readOutageRequest(dir)
+  const found = readJsonFile(requestFile(dir), OutageRequest)
   return found !== undefined && found.untilMs > Date.now() && isAlive(found.pid) ? found : undefined
 }
 
-export const readOutageResponse = (dir: string): OutageResponse | undefined => {
-  const { id, state, text } = read(responseFile(dir)) as Partial<OutageResponse>
-  const isValid = state === "away" || state === "back" || state === "failed"
-  return isValid && typeof id === "string" && typeof text === "string" ? { id, state, text } : undefined
-}
+export const readOutageResponse = (dir: string): OutageResponse | undefined =>
+  readJsonFile(responseFile(dir), OutageResponse)
 
 /** Writes atomically, so that a reader never sees a partial file. */
 const writeAtomically = (file: string, value: unknown): void => {
   writeFileSync(`${file}.new`, JSON.stringify(value))
   renameSync(`${file}.new`, file)
-}
-
-const read = (file: string): object => {
-  try {
-    const value: unknown = JSON.parse(readFileSync(file, "utf8"))
-    return typeof value === "object" && value !== null ? value : {}
-  } catch {
-    return {}
-  }
 }

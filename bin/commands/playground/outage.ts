@@ -16,13 +16,13 @@ import { explainFileError } from "../../process/files.ts"
 import { type AgentProcess } from "./agent-process.ts"
 import { forgetOutages, type OutageRequest, readActiveOutage, respondToOutage } from "./outage-files.ts"
 
+type Agents = ReadonlyArray<AgentProcess & { readonly region: string }>
+
 export interface Outages {
   /** Returns whether the region's agents must stay down. */
   readonly isDown: (region: string) => boolean
   /** Polls for requests until the scope closes. */
-  readonly watch: (
-    agents: ReadonlyArray<AgentProcess & { readonly region: string }>
-  ) => Effect.Effect<void, never, Scope.Scope>
+  readonly watch: (agents: Agents) => Effect.Effect<void, never, Scope.Scope>
 }
 
 interface Options {
@@ -50,7 +50,7 @@ export const makeOutages = (options: Options): Outages => {
   let current: OutageRequest | undefined
   let thaw = (): void => {}
 
-  const begin = (request: OutageRequest, agents: ReadonlyArray<AgentProcess & { readonly region: string }>): void => {
+  const begin = (request: OutageRequest, agents: Agents): void => {
     const { id, region, how } = request
     current = request
     const own = agents.filter((agent) => agent.region === region)
@@ -64,11 +64,8 @@ export const makeOutages = (options: Options): Outages => {
     try {
       for (const directory of directories) renameSync(directory, directory + OFFLINE_SUFFIX)
     } catch (error) {
-      return respondToOutage(dir, {
-        id,
-        state: "failed",
-        text: `cannot take a bucket offline: ${explainFileError(error)}`
-      })
+      const text = `cannot take a bucket offline: ${explainFileError(error)}`
+      return respondToOutage(dir, { id, state: "failed", text })
     }
     respondToOutage(dir, { id, state: "away", text: cutText(own.length, how, directories.length) })
   }
@@ -86,7 +83,7 @@ export const makeOutages = (options: Options): Outages => {
     respondToOutage(dir, { id, state: problems.length === 0 ? "back" : "failed", text: problems.join("; ") })
   }
 
-  const look = (agents: ReadonlyArray<AgentProcess & { readonly region: string }>): void => {
+  const look = (agents: Agents): void => {
     const wanted = readActiveOutage(dir)
     if (wanted?.id === current?.id) return
     end()

@@ -1,17 +1,17 @@
 /**
- * Derives the regions, agents, ports and topology file of a playground from the command's flags [pure].
+ * Derives the regions, agents, addresses, ports and topology file of a playground from the command's flags [pure].
  *
  * The topology file uses relative paths, so a playground's directory can be moved.
  */
 import { assert } from "#core/model/assert.ts"
-import { PORT_MAX } from "#core/model/host.ts"
+import { isLoopback, PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type ClientListener, listenersOf, type TopologyListener } from "#regions/topology/listeners.ts"
 import { type TopologyRegion } from "#regions/topology/topology.ts"
 import { fileBucketUrl, sqliteUrl } from "#regions/topology/url.ts"
 import { programLimits } from "../../limits.ts"
-import { type AddressFlags } from "./address.ts"
 import { type AgentGroup, agentGroupNameProblem } from "#core/model/agent-group.ts"
+import { hostProblem, isEverywhere } from "../../process/host-name.ts"
 
 export const PLAYGROUND_REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 const ZONES_PER_REGION = 3
@@ -167,3 +167,41 @@ settings:
   clock.warmup.enable: false
   # num.partitions: 3
 `
+
+export const LOOPBACK = "127.0.0.1"
+
+interface AddressFlags {
+  readonly host: string | undefined
+  readonly advertisedHost: string | undefined
+}
+
+export interface PlaygroundAddress {
+  /** The listen address for Kafka clients and HTTP. */
+  readonly listen: string
+  readonly advertised: string
+  /** Whether clients on other machines can connect. */
+  readonly isForOthers: boolean
+}
+
+/**
+ * Determines where the agents listen for clients, and the host that they advertise. By default both are the loopback
+ * address, on which the ports for other agents always stay. Clients reconnect to the advertised host, so a host that
+ * cannot work is rejected at once. `machine` is this machine's host name.
+ */
+export const playgroundAddress = (
+  { host, advertisedHost }: AddressFlags,
+  machine: string
+): OrProblem<PlaygroundAddress> => {
+  const listen = host ?? LOOPBACK
+  const advertised = advertisedHost ?? (isEverywhere(listen) ? machine : listen)
+  const problem = hostProblem(advertised)
+  if (problem !== undefined)
+    return `${advertisedHost === undefined ? "--host" : "--advertised-host"} ${advertised} ${problem}`
+  if (host === undefined && !isLoopback(advertised)) {
+    return (
+      `--advertised-host ${advertised} is advertised to clients, but agents listen on ${LOOPBACK} only: ` +
+      `add --host 0.0.0.0, or --host ${LOOPBACK} if clients connect through a tunnel`
+    )
+  }
+  return { listen, advertised, isForOthers: !isLoopback(listen) || !isLoopback(advertised) }
+}

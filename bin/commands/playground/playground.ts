@@ -8,7 +8,7 @@
  * The summary goes to standard output. The agents' logs and the supervisor's events go to standard error.
  */
 import { hostname } from "node:os"
-import { dirname, join, relative, resolve } from "node:path"
+import { dirname, join, resolve } from "node:path"
 import { Effect, Scope } from "effect"
 import { BASE_MEMORY_BYTES } from "#core/config/memory-budgets.ts"
 import { variableOf } from "#core/config/setting-sources.ts"
@@ -19,16 +19,21 @@ import { renderJson } from "#core/telemetry/log.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
-import { explainFileError, makeDirectories } from "../../process/files.ts"
+import { explainFileError, makeDirectories, shownPath } from "../../process/files.ts"
 import { checkPort, NO_ADDRESS } from "../../process/port-check.ts"
-import { LOOPBACK, type PlaygroundAddress, playgroundAddress } from "./address.ts"
+import {
+  type AgentPlan,
+  LOOPBACK,
+  planAgents,
+  playgroundAddress,
+  type PlaygroundAddress,
+  type PlaygroundOptions
+} from "./plan.ts"
 import { type AgentProcess, supervise } from "./agent-process.ts"
 import { makeCertificates } from "./certificates.ts"
-import { conflictProblem, flagProblem } from "./database.ts"
+import { conflictProblem, findTopology, flagProblem, makeMissing, restrictDatabase } from "./directory.ts"
 import * as DirectoryLock from "./directory-lock.ts"
-import { findTopology, makeMissing, restrictDatabase } from "./directory.ts"
 import { makeOutages } from "./outage.ts"
-import { type AgentPlan, planAgents, type PlaygroundOptions } from "./plan.ts"
 import { summaryText } from "./summary.ts"
 import { PLAYGROUND_TLS } from "./topology-flags.ts"
 
@@ -73,18 +78,13 @@ const playground = Effect.fnUntraced(function* (options: PlaygroundOptions) {
   yield* restrictDatabase(found)
   const readySeconds = ((yield* monotonicMs) - startedAtMs) / 1000
   yield* outages.watch(processes.map((process, index) => ({ ...process, region: agents[index]!.region })))
-  process.stdout.write(summaryText({ agents, address, dir: shownDirectory(dir), readySeconds }))
+  process.stdout.write(summaryText({ agents, address, dir: shownPath(dir), readySeconds }))
   yield* Effect.onInterrupt(
     Effect.forEach(processes, (process) => process.gone, { concurrency: "unbounded", discard: true }),
     () => Effect.sync(() => process.stdout.write("stopping …\n"))
   )
   return yield* failed("all agents have exited")
 })
-
-const shownDirectory = (dir: string): string => {
-  const shown = relative(process.cwd(), dir)
-  return shown === "" || shown.startsWith("..") ? dir : shown
-}
 
 const makeDirectory = (dir: string): Effect.Effect<void, CommandFailed> =>
   Effect.try({

@@ -3,8 +3,7 @@ import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-
 import { plural } from "#core/model/text/formatting.ts"
 import { agentGroupText } from "#regions/status/words.ts"
 import { shownHost } from "../../process/host-name.ts"
-import { type PlaygroundAddress } from "./address.ts"
-import { type AgentPlan } from "./plan.ts"
+import { type AgentPlan, type PlaygroundAddress } from "./plan.ts"
 import { PLAYGROUND_TLS } from "./topology-flags.ts"
 
 interface SummaryOptions {

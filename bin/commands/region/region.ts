@@ -17,7 +17,7 @@ import { StatusCommand } from "#replication/status/status-request.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
-import { print, quietly, report } from "../shared/output.ts"
+import { print, progressPrinter, quietly, report } from "../shared/output.ts"
 
 interface RegionFlags extends ClusterFlags {
   readonly action: RegionAction
@@ -68,13 +68,12 @@ const waitText = ({ writes, of, ms }: WriteWait): string =>
 const follow = Effect.fnUntraced(function* (flags: ClusterFlags, action: RegionAction, region: string) {
   const send = yield* connectCommand(flags, StatusCommand, programLimits.statusRequestMs)
   const endMs = (yield* monotonicMs) + programLimits.regionFollowMs
-  let printed = ""
+  const showProgress = progressPrinter()
   while ((yield* monotonicMs) < endMs) {
     const response = yield* Effect.result(send("show", {}))
     if (response._tag === "Success") {
       const progress = progressOf(response.success, action, region)
-      if (progress.text !== printed) yield* print(`${progress.text}\n`)
-      printed = progress.text
+      yield* showProgress(progress.text)
       if (progress.isDone) return
     }
     yield* Effect.sleep(programLimits.statusWatchMs)
@@ -115,7 +114,7 @@ export const followCopies = Effect.fnUntraced(function* (
   send: Send<typeof RegionCommand, CommandFailed>,
   region: string
 ): Effect.fn.Return<void, CommandFailed> {
-  let printed = ""
+  const showProgress = progressPrinter()
   let failures = 0
   while (true) {
     const response = yield* Effect.result(send("watch", { region }))
@@ -123,10 +122,8 @@ export const followCopies = Effect.fnUntraced(function* (
       failures = 0
       const { rest } = response.success
       if (rest === undefined) return yield* failed(`${region} was restored in the meantime, so it is not evacuated`)
-      const text = rest.length === 0 ? evacuatedText(region) : restText(rest)
-      if (text !== printed) yield* print(`${text}\n`)
+      yield* showProgress(rest.length === 0 ? evacuatedText(region) : restText(rest))
       if (rest.length === 0) return
-      printed = text
     } else if (response.failure.exitCode === 2) return yield* failed(OLDER)
     else if (++failures >= programLimits.regionFailuresMax) return yield* response.failure
     yield* Effect.sleep(programLimits.regionCheckMs)

@@ -45,10 +45,7 @@ export class ScrubFindings {
   named(): ReadonlyArray<ScrubFinding> {
     const lists = [...this.#kept.values()]
     const taken = lists.map(() => 0)
-    let left = Math.min(
-      programLimits.scrubFindingsLogged,
-      lists.reduce((sum, kept) => sum + kept.length, 0)
-    )
+    let left = Math.min(programLimits.scrubFindingsLogged, lists.flat().length)
     while (left > 0) {
       for (const [number, kept] of lists.entries()) {
         if (left === 0 || taken[number] === kept.length) continue
@@ -64,19 +61,9 @@ export class ScrubFindings {
   }
 }
 
-const COLUMNS = [
-  "set",
-  "bucket",
-  "segments",
-  "present",
-  "missing",
-  "damaged",
-  "repaired",
-  "orphans",
-  "deleted",
-  "undecided",
-  "foreign"
-]
+/** The columns that have the names of their counters. */
+const COUNTED = ["present", "missing", "damaged", "repaired", "orphans"] as const
+const COLUMNS = ["set", "bucket", "segments", ...COUNTED, "deleted", "undecided", "foreign"]
 
 export const reportOf = (scrubbed: Scrubbed): string => {
   const { report } = scrubbed
@@ -93,21 +80,9 @@ const rowOf = (scrubbed: Scrubbed, { set }: SetReport, each: BucketReport): Read
     return [set.name, bucket, ...COLUMNS.slice(2).map(() => "-")]
   }
   const unknownKeys = scrubbed.report.foreign.find((other) => other.bucket === bucket)?.objects ?? 0
-  return [
-    set.name,
-    bucket,
-    ...[
-      counters.expected,
-      counters.present,
-      counters.missing,
-      counters.damaged,
-      counters.repaired,
-      counters.orphans,
-      counters.orphansDeleted,
-      counters.undecided,
-      counters.foreign + unknownKeys
-    ].map(String)
-  ]
+  const { expected, orphansDeleted, undecided, foreign } = counters
+  const counts = [expected, ...COUNTED.map((name) => counters[name]), orphansDeleted, undecided, foreign + unknownKeys]
+  return [set.name, bucket, ...counts.map(String)]
 }
 
 const notesOf = (scrubbed: Scrubbed): ReadonlyArray<string> => {

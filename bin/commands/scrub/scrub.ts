@@ -40,7 +40,5 @@ const setsOf = (
   if (name === undefined) return Effect.succeed([...bucketSets.values()])
   const set = bucketSets.get(name)
   if (set !== undefined) return Effect.succeed([set])
-  return Effect.fail(
-    invalid(`--set ${name}: the topology has no such bucket set: it has ${[...bucketSets.keys()].join(", ")}`)
-  )
+  return invalid(`--set ${name}: the topology has no such bucket set: it has ${[...bucketSets.keys()].join(", ")}`)
 }

@@ -20,15 +20,13 @@ export const openAll = Effect.fnUntraced(function* (
   if (inMemory !== undefined) {
     return yield* invalid(`bucket ${inMemory.name} is in memory: only the agent's own process can read it`)
   }
+  const duration = programLimits.bucketCheckStepMs
   const opened = yield* Effect.forEach(
     topology.buckets,
     (declared) => {
-      const open = Effect.timeoutOrElse(
-        Effect.mapError(openStore(declared, isDryRun ? "untouched" : "existing"), ({ cause }) => causeText(cause)),
-        {
-          duration: programLimits.bucketCheckStepMs,
-          orElse: () => Effect.fail(`timed out after ${programLimits.bucketCheckStepMs} ms`)
-        }
+      const open = openStore(declared, isDryRun ? "untouched" : "existing").pipe(
+        Effect.mapError(({ cause }) => causeText(cause)),
+        Effect.timeoutOrElse({ duration, orElse: () => Effect.fail(`timed out after ${duration} ms`) })
       )
       return Effect.map(Effect.result(open), (result) => ({ declared, result }))
     },
@@ -46,20 +44,17 @@ export const openAll = Effect.fnUntraced(function* (
     clusterOf({ store: source.store, state: tail.state }, clusterId, contents),
     explainLog
   )
-  return yield* Effect.forEach(opened, ({ declared, result }, number) =>
-    Effect.gen(function* (): Effect.fn.Return<FoundBucket> {
-      const { name, region, zone } = declared
-      if (result._tag === "Failure")
-        return { name, bucket: undefined, problem: `it cannot be opened: ${result.failure}` }
-      const bucket: Bucket = { name, region, zone, store: result.success }
-      const claim = claimOf(number, contents, cluster)
-      if (claim.kind === "wait" || claim.kind === "refuse") return { name, bucket: undefined, problem: claim.why }
-      // Only agents write a bucket's identity object. A command might otherwise write it to the mount point of an
-      // unmounted volume.
-      if (claim.kind === "take") return { name, bucket: undefined, problem: UNIDENTIFIED }
-      return { name, bucket, problem: undefined }
-    })
-  )
+  return opened.map(({ declared, result }, number): FoundBucket => {
+    const { name, region, zone } = declared
+    if (result._tag === "Failure") return { name, bucket: undefined, problem: `it cannot be opened: ${result.failure}` }
+    const bucket: Bucket = { name, region, zone, store: result.success }
+    const claim = claimOf(number, contents, cluster)
+    if (claim.kind === "wait" || claim.kind === "refuse") return { name, bucket: undefined, problem: claim.why }
+    // Only agents write a bucket's identity object. A command might otherwise write it to the mount point of an
+    // unmounted volume.
+    if (claim.kind === "take") return { name, bucket: undefined, problem: UNIDENTIFIED }
+    return { name, bucket, problem: undefined }
+  })
 })
 
 const UNIDENTIFIED =

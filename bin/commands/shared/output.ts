@@ -21,6 +21,15 @@ const write = (stream: NodeJS.WriteStream, text: string): Effect.Effect<void> =>
 export const print = (text: string): Effect.Effect<void> =>
   WantsJson.use((wantsJson) => write(wantsJson ? process.stderr : process.stdout, text))
 
+/** Returns a function that prints a line of progress, unless it repeats the previous line. */
+export const progressPrinter = (): ((line: string) => Effect.Effect<void>) => {
+  let printed = ""
+  return Effect.fnUntraced(function* (line) {
+    if (line !== printed) yield* print(`${line}\n`)
+    printed = line
+  })
+}
+
 export const jsonText = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`
 
 /** Only `report` returns this value, so a command that forgets its `--json` does not compile. */

@@ -1,10 +1,17 @@
 /** `meridian snapshot`. Any agent can execute its actions (replication/snapshots/snapshot-command.ts). */
 import { Effect } from "effect"
-import { type Creation, SnapshotCommand, type SnapshotRanges } from "#replication/snapshots/snapshot-requests.ts"
+import {
+  type Creation,
+  SnapshotCommand,
+  type SnapshotRanges,
+  type SnapshotSummary,
+  type TopicRanges,
+  type WaitedFor
+} from "#replication/snapshots/snapshot-requests.ts"
+import { firstItemsText, isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { failed, invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
-import { dryRunNote, jsonText, quietly, report, WantsJson } from "../shared/output.ts"
-import { createdText, listText, rangesText, sparkOptionsOf, timedOutText } from "./text.ts"
+import { dryRunNote, jsonText, linesText, printable, quietly, report, textTable, WantsJson } from "../shared/output.ts"
 
 interface ShowFlags extends ClusterFlags {
   readonly name: string
@@ -54,3 +61,76 @@ const checkFormat = Effect.fnUntraced(function* ({ spark }: ShowFlags) {
 })
 
 const sparkText = (snapshot: SnapshotRanges): string => jsonText(sparkOptionsOf(snapshot))
+
+const timeText = (time: string): string => isoSeconds(Date.parse(time))
+
+const TOPICS_LISTED = 3
+
+export const listText = (snapshots: ReadonlyArray<SnapshotSummary>): string => {
+  if (snapshots.length === 0) return "there are no snapshots\n"
+  const rows = snapshots.map(({ name, takenAt, expiresAt, partitionCount, topics }) => [
+    name,
+    timeText(takenAt),
+    timeText(expiresAt),
+    String(partitionCount),
+    someOf(topics.slice(0, TOPICS_LISTED), topics.length)
+  ])
+  return linesText(textTable(["snapshot", "taken at", "expires at", "partitions", "topics"], rows))
+}
+
+const someOf = (listed: ReadonlyArray<string>, count: number): string => printable(firstItemsText(listed, count))
+
+const headLines = ({ name, takenAt, expiresAt, topics }: SnapshotRanges): ReadonlyArray<string> => [
+  `snapshot "${name}" was taken at ${timeText(takenAt)}, and expires at ${timeText(expiresAt)}`,
+  ...topics
+    .filter(({ isMirror }) => isMirror)
+    .map(({ topic }) => `${topic} is or was a mirror topic: its ranges may cut transactions of the source cluster`)
+]
+
+const createdText = (snapshot: SnapshotRanges, existed: boolean): string => {
+  const { name, topics } = snapshot
+  const partitionCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+  return linesText([
+    ...(existed ? [`snapshot "${name}" already exists, and is unchanged`] : []),
+    ...headLines(snapshot),
+    `it has ${plural(partitionCount, "partition")} of ${plural(topics.length, "topic")} (see: meridian snapshot show ${name})`
+  ])
+}
+
+export const rangesText = (snapshot: SnapshotRanges): string => {
+  const rows = snapshot.topics.flatMap(({ topic, partitions }) =>
+    partitions.map(({ partition, startOffset, endOffset }) => [topic, partition, startOffset, endOffset].map(String))
+  )
+  return linesText(headLines(snapshot), textTable(["topic", "partition", "start offset", "end offset"], rows))
+}
+
+/**
+ * Returns the options with which Spark reads exactly the snapshot. Spark's options are strings, so three of them are
+ * JSON within JSON. `assign` replaces `subscribe`, with which Spark would fail once a topic has more partitions.
+ */
+export const sparkOptionsOf = ({ topics }: SnapshotRanges): Readonly<Record<string, string>> => {
+  const byTopic = (valueOf: (partitions: TopicRanges["partitions"]) => unknown): string =>
+    JSON.stringify(Object.fromEntries(topics.map(({ topic, partitions }) => [topic, valueOf(partitions)])))
+  const offsets = (which: "startOffset" | "endOffset"): string =>
+    byTopic((partitions) => Object.fromEntries(partitions.map((range) => [range.partition, range[which]])))
+  return {
+    assign: byTopic((partitions) => partitions.map(({ partition }) => partition)),
+    startingOffsets: offsets("startOffset"),
+    endingOffsets: offsets("endOffset"),
+    "kafka.isolation.level": "read_committed"
+  }
+}
+
+export const timedOutText = (
+  name: string,
+  { transactionCount, transactionalIds, compactedTopics }: WaitedFor
+): string => {
+  const reasons = [
+    ...(transactionCount === 0
+      ? []
+      : [`${plural(transactionCount, "transaction")} did not end (${someOf(transactionalIds, transactionCount)})`]),
+    ...(compactedTopics.length === 0 ? [] : [`the compaction of ${compactedTopics.join(", ")} did not finish a step`])
+  ]
+  const why = reasons.length === 0 ? "its wait ended" : reasons.join(", and ")
+  return `snapshot "${name}" was not taken, because ${why}: try again, if necessary with a longer --wait`
+}

@@ -14,7 +14,8 @@ import {
   writesText
 } from "#regions/status/words.ts"
 import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
-import { type Block, blocksFor, type Cell, cellOf, type Content, facts } from "#replication/status/view.ts"
+import { type Cell, cellOf, type Content } from "#replication/status/cell.ts"
+import { type Block, blocksFor, facts } from "#replication/status/view.ts"
 import { type Lines, printable, textTable } from "../shared/output.ts"
 
 export type Paint = (tone: Cell["tone"], text: string) => string

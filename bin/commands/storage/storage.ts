@@ -3,11 +3,21 @@
  * (replication/garbage-collection/storage-command.ts).
  */
 import { Effect } from "effect"
-import { plural } from "#core/model/text/formatting.ts"
-import { StorageCommand, type Undeletion } from "#replication/garbage-collection/storage-requests.ts"
+import { bytesText, countText, durationText, isoSeconds, plural } from "#core/model/text/formatting.ts"
+import {
+  type MergeLimit,
+  type PlacementStorage,
+  StorageCommand,
+  type StorageStatus,
+  type Undeletion
+} from "#replication/garbage-collection/storage-requests.ts"
+import { GiB } from "#core/model/byte-units.ts"
+import { topicsText } from "#regions/pinned-topics.ts"
+import { storedTopicText } from "#regions/status/words.ts"
+import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
+import { type MoveProgress } from "#replication/move/move-progress.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
-import { printable, quietly, report } from "../shared/output.ts"
-import { storageText } from "./text.ts"
+import { linesText, printable, quietly, report, textTable } from "../shared/output.ts"
 
 export const status = Effect.fnUntraced(function* (flags: ClusterFlags) {
   const send = yield* connectCommand(flags, StorageCommand)
@@ -21,3 +31,139 @@ export const undelete = Effect.fnUntraced(function* ({ topic, as, id, ...flags }
     return `topic "${name}" is restored, with ${plural(partitions, "partition")}${offsets}\n`
   })
 }, quietly)
+
+export const storageText = (status: StorageStatus): string => {
+  const topics = status.topics.toSorted((left, right) => right.bytes - left.bytes)
+  const skipped = new Set(status.mergeLimit?.skippedTopics)
+  // Agents of older versions report no placements.
+  const { placements = [], moves = [] } = status as Partial<StorageStatus>
+  const isPlaced = placements.some(({ placement }) => placement !== "quorum")
+  const live = topics
+    .filter(({ untilMs }) => untilMs === undefined)
+    .map(({ name, placement, bytes, unmergedBytes, dirtyBytes, isInSnapshot, deletedBytes }) => [
+      name,
+      bytesText(bytes),
+      `${bytesText(unmergedBytes)}${skipped.has(name) ? " (skipped)" : ""}`,
+      dirtyBytes === undefined
+        ? "-"
+        : `${bytesText(dirtyBytes)}${isInSnapshot === true ? " (paused by a snapshot)" : ""}`,
+      `${status.areTopicsWhole ? "" : ">= "}${bytesText(deletedBytes)}`,
+      ...(isPlaced ? [placement] : [])
+    ])
+  const kept = topics.flatMap(({ name, bytes, topicId, deletedAtMs = 0, untilMs }) => {
+    if (untilMs === undefined) return []
+    const until = untilMs > deletedAtMs ? isoSeconds(untilMs) : "cannot be undeleted"
+    return [[name, bytesText(bytes), isoSeconds(deletedAtMs), until, topicId]]
+  })
+  const sets = status.sets
+    .filter(({ stored, garbage }) => stored.segments + garbage.segments > 0)
+    .map(({ bucketSet, copies, stored, small, garbage, due, isWhole }) => [
+      bucketSet,
+      String(copies),
+      ...[stored, small, garbage, due].map((amount) => `${isWhole ? "" : ">= "}${amountText(amount)}`)
+    ])
+  return linesText(
+    table(
+      ["topic", "live", "not merged", "not compacted", "deleted, still stored", ...(isPlaced ? ["placement"] : [])],
+      live
+    ),
+    table(["deleted topic", "kept", "deleted at", "can be undeleted until", "id"], kept),
+    table(["placement", "topics", "live", "not in place yet"], isPlaced ? placements.map(placementRow) : []),
+    table(["moving topic", "to", "from bucket set", "copied", "since", "state"], moves.map(moveRow)),
+    table(["bucket set", "copies", "stored", "small segments", "garbage", "due for deletion"], sets),
+    status.sets.flatMap(localSetLines),
+    noteLines(status),
+    summaryOf(status),
+    status.mergeLimit === undefined ? [] : mergeLimitLines(status.mergeLimit)
+  )
+}
+
+const placementRow = ({ placement, topics, bytes, remainingBytes }: PlacementStorage): ReadonlyArray<string> => [
+  placement,
+  countText(topics),
+  bytesText(bytes),
+  remainingBytes === 0 ? "-" : bytesText(remainingBytes)
+]
+
+const PHASE_TEXTS: Readonly<Record<MoveProgress["phase"], string>> = {
+  copying: "copying",
+  paused: "paused while the topic is deleted",
+  cleaning: "copied; old copies remain until garbage collection deletes them"
+}
+
+const moveRow = (move: MoveProgress): ReadonlyArray<string> => [
+  storedTopicText(move.topic, move.isDeleted),
+  move.placement,
+  move.fromSets.join(", "),
+  `${bytesText(move.totalBytes - move.remainingBytes)} of ${bytesText(move.totalBytes)}`,
+  isoSeconds(move.startedAtMs),
+  PHASE_TEXTS[move.phase]
+]
+
+const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string> => {
+  const { bucketSet, liveTopics, topics, stored, isWhole } = set
+  if (liveTopics === undefined) return []
+  const names = topics?.map(({ name, isDeleted }) => storedTopicText(name, isDeleted)).sort() ?? liveTopics
+  if (names.length > 0) return [`${bucketSet} has the only copies of records of ${topicsText(names)}`]
+  return stored.segments > 0 || !isWhole
+    ? [`${bucketSet} has no live records, but garbage collection has not checked all of its segments yet`]
+    : [`${bucketSet} has no live segments`]
+}
+
+/** Agents of older versions report no shared bytes. */
+const noteLines = ({
+  topics,
+  sharedBytes = 0
+}: Pick<StorageStatus, "topics"> & Partial<StorageStatus>): ReadonlyArray<string> => [
+  ...topics.flatMap(({ name, lostBytes, untilMs }) =>
+    lostBytes === undefined
+      ? []
+      : `${bytesText(lostBytes)} of ${storedTopicText(name, untilMs !== undefined)} were given up with a region, and are not counted`
+  ),
+  ...(sharedBytes > 0
+    ? [`${bytesText(sharedBytes)} of other topics are being rewritten, because they share segments with old copies`]
+    : [])
+]
+
+const summaryOf = ({ topics, sets, freeing, delayMs, backlog }: StorageStatus): ReadonlyArray<string> => {
+  const atLeast = sets.every(({ isWhole }) => isWhole) ? "" : "at least "
+  const liveBytes = topics.reduce((sum, { bytes }) => sum + bytes, 0)
+  const allBytes = sets.reduce((sum, { stored, garbage }) => sum + stored.bytes + garbage.bytes, 0)
+  const dollars = (of: "stored" | "garbage"): string =>
+    `${atLeast}$${sets.reduce((sum, set) => sum + (set[of].bytes / GiB) * set.dollarsPerGib, 0).toFixed(2)}`
+  const isBilled = sets.some(({ dollarsPerGib }) => dollarsPerGib > 0)
+  return [
+    `the topics contain ${bytesText(liveBytes)}, including the deleted topics that are still kept`,
+    `one copy of all segments takes ${atLeast}${bytesText(allBytes)}, including garbage`,
+    ...(isBilled
+      ? [
+          `the stored segments cost ${dollars("stored")} a month; deleting the garbage saves ${dollars("garbage")} a month`
+        ]
+      : []),
+    freeing === "on"
+      ? `garbage is deleted ${durationText(delayMs)} after it is found`
+      : `garbage is not deleted: ${freeing === "off" ? "storage.free.enable is false" : "agents of an older version may be running"}`,
+    ...(freeing === "on" ? backlogLines(backlog) : [])
+  ]
+}
+
+/** Agents of older versions report no backlog. */
+const backlogLines = (backlog: Backlog | undefined): ReadonlyArray<string> => {
+  if (backlog === undefined || backlog.rangesMs === 0) return []
+  const late = backlog.lateMs > 0 ? `; the oldest check has been due for ${durationText(backlog.lateMs)}` : ""
+  return [`garbage collection has yet to check the segments of ${durationText(backlog.rangesMs)}${late}`]
+}
+
+const mergeLimitLines = ({ percent, regionsWithoutAgents, skippedTopics }: MergeLimit): ReadonlyArray<string> => {
+  const regions = regionsWithoutAgents.join(", ")
+  return [
+    `merging skips ${plural(skippedTopics.length, "topic")} to limit the transfer to ${regions}, where no agent runs (merge.transfer.percent is ${percent})`,
+    `to merge all topics without any transfer, run agents with --roles background in ${regions}`
+  ]
+}
+
+const table = (columns: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string>>): ReadonlyArray<string> =>
+  rows.length === 0 ? [] : textTable(columns, rows)
+
+const amountText = ({ segments, bytes }: Amount): string =>
+  segments === 0 ? "-" : `${bytesText(bytes)} in ${countText(segments)} ${segments === 1 ? "segment" : "segments"}`

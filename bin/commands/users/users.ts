@@ -132,11 +132,8 @@ interface UserStore {
   readonly change: (request: StoreUsers) => Effect.Effect<ReadonlyArray<UserChange>, CommandFailed>
 }
 
-const openUsers = ({
-  config,
-  bootstrapServer,
-  commandConfig
-}: Target): Effect.Effect<UserStore, CommandFailed, Scope.Scope> => {
+const openUsers = (target: Target): Effect.Effect<UserStore, CommandFailed, Scope.Scope> => {
+  const { config, bootstrapServer, commandConfig } = target
   if (hasTopology(config) && bootstrapServer === undefined && commandConfig === undefined) return openInDatabase(config)
   return config === undefined
     ? openThroughAgents({ bootstrapServer: bootstrapServer ?? PLAYGROUND_SERVERS, commandConfig })

@@ -1,8 +1,8 @@
 /** Decides how the page presents a problem or a region [pure]. A state that is not known never has the tone `good`. */
 import { agoText, plural } from "#core/model/text/formatting.ts"
 import { isLive, isServing, type Overview, type RegionStatus, type StatusProblem } from "#regions/status/overview.ts"
-import { isEvacuated, maintenanceOf } from "#regions/status/words.ts"
-import { type Cell } from "#replication/status/view.ts"
+import { downSince, isEvacuated, maintenanceOf } from "#regions/status/words.ts"
+import { type Cell } from "#replication/status/cell.ts"
 
 export const isPlanned = ({ kind, name }: StatusProblem, { regions }: Pick<Overview, "regions">): boolean =>
   kind === "region" && regions.some((region) => region.name === name && region.isDrained)
@@ -26,10 +26,7 @@ export const regionCondition = (region: RegionStatus, { buckets, time }: Pick<Ov
     return { tone, text: `buckets only, ${bucketText}` }
   }
   if (live.length === 0) {
-    const since = region.agents
-      .flatMap((agent) => agent.since ?? [])
-      .toSorted()
-      .at(-1)
+    const since = downSince(region)
     return { tone: "bad", text: since === undefined ? "no live agent" : `no live agent for ${agoText(since, time)}` }
   }
   if (live.every(({ state }) => state === "unknown")) return { tone: "unknown", text: `state unknown, ${bucketText}` }

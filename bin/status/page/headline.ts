@@ -1,7 +1,7 @@
 /** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
 import { isLive, type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
 import { maintenanceOf, problemText } from "#regions/status/words.ts"
-import { type Tone } from "#replication/status/view.ts"
+import { type Tone } from "#replication/status/cell.ts"
 import { hasReadyAgent, isPlanned } from "./conditions.ts"
 
 export interface Headline {

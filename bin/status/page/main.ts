@@ -5,9 +5,8 @@
  */
 import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
 import { type Block, blocksFor } from "#replication/status/view.ts"
-import { makePlace, renderBlocks } from "./blocks.ts"
+import { makePlace, renderBlocks, renderFigure } from "./blocks.ts"
 import { byId, patch } from "./dom.ts"
-import { renderFigure } from "./figures.ts"
 import { type Headline, headlineOf } from "./headline.ts"
 import { drawMap } from "./map.ts"
 import { type Child, tag } from "./markup.ts"

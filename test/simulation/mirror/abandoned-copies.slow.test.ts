@@ -7,7 +7,7 @@ import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
 import { deleteMirror, endFeeds } from "../../../bin/commands/mirror/mirror.ts"
-import { abandonText } from "../../../bin/commands/region/abandon-text.ts"
+import { abandonText } from "../../../bin/commands/region/abandon.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { AT_ONCE, promote, rollBack, setUp, verify } from "./two-way-mirror.ts"

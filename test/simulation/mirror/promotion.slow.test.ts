@@ -9,7 +9,7 @@ import { MIRROR_CLIENT_HOST, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { aclKey } from "#core/security/acl-codes.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"
-import { promotionText } from "../../../bin/commands/mirror/promotion-text.ts"
+import { promotionText } from "../../../bin/commands/mirror/promote.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 describe("a promotion", () => {

@@ -3,7 +3,7 @@ import { assert, describe, it } from "vitest"
 import { type Denial, DenialAudit } from "#core/authorization/denial-audit.ts"
 import { type AgentDenials, buildDenialReport } from "#core/authorization/denial-report.ts"
 import { authorizationLimits as bounds } from "#core/authorization/limits.ts"
-import { denialsText, verdictOf } from "../../../bin/commands/acls/denials-text.ts"
+import { denialsText, verdictOf } from "../../../bin/commands/acls/denials.ts"
 import { authorizerOf } from "../../samples/acls.ts"
 
 const DENIAL: Denial = {

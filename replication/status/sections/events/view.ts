@@ -1,6 +1,7 @@
 /** The recent changes of the cluster, as the responding agent has observed them [pure]. */
 import { agoText } from "#core/model/text/formatting.ts"
-import { type Cell, facts, inTerminal, note, OLDER_AGENT, onPage, type SectionView, table } from "../../view.ts"
+import { type Cell, OLDER_AGENT } from "../../cell.ts"
+import { facts, inTerminal, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface EventsFields {
   /** Older agents omit this field. */

@@ -1,5 +1,6 @@
 /** The format level of the commit log, which decides whether an upgrade can be rolled back [pure]. */
-import { note, OLDER_AGENT, onPage, type SectionView } from "../../view.ts"
+import { OLDER_AGENT } from "../../cell.ts"
+import { note, onPage, type SectionView } from "../../view.ts"
 
 export interface FormatFields {
   /** `levelMax` is the highest level that the responding agent supports. Older agents omit this field. */

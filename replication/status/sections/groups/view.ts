@@ -1,22 +1,8 @@
 /** The consumer groups, and their lag in records and in time [pure]. */
 import { durationText } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#regions/status/overview.ts"
-import {
-  type Block,
-  type Column,
-  type Content,
-  countCell,
-  exactText,
-  inTerminal,
-  nameOf,
-  NONE,
-  note,
-  onPage,
-  type SectionView,
-  sortedBy,
-  table,
-  UNKNOWN
-} from "../../view.ts"
+import { type Column, type Content, countCell, exactText, NONE, UNKNOWN } from "../../cell.ts"
+import { type Block, inTerminal, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface GroupsFields {
   /** `shown` has the groups with the most lag. */

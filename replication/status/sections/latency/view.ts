@@ -1,18 +1,7 @@
 /** The time from reading a Produce request to responding, over the last few seconds [pure]. */
 import { countText, plural } from "#core/model/text/formatting.ts"
-import {
-  type Column,
-  type Content,
-  type Figure,
-  inTerminal,
-  NONE,
-  note,
-  OLDER_AGENT,
-  onPage,
-  type SectionView,
-  table,
-  UNKNOWN
-} from "../../view.ts"
+import { type Column, type Content, NONE, OLDER_AGENT, UNKNOWN } from "../../cell.ts"
+import { type Figure, inTerminal, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface LatencyFields {
   /** Older agents omit this field. */

@@ -1,17 +1,7 @@
 /** The limits that the cluster is nearest to [pure]. */
 import { percentText, plural } from "#core/model/text/formatting.ts"
-import {
-  type Cell,
-  type Column,
-  type Content,
-  NONE,
-  note,
-  OLDER_AGENT,
-  onPage,
-  type SectionView,
-  table,
-  UNKNOWN
-} from "../../view.ts"
+import { type Cell, type Column, type Content, NONE, OLDER_AGENT, UNKNOWN } from "../../cell.ts"
+import { note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface LimitsFields {
   /** Older agents omit this field. */

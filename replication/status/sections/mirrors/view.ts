@@ -14,17 +14,8 @@ import {
   syncRatioOf,
   syncText
 } from "#replication/mirror/plan/plan-words.ts"
-import {
-  type Block,
-  type Column,
-  facts,
-  note,
-  onPage,
-  type SectionView,
-  sortedBy,
-  table,
-  type Tone
-} from "../../view.ts"
+import { type Column, type Tone } from "../../cell.ts"
+import { type Block, facts, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface MirrorsFields {
   /** The plan of each mirror, which may be a few seconds old. Older agents omit this field. */

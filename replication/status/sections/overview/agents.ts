@@ -9,21 +9,8 @@ import {
   type RolesStatus
 } from "#regions/status/overview.ts"
 import { agentGroupText } from "#regions/status/words.ts"
-import {
-  type Block,
-  type Cell,
-  type Column,
-  facts,
-  inTerminal,
-  nameOf,
-  NONE,
-  note,
-  onPage,
-  READ,
-  type SectionView,
-  table,
-  WRITTEN
-} from "../../view.ts"
+import { type Cell, type Column, NONE, READ, WRITTEN } from "../../cell.ts"
+import { type Block, facts, inTerminal, nameOf, note, onPage, type SectionView, table } from "../../view.ts"
 
 export const agents: SectionView = {
   title: "Agents",

@@ -2,7 +2,8 @@
 import { bytesText, plural } from "#core/model/text/formatting.ts"
 import { type MoveStatus, type Overview, type PlacementStatus } from "#regions/status/overview.ts"
 import { storedTopicText } from "#regions/status/words.ts"
-import { type Cell, type Column, note, READ, type SectionView, table, WRITTEN } from "../../view.ts"
+import { type Cell, type Column, READ, WRITTEN } from "../../cell.ts"
+import { note, type SectionView, table } from "../../view.ts"
 
 export const placements: SectionView = {
   title: "Placements",

@@ -2,21 +2,8 @@
 import { agoText, bytesText, countText, plural } from "#core/model/text/formatting.ts"
 import { type BucketStatus, isLive, type Overview, type RegionStatus } from "#regions/status/overview.ts"
 import { isEvacuated, maintenanceOf, survivalText } from "#regions/status/words.ts"
-import {
-  type Cell,
-  type Column,
-  countCell,
-  type Figure,
-  inTerminal,
-  nameOf,
-  NONE,
-  onPage,
-  READ,
-  type SectionView,
-  table,
-  UNKNOWN,
-  WRITTEN
-} from "../../view.ts"
+import { type Cell, type Column, countCell, NONE, READ, UNKNOWN, WRITTEN } from "../../cell.ts"
+import { type Figure, inTerminal, nameOf, onPage, type SectionView, table } from "../../view.ts"
 import { agentsText } from "./agents.ts"
 
 export const regions: SectionView = {

@@ -1,7 +1,8 @@
 /** The snapshots, which keep their records from retention and compaction until they expire [pure]. */
 import { agoText, firstItemsText } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#regions/status/overview.ts"
-import { countCell, nameOf, note, OLDER_AGENT, onPage, type SectionView, table } from "../../view.ts"
+import { countCell, OLDER_AGENT } from "../../cell.ts"
+import { nameOf, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface SnapshotsFields {
   /** The snapshots that have been taken, oldest first. Older agents omit this field. */

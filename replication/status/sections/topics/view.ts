@@ -7,26 +7,8 @@ import {
   type TopicCondition,
   type Traffic
 } from "#regions/status/overview.ts"
-import {
-  type Block,
-  type Cell,
-  type Column,
-  type Content,
-  countCell,
-  exactText,
-  facts,
-  nameOf,
-  NONE,
-  note,
-  onPage,
-  READ,
-  type SectionView,
-  sortedBy,
-  table,
-  type Tone,
-  UNKNOWN,
-  WRITTEN
-} from "../../view.ts"
+import { type Cell, type Column, type Content, countCell, exactText, NONE, READ, UNKNOWN, WRITTEN } from "../../cell.ts"
+import { type Block, facts, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface TopicsFields {
   /** `shown` has the topics with a problem, and then the busiest topics. */
@@ -99,7 +81,7 @@ const unlessIdle = (column: Column<Traffic>): Column<Traffic> => ({
   cell: (row) => (column.cell(row) === NONE ? UNKNOWN : column.cell(row))
 })
 
-const TONES: Readonly<Record<TopicCondition, Tone>> = {
+const TONES: Readonly<Record<TopicCondition, Cell["tone"]>> = {
   available: "good",
   "records-lost": "bad",
   unavailable: "bad",

@@ -1,4 +1,7 @@
-/** Reads the transactions from the log state, adds the sequencer's counts, and finds those that are open too long. */
+/**
+ * Reads the transactions from the log state, adds the sequencer's counts, and finds those that are open too long. It
+ * publishes the same facts as metrics.
+ */
 import { Effect, Schema } from "effect"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -10,6 +13,9 @@ import { reportsWith } from "#regions/status/agent-report.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { type StatusProblem } from "#regions/status/overview.ts"
 import { roundRate, sinceOf } from "#regions/status/words.ts"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { type TransactionEnded } from "#core/log/features/transactions/format.ts"
+import { type TransactionTableView } from "#core/log/features/transactions/transaction-table.ts"
 import { type Collected, defineSection, type StatusSource } from "../../collector.ts"
 import { RateWindow } from "../../rate-window.ts"
 import { type OpenTransactionStatus, section as view, type StableOffsetLag, type TransactionsFields } from "./view.ts"
@@ -130,4 +136,37 @@ export const largestStableOffsetLag = (
     }
   }
   return largest
+}
+
+/**
+ * Registers the metrics of transactions until the scope closes. Only the sequencer counts the transactions that end, so
+ * the counters of all agents add up to the cluster's total. The gauges describe the whole cluster on every agent.
+ */
+export const observeTransactions = Effect.fnUntraced(function* (
+  { state, databaseMs, onApplied }: Pick<CommitLog["Service"], "state" | "databaseMs" | "onApplied">,
+  isSequencer: () => boolean
+) {
+  const { counters, observe } = yield* Metrics
+  const stopCounting = onApplied(({ effects }) => {
+    for (const effect of effects) {
+      if (effect.kind !== "transaction-ended" || !isSequencer()) continue
+      counters[effect.outcome === "committed" ? "transactionsCommitted" : "transactionsAborted"] += 1
+      if (hasTimedOut(state.transactions, effect)) counters.transactionsTimedOut += 1
+    }
+  })
+  yield* Effect.addFinalizer(() => Effect.sync(stopCounting))
+  yield* observe("transactionalIds", () => [{ value: state.transactions.count }])
+  yield* observe("transactionsOpen", () => [{ value: state.transactions.openValues().length }])
+  yield* observe("oldestTransactionAge", () => {
+    const nowMs = databaseMs()
+    const agesMs = state.transactions.openValues().map(({ open }) => nowMs - open.startedAtMs)
+    return [{ value: agesMs.reduce((oldest, ageMs) => Math.max(oldest, ageMs), 0) / 1_000 }]
+  })
+  yield* observe("lastStableOffsetLag", () => [{ value: largestStableOffsetLag(state)?.lag ?? 0 }])
+})
+
+/** The log does not record why a transaction was aborted, so any abort after the timeout counts as a timeout. */
+const hasTimedOut = (table: TransactionTableView, { producerId, outcome, atMs }: TransactionEnded): boolean => {
+  const { lastStartedAtMs = atMs, timeoutMs = Infinity } = table.ofProducer(producerId) ?? {}
+  return outcome === "aborted" && atMs - lastStartedAtMs >= timeoutMs
 }

@@ -1,7 +1,8 @@
 /** The open transactions, and the partition that they block most [pure]. */
 import { agoText, countText, durationText, plural } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#regions/status/overview.ts"
-import { countCell, note, OLDER_AGENT, onPage, type SectionView, table } from "../../view.ts"
+import { countCell, OLDER_AGENT } from "../../cell.ts"
+import { note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface TransactionsFields {
   /** Older agents omit this field. */

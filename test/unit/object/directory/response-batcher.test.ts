@@ -1,7 +1,7 @@
 // Goal: answers of a bucket's thread travel together, but none is kept back for long, whatever the next call does.
 // Method: the holder with given times, and what it sends.
 import { assert, describe, it } from "vitest"
-import { ResponseBatcher } from "#backends/object/directory/response-batcher.ts"
+import { ResponseBatcher } from "#backends/object/directory/messages.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 
 const holder = () => {

@@ -1,6 +1,6 @@
 /** Requests and answers of Google's JSON API, and the ranges of answers: what is taken apart, and what makes no sense. */
 import { assert, describe, it } from "@effect/vitest"
-import { partOf, wholeOf } from "#backends/object/http/range.ts"
+import { partOf, wholeOf } from "#backends/object/http/store.ts"
 import { crcText, rangeHeader } from "#backends/object/bytes.ts"
 import * as requests from "#backends/object/gcs/requests.ts"
 

@@ -3,7 +3,7 @@
  * all that there are. Method: pages made up here.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { listPages } from "#backends/object/http/keys.ts"
+import { listPages } from "#backends/object/http/store.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 
 describe("a list that comes in short pages", () => {

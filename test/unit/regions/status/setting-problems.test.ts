@@ -1,7 +1,7 @@
 /** Goal: the status names agents that differ from most in a shared setting, and nobody for other settings or versions. */
 import { assert, describe, it } from "vitest"
 import { defaultSettings } from "#core/config/settings.ts"
-import { settingProblems, sharedSettings } from "#regions/status/setting-problems.ts"
+import { settingProblems, sharedSettings } from "#regions/status/topology-problems.ts"
 
 const having = (changed) => ({ settings: sharedSettings({ ...defaultSettings, aclMode: "enforce", ...changed }) })
 

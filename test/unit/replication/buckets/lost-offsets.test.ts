@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { planCached } from "#core/fetch/fetch-plan.ts"
 import { Abandoned } from "#core/log/features/risks/segment-risks.ts"
 import { listLostOffsets } from "#replication/buckets/lost-offsets.ts"
-import { abandonText } from "../../../../bin/commands/region/abandon-text.ts"
+import { abandonText } from "../../../../bin/commands/region/abandon.ts"
 import { addMarkers, BOTH_PARTITIONS, packNow, stateWithProducer } from "../../log/features/inline/inline-builders.ts"
 import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../log/log-builders.ts"
 

@@ -3,7 +3,7 @@ import { assert, describe, it } from "vitest"
 import { CAPACITY_LIMITS, LIMIT_NAMES } from "#core/telemetry/capacity-limits.ts"
 import { collect } from "#replication/status/sections/limits/collect.ts"
 import { section } from "#replication/status/sections/limits/view.ts"
-import { cellOf } from "#replication/status/view.ts"
+import { cellOf } from "#replication/status/cell.ts"
 
 const IDLE = Object.fromEntries(LIMIT_NAMES.map((name) => [name, 0]))
 

@@ -15,8 +15,9 @@ import { statusLimits } from "#regions/status/limits.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { type BucketStatus, QuorumStatus } from "#replication/quorum/quorum.ts"
-import { LogCollector } from "../../../support/log-collector.ts"
 import * as Readiness from "#replication/status/readiness.ts"
+import { watchInlineOnly } from "#replication/status/readiness.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import { makeAddress, makeWorld, timed } from "../quorum/quorum-world.ts"
 
 const NAMES = ["b1", "b2", "b3"]

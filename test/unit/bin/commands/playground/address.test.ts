@@ -3,7 +3,7 @@
  * Method: pure functions, no processes.
  */
 import { assert, describe, it } from "vitest"
-import { playgroundAddress } from "../../../../../bin/commands/playground/address.ts"
+import { playgroundAddress } from "../../../../../bin/commands/playground/plan.ts"
 import { summaryText } from "../../../../../bin/commands/playground/summary.ts"
 
 const MACHINE = "laptop"

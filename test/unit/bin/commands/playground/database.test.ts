@@ -5,7 +5,7 @@
 import { Result } from "effect"
 import { assert, describe, it } from "vitest"
 import { parseTopology } from "#regions/topology/topology.ts"
-import { conflictProblem, flagProblem } from "../../../../../bin/commands/playground/database.ts"
+import { conflictProblem, flagProblem } from "../../../../../bin/commands/playground/directory.ts"
 import { topologyText } from "../../../../../bin/commands/playground/plan.ts"
 
 const SECRET = "Hush4711"

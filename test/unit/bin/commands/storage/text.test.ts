@@ -1,6 +1,6 @@
 /** Goal: `meridian storage status` promises no undelete that would be refused. */
 import { assert, it } from "vitest"
-import { storageText } from "../../../../../bin/commands/storage/text.ts"
+import { storageText } from "../../../../../bin/commands/storage/storage.ts"
 
 it("names the unit of each amount, and separates the size of the topics from that of the segments", () => {
   const [stored, garbage] = [
