@@ -16,7 +16,6 @@ import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { type BucketStatus, QuorumStatus } from "#replication/quorum/quorum.ts"
 import * as Readiness from "#replication/status/readiness.ts"
-import { watchInlineOnly } from "#replication/status/readiness.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
 import { makeAddress, makeWorld, timed } from "../quorum/quorum-world.ts"
 
