@@ -13,7 +13,7 @@ type Records = ReadonlyMap<string, Uint8Array>
 /** The record of a classic group is written when a rebalance completes, so it lacks members that are still joining. */
 export const hasStoredMembers = (records: Records): boolean => {
   const classic = records.get(CLASSIC_GROUP_KEY)
-  if (classic !== undefined) return decodeGroupSnapshot(classic).members.length > 0
+  if (classic !== undefined) return rosterOf(classic).memberIds.size > 0
   return records.keys().some((key) => key.startsWith(memberKey("")))
 }
 
@@ -69,7 +69,7 @@ interface Roster {
   readonly memberIds: ReadonlySet<string>
 }
 
-/** A classic record contains the whole group, so it is decoded only once for the heartbeats of all members. */
+/** A classic record contains the whole group, so it is decoded only once for the requests of all members. */
 const rosterOf = memoized((record: Uint8Array): Roster => {
   const { generation, members } = decodeGroupSnapshot(record)
   return { generation, memberIds: new Set(members.map(({ memberId }) => memberId)) }

@@ -12,10 +12,17 @@
  *
  * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be
  * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
+ *
+ * A command feeds offsets too, from any agent. It overwrites an offset at the source only while the group has members
+ * here, so the controller takes the commits of that time from the log, and counts them as sent.
  */
+import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type CommittedOffset, type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
+import { isOwnedHere } from "./two-way-topics.ts"
 
 export type Latest = "here" | "source" | "unknown"
 
@@ -37,8 +44,12 @@ interface LocalCommit extends Pick<CommittedOffset, "offset" | "committedAtMs"> 
 
 interface Known extends Comparison {
   readonly latest: Latest
-  /** The last offsets that this agent has sent to the source. */
+  /** The last offsets that the feed has sent to the source. */
   sent: ReadonlyArray<number>
+  /** The offset in this cluster that was marked last, if a command may have fed it. */
+  marked?: number | undefined
+  /** The last commits since that mark that a command may have sent. It cannot mark one that has been replaced. */
+  unmarked?: ReadonlyArray<number> | undefined
 }
 
 export class CommitOrder {
@@ -52,28 +63,58 @@ export class CommitOrder {
     const latest = latestOf(before, now)
     // An offset can be marked as fed before a read of the source shows it.
     const sent = before?.sent.slice(now.here === undefined ? -1 : 0) ?? []
-    this.#known.set(key, { ...now, latest, sent })
+    this.#known.set(key, { ...before, ...now, latest, sent })
     return latest
   }
 
-  /** Must be called before the commit is sent. */
-  addSent(place: GroupPartition, offset: number): void {
-    const known = this.#known.get(groupPartitionKeyOf(place))
-    if (known?.sent.includes(offset) === false)
-      known.sent = [...known.sent, offset].slice(-mirrorLimits.mirrorSentOffsetsKept)
+  /** Must be called with the effects of each entry, after it has been applied. */
+  follow(state: LogState, effects: ReadonlyArray<LogEffect>): void {
+    if (this.#known.size === 0) return
+    for (const effect of effects) {
+      if (effect.kind !== "offsets-committed") continue
+      const group = state.group(effect.groupId)
+      const hasMembers = group !== undefined && hasStoredMembers(group.records)
+      for (const each of effect.offsets) {
+        const known = this.#known.get(groupPartitionKeyOf({ ...each, groupId: effect.groupId }))
+        if (known === undefined || each.offset < 0) continue
+        if (!isOwnedHere(each)) {
+          known.marked = hasMembers || known.unmarked?.includes(each.offset) ? each.offset : undefined
+          known.unmarked = undefined
+        } else if (hasMembers) known.unmarked = withOffset(known.unmarked ?? [], each.offset)
+      }
+    }
   }
 
-  /** Must be called while another agent feeds the offsets, whose commits would look like those of a client. */
+  /** Returns the offsets in this cluster with which a command may have caused an unexplained change at the source. */
+  candidatesFor(place: GroupPartition, there: number | undefined): ReadonlyArray<number> {
+    const known = this.#known.get(groupPartitionKeyOf(place))
+    if (known === undefined || there === undefined || !isChanged(known, there)) return []
+    const { marked, unmarked = [] } = known
+    return marked === undefined ? unmarked : [marked, ...unmarked]
+  }
+
+  /** Must be called before the commit is sent, or before the comparison that first finds a command's commit. */
+  addSent(place: GroupPartition, offset: number): void {
+    const known = this.#known.get(groupPartitionKeyOf(place))
+    if (known !== undefined) known.sent = withOffset(known.sent, offset)
+  }
+
+  /** Must be called while another agent is the controller, whose commits would look like those of a client. */
   clear(): void {
     this.#known.clear()
   }
 }
 
+const withOffset = (offsets: ReadonlyArray<number>, offset: number): ReadonlyArray<number> =>
+  offsets.includes(offset) ? offsets : [...offsets, offset].slice(-mirrorLimits.mirrorSentOffsetsKept)
+
+const isChanged = (before: Known, there: number): boolean => there !== before.there && !before.sent.includes(there)
+
 const latestOf = (before: Known | undefined, { here, there }: Comparison): Latest => {
   if (here === undefined) return "source"
   if (there === undefined || there === here.translated || here.hasMembers) return "here"
   if (before === undefined) return "unknown"
-  const isChangedThere = there !== before.there && !before.sent.includes(there)
+  const isChangedThere = isChanged(before, there)
   if (before.here === undefined || isNewCommit(before.here, here)) return isChangedThere ? "unknown" : "here"
   // Another agent may have fed a provisional translation of the same commit.
   const isProvisional = there >= before.here.translated && there < here.translated

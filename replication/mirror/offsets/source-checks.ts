@@ -47,6 +47,10 @@ export const findLatestCommit = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Latest, Failure> {
   const { log, order } = mirror
   const place = { groupId, topicId: state.topic.topicId, partition: state.partition }
+  for (const candidate of order.candidatesFor(place, read.there)) {
+    const { offset, isFinal } = yield* toSourceOffset(mirror, state, candidate)
+    if (isFinal && offset === read.there) order.addSent(place, offset)
+  }
   const group = log.state.group(groupId)
   const local = group?.offsets.get(place.topicId, place.partition)
   if (local === undefined || local.offset < 0 || !isOwnedHere(local))

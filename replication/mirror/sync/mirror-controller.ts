@@ -103,7 +103,11 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
       : [])
   ]
   return {
-    run: Effect.forEach(tasks, (task) => repeat(controller, task), { concurrency: "unbounded" }),
+    run: Effect.acquireUseRelease(
+      Effect.sync(() => mirror.log.onApplied(({ effects }) => order.follow(mirror.log.state, effects))),
+      () => Effect.forEach(tasks, (task) => repeat(controller, task), { concurrency: "unbounded" }),
+      (stop) => Effect.sync(stop)
+    ),
     report: () => {
       if (!isMine(mirror)) return undefined
       const { findings, groups, fedGroups, lateWrites } = controller

@@ -34,6 +34,13 @@ const offsetsOf = ({ committed, source }: World) => [committed?.offset, source.c
 
 const commitThere = ({ source }: World, offset: number): void => void (source.committed = { offset, metadata: "" })
 
+const setMember = (world: World, record: Uint8Array | undefined): void => {
+  const records = [[memberKey("m"), record]] as const
+  world.submit({ kind: "change-group", epoch: world.state.epoch, groupId: GROUP, records, ends: false })
+}
+const join = (world: World): void => setMember(world, Uint8Array.of(1))
+const leave = (world: World): void => setMember(world, undefined)
+
 const endTransaction = (world: World): void => {
   const producer = producerOf(1, world.state)
   producer.nowMs = ++world.nowMs
@@ -207,8 +214,7 @@ describe("a group that runs in this cluster", () => {
     await sync(world)
     world.source.committed = undefined
     assert.deepEqual(await sync(world), [20, undefined])
-    const records = [[memberKey("m"), Uint8Array.of(1)]] as const
-    world.submit({ kind: "change-group", epoch: world.state.epoch, groupId: GROUP, records, ends: false })
+    join(world)
     assert.deepEqual(await sync(world), [20, 15])
   })
 
@@ -364,6 +370,65 @@ describe("a group that commits in both clusters", () => {
     commitThere(world, 4)
     Object.assign(world.mirror, { order: undefined, reportedGroups: new Map(reported) })
     assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], [state, 6, 4])
+  })
+
+  it.for([1, 2 * mirrorLimits.mirrorSentOffsetsKept])(
+    "has no conflict with the offset that a command has fed, if it stops after %i more commits",
+    async (commits) => {
+      const world = await synced()
+      world.feed([[100, 95]])
+      join(world)
+      world.commit(20)
+      await world.feedByCommand()
+      for (let count = 1; count <= commits; count++) world.commit(20 + count)
+      leave(world)
+      assert.deepEqual(await sync(world), [20 + commits, 15 + commits])
+    }
+  )
+
+  it("has no conflict with the offset that a command has fed, if a read of the source has just missed that", async () => {
+    const world = await synced()
+    join(world)
+    world.commit(20)
+    await world.followOffsets(() => world.feedByCommand())
+    world.commit(22)
+    leave(world)
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it("has no conflict with an offset that a command has sent, but could not mark", async () => {
+    const world = await synced()
+    const later = [22, 24]
+    join(world)
+    world.commit(20)
+    world.source.onCommit = async () => later.splice(0, 1).forEach((offset) => world.commit(offset))
+    await world.feedByCommand()
+    leave(world)
+    assert.deepEqual(offsetsOf(world), [24, 17])
+    assert.deepEqual(await sync(world), [24, 19])
+  })
+
+  it("has a conflict if a client commits at the source after a command", async () => {
+    const world = await synced()
+    join(world)
+    world.commit(20)
+    await world.feedByCommand()
+    world.commit(22)
+    leave(world)
+    // The source's offset 20 is offset 25 here.
+    commitThere(world, 20)
+    assert.deepEqual(await sync(world), [22, 20])
+  })
+
+  it.for([2, 6])("has a conflict with a reset to its earlier offset %i, which no command has sent", async (offset) => {
+    const world = await synced()
+    world.commit(6)
+    world.commit(8)
+    commitThere(world, 4)
+    await sync(world)
+    world.commit(9)
+    commitThere(world, offset)
+    assert.deepEqual(await sync(world), [9, offset])
   })
 
   it("is not confused with another agent that has fed a provisional offset", async () => {

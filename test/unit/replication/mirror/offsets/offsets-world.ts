@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import { type Cluster, ClusterError } from "#core/client/cluster.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
 import { readAtSeqOf } from "#core/model/copied-offset.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
@@ -19,7 +20,7 @@ import { reconcileHomes, undoDelayedCommits } from "#replication/mirror/offsets/
 import { toLocalOffset, toSourceOffset } from "#replication/mirror/offsets/translation.ts"
 import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
 import { promotionCommandOf } from "../../../log/features/feeds/feed-builders.ts"
-import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../../log/log-builders.ts"
+import { applyEffects, batchOf, commitOf, NOW_MS, runOf, TOPIC } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, stateWithTransactions } from "../../../log/features/transactions/transaction-driver.ts"
 
 const BROKER = { host: "source", port: 9092 }
@@ -126,7 +127,10 @@ export class World {
   }
 
   submit(command: Command) {
-    return settle(this.state, [command], (this.nowMs += 1))[0]
+    const { effects, results } = decide(this.state, [command], { nowMs: (this.nowMs += 1) })
+    applyEffects(this.state, effects)
+    this.mirror.order?.follow(this.state, effects)
+    return results[0]
   }
 
   readonly mirror = {
@@ -209,6 +213,12 @@ export class World {
   /** Feeds the committed offsets once, and returns the group's state. */
   async feedOffsets(): Promise<string> {
     return (await Effect.runPromise(feedGroups(this.mirror, [this.partition.topic], this.#provisional)))[0].state
+  }
+
+  /** Feeds the committed offsets once, as a rollback on another agent does. */
+  async feedByCommand(): Promise<void> {
+    const command = { ...this.mirror, order: undefined, unconfirmed: undefined }
+    await Effect.runPromise(feedGroups(command, [this.partition.topic]))
   }
 
   /** Copies the source's offsets once. `meanwhile` runs after they have been read. */
