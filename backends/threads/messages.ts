@@ -50,14 +50,16 @@ export class Outbox<Message> {
     const shared: Array<Uint8Array> = []
     const portable = mapBuffers(message, (view) => {
       if (isShared(view)) shared.push(view)
-      if (isShared(view) || transfer.includes(view.buffer as ArrayBuffer)) return view
-      const copy = copyChunks([view])
-      if (copy.length > 0) this.#transfer.push(copy.buffer as ArrayBuffer)
-      return copy
+      return isShared(view) || transfer.includes(view.buffer as ArrayBuffer) ? view : this.#copy(view)
     })
     this.#transfer.push(...transfer)
-    if (this.#messages.push(portable) === 1) queueMicrotask(() => this.flush())
+    this.#enqueue(portable)
     return shared
+  }
+
+  /** Adds a message with copies of all its buffers, including shared ones, so the caller may reuse them at once. */
+  addCopy(message: Message): void {
+    this.#enqueue(mapBuffers(message, this.#copy))
   }
 
   flush(): void {
@@ -65,6 +67,16 @@ export class Outbox<Message> {
     this.#messages = []
     this.#transfer = []
     if (messages.length > 0) this.#post(messages, transfer)
+  }
+
+  readonly #copy = (view: Uint8Array): Uint8Array => {
+    const copy = copyChunks([view])
+    if (copy.length > 0) this.#transfer.push(copy.buffer as ArrayBuffer)
+    return copy
+  }
+
+  #enqueue(message: Message): void {
+    if (this.#messages.push(message) === 1) queueMicrotask(() => this.flush())
   }
 }
 

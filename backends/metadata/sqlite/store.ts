@@ -33,10 +33,7 @@ import { type CallClass, callClassOf, isBulk } from "#backends/metadata/call-cla
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
-import { mapBuffers } from "#backends/threads/messages.ts"
 import { type SupervisedThread, Supervisor } from "#backends/threads/supervisor.ts"
-import { isShared } from "#core/model/memory/buffer-pool.ts"
-import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 
 interface SqliteStoreOptions extends SqliteOptions {
   /** The script that the database thread runs. The bundled program passes the URL of its bundled copy. */
@@ -109,7 +106,8 @@ class SqliteConnection {
       this.nextId += 1
       this.pending.set(id, { operation, resume: resume as Pending["resume"] })
       this.inFlight += 1
-      this.thread!.outbox.add({ id, operation, args: mapBuffers(args, unshare) })
+      // The thread cannot share a pooled buffer, because the caller may reuse it as soon as the call is interrupted.
+      this.thread!.outbox.addCopy({ id, operation, args })
       return Effect.sync(() => void this.pending.delete(id))
     })
     return Effect.timeoutOrElse(this.bulkTurns.run(callClassOf(operation, args), call), {
@@ -219,12 +217,6 @@ class SqliteConnection {
     for (const { operation, resume } of lost) resume(Exit.fail(errorFor(operation)))
   }
 }
-
-/**
- * The outbox copies ordinary buffers, but would share pooled ones. A caller may reuse its buffer as soon as it is
- * interrupted, so pooled buffers are copied too.
- */
-const unshare = (bytes: Uint8Array): Uint8Array => (isShared(bytes) ? copyChunks([bytes]) : bytes)
 
 const outcomeOf = (operation: Operation | "open"): "definite" | "indefinite" =>
   operation === "open" || READ_OPERATIONS.has(operation) ? "definite" : "indefinite"
