@@ -1,7 +1,7 @@
 /**
- * Starts worker threads, detects their loss, and delays their replacement. Every thread of the program has a supervisor:
- * those of the agent's pool, of a directory bucket and of the SQLite store. The owner of the supervisor decides when it
- * needs a thread, and what the messages mean.
+ * Starts all worker threads of the program, and detects their loss. The owner of a thread decides when it needs one, and
+ * what the messages mean. Directory buckets and the SQLite store use a `Supervisor`, which also delays the replacement of
+ * a lost thread. The agent's pool calls `startThread`, and replaces a lost thread after its next periodic check.
  *
  * A thread is lost if it crashes, if it exits without having been stopped, or if a message to or from it cannot be
  * delivered. It then counts as stopped, but it may run until a blocking call returns. Memory that it shares may be
@@ -22,7 +22,7 @@ interface ThreadProgram extends Pick<WorkerOptions, "name" | "workerData" | "res
 interface ThreadListener<Received> {
   readonly onMessage: (message: Received) => void
   /** Called once, as soon as the thread is lost or stopped. */
-  readonly onStop?: (loss: string | undefined) => void
+  readonly onStop: (loss: string | undefined) => void
   /** Called once, after `onStop` and after the last message. */
   readonly onExit: (loss: string | undefined) => void
 }
@@ -35,12 +35,44 @@ export interface SupervisedThread<Sent> {
   readonly stop: (loss?: string) => void
 }
 
+/** Throws if the system cannot create another thread. */
+export const startThread = <Sent, Received>(
+  { url, title, ...options }: ThreadProgram,
+  listener: ThreadListener<Received>
+): SupervisedThread<Sent> => {
+  const worker = new Worker(url, options)
+  watchThread(worker, title)
+  let stopped: { readonly loss: string | undefined } | undefined
+  const stop = (loss?: string): void => {
+    if (stopped !== undefined) return
+    stopped = { loss }
+    void worker.terminate()
+    listener.onStop(loss)
+  }
+  worker.on("message", listener.onMessage)
+  worker.on("messageerror", (error) => stop(`its message could not be read: ${error.message}`))
+  worker.on("error", (error: unknown) => stop(`it crashed: ${String(error)}`))
+  worker.once("exit", (code) => {
+    stop(`it exited with code ${code}`)
+    listener.onExit(stopped?.loss)
+  })
+  const outbox = new Outbox<Sent>((messages, transfer) => {
+    try {
+      worker.postMessage(messages, transfer)
+    } catch (error) {
+      // The batch takes the messages of other callers with it, so the whole thread is replaced.
+      stop(`a message could not be sent to it: ${String(error)}`)
+    }
+  })
+  return { worker, outbox, stop }
+}
+
+/** Starts threads, and pauses after each loss, so that a thread that cannot run costs little. */
 export class Supervisor {
   readonly #restart: Backoff
   #losses = 0
   #startAtMs = 0
 
-  /** `restart` is the pause after consecutive losses, so that a thread that cannot run costs little. */
   constructor(restart: Backoff) {
     this.#restart = restart
   }
@@ -50,36 +82,19 @@ export class Supervisor {
   }
 
   /** Throws if the system cannot create another thread, which counts as a loss. */
-  start<Sent, Received>(program: ThreadProgram, listener: ThreadListener<Received>): SupervisedThread<Sent> {
-    const worker = this.#spawn(program)
-    let stopped: { readonly loss: string | undefined } | undefined
-    const stop = (loss?: string): void => {
-      if (stopped !== undefined) return
-      stopped = { loss }
-      void worker.terminate()
-      if (loss !== undefined) this.noteLoss()
-      listener.onStop?.(loss)
+  start<Sent, Received>(
+    program: ThreadProgram,
+    listener: Omit<ThreadListener<Received>, "onStop">
+  ): SupervisedThread<Sent> {
+    const onStop = (loss: string | undefined): void => {
+      if (loss !== undefined) this.#pause()
     }
-    worker.on("message", listener.onMessage)
-    worker.on("messageerror", (error) => stop(`its message could not be read: ${error.message}`))
-    worker.on("error", (error: unknown) => stop(`it crashed: ${String(error)}`))
-    worker.once("exit", (code) => {
-      stop(`it exited with code ${code}`)
-      listener.onExit(stopped?.loss)
-    })
-    const outbox = new Outbox<Sent>((messages, transfer) => {
-      try {
-        worker.postMessage(messages, transfer)
-      } catch (error) {
-        // The batch takes the messages of other callers with it, so the whole thread is replaced.
-        stop(`a message could not be sent to it: ${String(error)}`)
-      }
-    })
-    return { worker, outbox, stop }
-  }
-
-  noteLoss(): void {
-    this.#startAtMs = performance.now() + pauseAfter(++this.#losses, this.#restart)
+    try {
+      return startThread(program, { ...listener, onStop })
+    } catch (error) {
+      this.#pause()
+      throw error
+    }
   }
 
   /** A thread has done useful work, so the next loss gets the shortest pause. */
@@ -87,18 +102,7 @@ export class Supervisor {
     this.#losses = 0
   }
 
-  endPause(): void {
-    this.#startAtMs = 0
-  }
-
-  #spawn({ url, title, ...options }: ThreadProgram): Worker {
-    try {
-      const worker = new Worker(url, options)
-      watchThread(worker, title)
-      return worker
-    } catch (error) {
-      this.noteLoss()
-      throw error
-    }
+  #pause(): void {
+    this.#startAtMs = performance.now() + pauseAfter(++this.#losses, this.#restart)
   }
 }

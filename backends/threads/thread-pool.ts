@@ -8,7 +8,6 @@
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { threadLimits } from "./limits.ts"
 import { hasProgramChanged } from "./program-file.ts"
-import { Supervisor } from "./supervisor.ts"
 import { WorkerThread } from "./worker-thread.ts"
 
 export interface ThreadPoolOptions {
@@ -25,8 +24,8 @@ interface Group {
   readonly threads: Array<WorkerThread>
   /** The number of threads that have not exited, including stopped ones. */
   aliveCount: number
-  /** After a loss, no thread starts until the next check ends the supervisor's pause. */
-  readonly supervisor: Supervisor
+  /** After a loss, no thread starts until the next check, so that a thread that cannot run costs little. */
+  isPaused: boolean
   /** The busy time of the threads that have stopped. */
   pastBusyMs: number
   lostCount: number
@@ -84,7 +83,7 @@ export class ThreadPool {
 
   /** The owner of the pool must call this every `threadLimits.checkMs`. */
   check(): void {
-    for (const group of Object.values(this.#groups)) group.supervisor.endPause()
+    for (const group of Object.values(this.#groups)) group.isPaused = false
     for (const thread of this.threads) thread.check()
   }
 
@@ -98,8 +97,9 @@ export class ThreadPool {
     const group = this.#groups[priority]
     const isFull = group.threads.length >= threadsMax[priority]
     const hasStuckThreads = group.aliveCount - group.threads.length >= threadLimits.stuckThreadsMax
-    if (!this.#canStart || group.supervisor.isPaused || isFull || hasStuckThreads) return undefined
+    if (!this.#canStart || group.isPaused || isFull || hasStuckThreads) return undefined
     const lose = (why: string): void => {
+      group.isPaused = true
       group.lostCount++
       onLoss(priority, why)
     }
@@ -109,7 +109,7 @@ export class ThreadPool {
         onProgramChanged?.()
         return undefined
       }
-      const thread: WorkerThread = new WorkerThread(group.supervisor, {
+      const thread: WorkerThread = new WorkerThread({
         program,
         priority,
         onStop: (loss) => {
@@ -123,17 +123,13 @@ export class ThreadPool {
       group.threads.push(thread)
       return thread
     } catch (error) {
-      group.supervisor.noteLoss()
       lose(`it could not be started: ${String(error)}`)
       return undefined
     }
   }
 }
 
-const makeGroup = (): Group => {
-  const supervisor = new Supervisor({ firstMs: Infinity, maxMs: Infinity })
-  return { threads: [], aliveCount: 0, supervisor, pastBusyMs: 0, lostCount: 0 }
-}
+const makeGroup = (): Group => ({ threads: [], aliveCount: 0, isPaused: false, pastBusyMs: 0, lostCount: 0 })
 
 const isLessLoaded = (thread: WorkerThread, other: WorkerThread, service: string): boolean =>
   (thread.channelCount(service) - other.channelCount(service) || thread.channelCount() - other.channelCount()) < 0

@@ -11,7 +11,7 @@ import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { threadLimits } from "./limits.ts"
 import { type FromThread, restoreBuffers, type ThreadData, type ToThread } from "./messages.ts"
-import { type SupervisedThread, type Supervisor } from "./supervisor.ts"
+import { startThread, type SupervisedThread } from "./supervisor.ts"
 
 export interface Channel<Sent> {
   /**
@@ -60,10 +60,10 @@ export class WorkerThread {
   #busyMs = 0
 
   /** Throws if the operating system cannot create another thread. */
-  constructor(supervisor: Supervisor, { program, priority, onStop, onExit }: ThreadOptions) {
+  constructor({ program, priority, onStop, onExit }: ThreadOptions) {
     const workerData: ThreadData = { priority }
     this.priority = priority
-    this.#thread = supervisor.start(
+    this.#thread = startThread(
       {
         url: program,
         title: `${priority} worker thread`,

@@ -152,7 +152,18 @@ it("runs a stateful background job at a lower priority, and fails all steps once
   await Effect.runPromise(steps.pipe(Effect.scoped, Effect.provideService(WorkPriority, "background")))
 })
 
-it("reports a thread that cannot start, and runs jobs on the main thread", async () => {
+it("reports a refused start once, and tries again only after the next check", () => {
+  const { pool, losses, check } = makePool(1, new URL("unsupported:program"))
+  const pickTwice = () => [1, 2].map(() => pool.pick(JOB_SERVICE, "foreground"))
+  assert.deepEqual(pickTwice(), [undefined, undefined])
+  assert.lengthOf(losses, 1)
+  assert.match(losses[0]!, /^it could not be started: /)
+  check(1)
+  pickTwice()
+  assert.equal(pool.usageOf("foreground").lostCount, 2)
+})
+
+it("reports a thread that crashes while it starts, and runs jobs on the main thread", async () => {
   const { run, losses } = makePool(1, new URL("./missing.ts", import.meta.url))
   assert.equal(Effect.runSync(run(jobs.describeThread, undefined)).threadId, threadId)
   await until("the threads to catch up", () => losses.length > 0)
