@@ -16,6 +16,7 @@ import {
   isMirrored,
   isSwitching,
   mirrorNameOf,
+  mirrorProblem,
   ownershipOf,
   promotionOf,
   unconfirmedProblem
@@ -25,7 +26,6 @@ import { isInline, placementOf, type TopicPlacement } from "#core/model/topic-pl
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type Certainty } from "#core/server/topic-lookup.ts"
-import { mirrorProblem } from "#core/agent/topics/mirrored-topics.ts"
 import { type Lane } from "./lanes.ts"
 import { UNKNOWN_TOPIC } from "./produced-batch.ts"
 import { type IsForwarded } from "./write-forwarding.ts"

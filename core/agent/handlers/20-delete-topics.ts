@@ -12,7 +12,7 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { inSnapshotText } from "../topics/snapshot-holds.ts"
-import { fedBackProblem, mirrorProblem } from "../topics/mirrored-topics.ts"
+import { fedBackProblem } from "../topics/mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {
@@ -26,7 +26,7 @@ import {
 import { type Access } from "#core/authorization/access.ts"
 import { CLUSTER, topicResource } from "#core/security/acl.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
-import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
+import { mirrorProblem, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
 
 type TopicResult = ResponseInput<typeof DeleteTopics>["responses"][number]

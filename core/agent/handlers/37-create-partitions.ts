@@ -15,7 +15,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { mirrorProblem } from "../topics/mirrored-topics.ts"
+import { mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {

@@ -4,20 +4,12 @@
  */
 import { type Effect } from "effect"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { mirrorNameOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { mirrorNameOf, mirrorProblem, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isMirrorConfig } from "#core/model/mirror-config.ts"
 import { isClusterSpecific } from "#core/model/topic-placement.ts"
 import { awaitState, type CommitLog } from "#core/log/commit-log.ts"
 import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { agentLimits } from "../limits.ts"
-
-/** Returns why a client may not change the topic, or undefined if it is not a mirror topic. */
-export const mirrorProblem = (topic: Pick<TopicState, "name" | "configs"> | undefined): string | undefined => {
-  const mirror = mirrorNameOf(topic)
-  return mirror === undefined
-    ? undefined
-    : `${topic!.name} is a mirror topic of mirror ${mirror}: change it in the source cluster, or run \`meridian mirror promote ${mirror}\` first`
-}
 
 /** Like `mirrorProblem`, for a change of configs. A mirror never copies the `meridian.*` configs from its source. */
 export const mirrorConfigProblem = (

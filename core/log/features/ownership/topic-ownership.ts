@@ -62,6 +62,14 @@ export const unconfirmedMirrorOf = (topic: Topic): string | undefined => {
   return state.kind === "unconfirmed" ? state.mirror : undefined
 }
 
+/** Returns why a client may not change the topic, or undefined if it is not a mirror topic. */
+export const mirrorProblem = (topic: Pick<TopicState, "name" | "configs"> | undefined): string | undefined => {
+  const mirror = mirrorNameOf(topic)
+  return mirror === undefined
+    ? undefined
+    : `${topic!.name} is a mirror topic of mirror ${mirror}: change it in the source cluster, or run \`meridian mirror promote ${mirror}\` first`
+}
+
 /** Returns why the topic accepts no writes and no config changes, or undefined if its owner is known. */
 export const unconfirmedProblem = (topic: Pick<TopicState, "name" | "configs">): string | undefined => {
   const mirror = unconfirmedMirrorOf(topic)
