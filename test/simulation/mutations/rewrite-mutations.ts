@@ -107,6 +107,7 @@ export const REWRITE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "storage-parallel",
+    firstSeed: 2,
     caughtBy: ["healthy"]
   }
 ]

@@ -224,7 +224,8 @@ export const TOPICS: LogFeature<{
       fields: record({ topicId: topicIdField, name: nameField }),
       result: verdict("restored", "unknown", "exists", "full"),
       check: assertNamed,
-      // A restore may write the topic's configs again. Those that clients can set are far smaller than half an entry.
+      // A restore may write the topic's configs again. The configs that clients can set are far smaller than half an
+      // entry.
       bytesMax: () => portLimits.entryBytesMax / 2,
       writesMarkers: true,
       decide: restoreTopic
