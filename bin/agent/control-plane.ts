@@ -1,5 +1,5 @@
 /**
- * Serves the cluster commands of all-handlers.ts, which the `meridian` program sends to any agent.
+ * Serves the cluster commands of bin/commands/all.ts, which the `meridian` program sends to any agent.
  *
  * The listeners open before the services that these commands need have started, and close after those services have
  * stopped. So the listeners do not call the handlers directly, but through a switch (the "gate") that is open only
@@ -11,7 +11,7 @@ import { type Handler } from "#core/agent/cluster-commands.ts"
 import { encodeReport } from "#regions/status/agent-report.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
-import * as all from "./all-handlers.ts"
+import * as commands from "../commands/all.ts"
 
 export class ControlPlane extends Context.Service<
   ControlPlane,
@@ -22,8 +22,14 @@ export class ControlPlane extends Context.Service<
   }
 >()("meridian/bin/agent/ControlPlane") {}
 
-/** What the handlers need besides the agent's services. */
-type CommandParts = Parameters<typeof all.regionHandlers>[0] & Parameters<typeof all.storageHandlers>[0]
+/** The handlers are imported together with this module, so an agent starts without an import, also in simulated time. */
+const HANDLERS = await Promise.all(
+  Object.values(commands).flatMap((command) => ("loadHandlers" in command ? [command.loadHandlers()] : []))
+)
+
+/** The intersection of what the handlers need besides the agent's services. */
+type CommandParts =
+  Extract<(typeof HANDLERS)[number], (parts: never) => unknown> extends (parts: infer All) => unknown ? All : never
 
 /**
  * Creates the gate between the listeners and the command handlers. The listeners use `handlers` and `report`. The gate
@@ -33,7 +39,7 @@ export const makeControlPlaneGate = (parts: CommandParts) => {
   let running: { readonly handlers: ReadonlyArray<Handler>; readonly status: AgentStatus["Service"] } | undefined
   const open = Effect.gen(function* () {
     const status = yield* AgentStatus
-    const starts = Object.values(all).map((each) => (typeof each === "function" ? each(parts) : each))
+    const starts = HANDLERS.map((each) => (typeof each === "function" ? each(parts) : each))
     const handlers = (yield* Effect.all(starts)).flat()
     yield* Effect.acquireRelease(
       Effect.sync(() => (running = { handlers, status })),

@@ -1,6 +1,8 @@
-/** All commands of the program, one on each line. Each command declares its place in the help. */
+/**
+ * The commands, one on each line. The program takes their flags and their help from this list, and an agent takes their
+ * handlers from it. Because the command `agent` imports the list, root-command.ts adds that command itself.
+ */
 export { acls } from "./acls/flags.ts"
-export { agent } from "./agent/flags.ts"
 export { bench } from "./bench/flags.ts"
 export { buckets } from "./buckets/flags.ts"
 export { configCommand } from "./config/flags.ts"

@@ -1,9 +1,10 @@
-/** The `meridian` command, whose subcommands are those of all.ts. */
+/** The `meridian` command, whose subcommands are `agent` and those of all.ts. */
 import { Command } from "effect/cli"
+import { agent } from "./agent/flags.ts"
 import * as all from "./all.ts"
 import { HELP_GROUPS } from "./shared/command.ts"
 
-const listed = Object.values(all).sort((left, right) => left.position - right.position)
+const listed = [agent, ...Object.values(all)].sort((left, right) => left.position - right.position)
 
 export const meridian = Command.make("meridian").pipe(
   Command.withDescription("Kafka-compatible streaming on object storage, active in several regions"),

@@ -1,6 +1,6 @@
 /** The flags and help of `meridian mirror`. */
 import { Flag } from "effect/cli"
-import { command, commandGroup, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
 import { argument, clusterFlags, dryRun, optional, text, toggle, topicPatterns } from "../shared/common-flags.ts"
 
 const load = () => import("./mirror.ts")
@@ -185,4 +185,7 @@ export const mirror = commandGroup(
   "mirror",
   "Copies topics from another Kafka cluster at the same offsets, and takes over from it",
   [...copying, ...takingOver, remove]
-).pipe(listedIn("topics", 4))
+).pipe(
+  listedIn("topics", 4),
+  handledBy(async () => (await import("#replication/mirror/commands.ts")).mirrorHandlers)
+)

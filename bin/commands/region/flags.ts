@@ -1,5 +1,5 @@
 /** The flags and help of `meridian region`. */
-import { command, commandGroup, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
 import { argument, clusterFlags, dryRun, toggle } from "../shared/common-flags.ts"
 
 const name = argument("region", "Name of the region")
@@ -40,4 +40,7 @@ export const region = commandGroup("region", "Takes a region out of service, or 
   ),
   changing("restore", "Returns a drained or evacuated region to service"),
   abandon
-]).pipe(listedIn("operate", 3))
+]).pipe(
+  listedIn("operate", 3),
+  handledBy(async () => (await import("#replication/buckets/region-command.ts")).regionHandlers)
+)

@@ -4,6 +4,7 @@
  */
 import { Context, Effect, Predicate } from "effect"
 import { Command } from "effect/cli"
+import type { Handler } from "#core/agent/cluster-commands.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { toggle } from "./common-flags.ts"
 import { type Reported, WantsJson } from "./output.ts"
@@ -86,3 +87,13 @@ export const HELP_GROUPS = {
 export const listedIn =
   (group: keyof typeof HELP_GROUPS, position: number) =>
   <Listed>(listed: Listed) => ({ group, position, command: listed })
+
+type CreateHandlers = Effect.Effect<ReadonlyArray<Handler>, never, unknown>
+
+/**
+ * Names the handlers with which agents serve a listed command. `loadHandlers` imports them, and only an agent calls it
+ * (bin/agent/control-plane.ts). Handlers that need the topology or the buckets are a function of those parts.
+ */
+export const handledBy =
+  <Handlers extends CreateHandlers | ((parts: never) => CreateHandlers)>(loadHandlers: () => Promise<Handlers>) =>
+  <Listed extends { readonly command: Command.Command.Any }>(listed: Listed) => ({ ...listed, loadHandlers })

@@ -1,6 +1,6 @@
 /** The flags and help of `meridian snapshot`. */
 import { logLimits } from "#core/log/limits.ts"
-import { command, commandGroup, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
 import {
   argument,
   clusterFlags,
@@ -72,4 +72,7 @@ export const snapshot = commandGroup(
   "snapshot",
   "Manages snapshots, which are offset ranges that batch jobs can read repeatedly",
   [create, list, show, remove]
-).pipe(listedIn("topics", 3))
+).pipe(
+  listedIn("topics", 3),
+  handledBy(async () => (await import("#replication/snapshots/snapshot-command.ts")).snapshotHandlers)
+)

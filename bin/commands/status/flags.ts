@@ -1,5 +1,5 @@
 /** The flags and help of `meridian status`. */
-import { command, listedIn } from "../shared/command.ts"
+import { command, handledBy, listedIn } from "../shared/command.ts"
 import { clusterFlags, toggle } from "../shared/common-flags.ts"
 
 export const status = command("status", {
@@ -10,4 +10,7 @@ export const status = command("status", {
   flags: { watch: toggle("watch", "Refresh every second, until stopped"), ...clusterFlags },
   isEndless: ({ watch }) => watch,
   run: async (flags) => (await import("./status.ts")).run(flags)
-}).pipe(listedIn("operate", 1))
+}).pipe(
+  listedIn("operate", 1),
+  handledBy(async () => (await import("#replication/status/agent-status.ts")).statusHandlers)
+)

@@ -1,5 +1,5 @@
 /** The flags and help of `meridian storage`. */
-import { command, commandGroup, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
 import { argument, clusterFlags, optional, text } from "../shared/common-flags.ts"
 
 const load = () => import("./storage.ts")
@@ -29,4 +29,7 @@ const undelete = command("undelete", {
 export const storage = commandGroup("storage", "Shows what a running cluster stores, and restores deleted topics", [
   status,
   undelete
-]).pipe(listedIn("topics", 2))
+]).pipe(
+  listedIn("topics", 2),
+  handledBy(async () => (await import("#replication/garbage-collection/storage-command.ts")).storageHandlers)
+)

@@ -1,5 +1,5 @@
 /** The flags and help of `meridian topic`. */
-import { command, commandGroup, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
 import { argument, clusterFlags, integerIn, optional, repeated, text, toggle } from "../shared/common-flags.ts"
 
 const load = () => import("./topic.ts")
@@ -37,4 +37,7 @@ export const topic = commandGroup(
   "topic",
   "Creates and describes topics with their placement, which kafka-topics.sh does not know",
   [create, describe]
-).pipe(listedIn("topics", 1))
+).pipe(
+  listedIn("topics", 1),
+  handledBy(async () => (await import("./handlers.ts")).topicHandlers)
+)

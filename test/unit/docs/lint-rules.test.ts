@@ -1,5 +1,6 @@
 /**
- * Goal: the lint enforces the import rules that docs/internals/architecture.md states, and keeps all simulated code deterministic.
+ * Goal: the lint enforces the import rules that docs/internals/architecture.md states, and keeps all simulated code
+ * deterministic. The program starts without the agent's code.
  * Method: the real linter and its real configuration, on probe files at the product's paths in a temporary directory.
  */
 import { spawnSync } from "node:child_process"
@@ -74,19 +75,48 @@ describe("the table Parts", () => {
   })
 })
 
-/** Returns the files whose code `file` can call. An import of types alone calls nothing. */
-const importedBy = (file: string): ReadonlyArray<string> =>
-  Array.from(read(file).matchAll(/^(?:import|export) (?:([^"=]*) from )?"([#.][^"]+)"|\bimport\("([#.][^"]+)"\)/gm))
-    .filter(([, names = ""]) => !/^type |^\{(\s*type [^,}]+,?)+\s*\}$/.test(names))
-    .map(([, , path, lazyPath]) => (path ?? lazyPath)!)
-    .map((path) => relative(repository, createRequire(join(repository, file)).resolve(path)))
+/** Returns the product's files that `entry` reaches. `importsOf` selects the paths to follow from a file. */
+const reachedFrom = (entry: string, importsOf: (file: string) => ReadonlyArray<string>): ReadonlyArray<string> => {
+  // The loop also visits the files that it adds.
+  const reached = new Set([entry])
+  for (const file of reached) {
+    const { resolve } = createRequire(join(repository, file))
+    for (const path of importsOf(file)) reached.add(relative(repository, resolve(path)))
+  }
+  return [...reached].filter((file) => !isInside(file, "test"))
+}
+
+const importsIn = (text: string) =>
+  Array.from(
+    text.matchAll(/^(?:import|export) (?:([^"=]*) from )?"([#.][^"]+)"|\bimport\("([#.][^"]+)"\)/gm),
+    ([, names = "", path, lazyPath]) => ({ names, path: (path ?? lazyPath)!, isLazy: path === undefined })
+  )
+
+it("loads no code of the agent before the program has chosen a command", () => {
+  // Node also loads a file for `import { type X }`, but not for `import type { X }`.
+  const loaded = reachedFrom("bin/meridian.ts", (file) =>
+    importsIn(read(file)).flatMap(({ names, path, isLazy }) => (isLazy || names.startsWith("type ") ? [] : path))
+  )
+  assert.include(loaded, "bin/commands/topic/flags.ts")
+  assert.isEmpty(loaded.filter((file) => /^(bin\/agent|core\/agent|replication)\//.test(file)))
+})
+
+/**
+ * Returns the imports whose code an agent can call through `file`. An import of types alone calls nothing. From the
+ * definition of a command, an agent calls only the handlers, because the rest needs the parser of the command line.
+ */
+const calledImportsOf = (file: string): ReadonlyArray<string> => {
+  const text = /^bin\/commands\/[^/]+\/flags\.ts$/.test(file) ? (read(file).split("handledBy(")[1] ?? "") : read(file)
+  return importsIn(text).flatMap(({ names, path }) => (/^type |^\{(\s*type [^,}]+,?)+\s*\}$/.test(names) ? [] : path))
+}
 
 it("bans the real clock, timers and randomness from every file of the product that the simulation imports", () => {
-  // The loop also visits the files that it adds.
-  const reached = new Set(["test/simulation/run.ts"])
-  for (const file of reached) for (const imported of importedBy(file)) reached.add(imported)
-  const product = [...reached].filter((file) => !isInside(file, "test"))
-  assert.includeMembers(product, ["bin/agent/composition.ts", "core/log/sequencer/decide.ts"])
+  const product = reachedFrom("test/simulation/run.ts", calledImportsOf)
+  assert.includeMembers(product, [
+    "bin/agent/composition.ts",
+    "bin/commands/topic/handlers.ts",
+    "core/log/sequencer/decide.ts"
+  ])
 
   const banned = ["Date.now()", "performance.now()", "setTimeout(f)", "Math.random()", "fetch(url)", "process.env"]
   const rejected = rejectedLines(new Map(product.map((file) => [file, banned])))

@@ -6,11 +6,11 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
-import { topicHandlers } from "#replication/topics/topic-command.ts"
-import { descriptionText } from "../../../../bin/commands/topic/topic.ts"
-import { runCommand } from "../../../support/cluster-commands.ts"
-import { createTopicOf } from "../../log/log-builders.ts"
-import { agentOf, inTime, makeWorld, setClock } from "../../log/log-harness.ts"
+import { topicHandlers } from "../../../../../bin/commands/topic/handlers.ts"
+import { descriptionText } from "../../../../../bin/commands/topic/topic.ts"
+import { runCommand } from "../../../../support/cluster-commands.ts"
+import { createTopicOf } from "../../../log/log-builders.ts"
+import { agentOf, inTime, makeWorld, setClock } from "../../../log/log-harness.ts"
 
 it.effect("the state of an unlisted topic is unknown if the topic is internal, or newer than the status", () =>
   Effect.gen(function* () {

@@ -6,10 +6,10 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { bucketSetOfTopic, isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { sizeOfTopic } from "../garbage-collection/storage-report.ts"
-import { movesOf } from "../move/move-progress.ts"
-import { AgentStatus } from "../status/agent-status.ts"
-import { TopicCommand } from "./topic-requests.ts"
+import { sizeOfTopic } from "#replication/garbage-collection/storage-report.ts"
+import { movesOf } from "#replication/move/move-progress.ts"
+import { AgentStatus } from "#replication/status/agent-status.ts"
+import { TopicCommand } from "./requests.ts"
 
 export const topicHandlers = Effect.gen(function* () {
   const [log, status] = [yield* CommitLog, yield* AgentStatus]
