@@ -76,7 +76,7 @@ describe("the table Parts", () => {
 })
 
 /** Returns the product's files that `entry` reaches. `importsOf` selects the paths to follow from a file. */
-const reachedFrom = (entry: string, importsOf: (file: string) => ReadonlyArray<string>): ReadonlyArray<string> => {
+const reachedFrom = (entry: string, importsOf: (file: string) => ReadonlyArray<string>): Array<string> => {
   // The loop also visits the files that it adds.
   const reached = new Set([entry])
   for (const file of reached) {
