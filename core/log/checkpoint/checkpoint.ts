@@ -84,7 +84,7 @@ export const restoreImage = (state: MutableLogState, image: StateImage): Applied
     ...ofFeatures,
     ...moved
   ]
-  return { seq: state.seq, standing: "valid", effects, grown, isFromCheckpoint: true }
+  return { seq: state.seq, standing: "valid", effects, grown, groupCommits: [], isFromCheckpoint: true }
 }
 
 /** Decodes and restores a checkpoint without yielding. See `restoreImage`. */

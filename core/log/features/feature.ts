@@ -15,6 +15,7 @@ import { type NewTopic } from "../state/topic-state.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type CommitEffect } from "./segments/format.ts"
+import { type GroupCommit } from "./groups/group-log.ts"
 import { type SharedEffect, type SharedOverlay, type SharedState } from "./shared.ts"
 
 interface Kinded {
@@ -151,6 +152,8 @@ export interface Applying {
   readonly index: number
   /** Collects the partitions that receive records. */
   readonly grown: Array<PartitionLog>
+  /** Collects the offsets that groups get. */
+  readonly groupCommits: Array<GroupCommit>
 }
 
 /** What the rules of all commands share while one entry is being decided (sequencer/decide.ts). */

@@ -11,6 +11,7 @@
  *
  * The state is modified in place, because it is large and rows arrive many times per second.
  */
+import { type GroupCommit } from "../features/groups/group-log.ts"
 import { type AllOverlays, type AllStates, type AllViews, FEATURES, uniqueMap } from "../features/registry.ts"
 import { type SharedEffect } from "../features/shared.ts"
 import { checkLevel, EFFECT_KINDS, type LogEffect } from "../format/effect.ts"
@@ -40,6 +41,8 @@ export interface AppliedEntry {
   readonly effects: ReadonlyArray<LogEffect>
   /** The partitions that received records. */
   readonly grown: ReadonlyArray<PartitionState>
+  /** The offsets that groups have committed, in order, including those of transactions. A checkpoint lists none. */
+  readonly groupCommits: ReadonlyArray<GroupCommit>
   /**
    * Set if the log state was restored from a checkpoint. The effects are then the net result of all skipped entries.
    */
@@ -98,7 +101,7 @@ export const applyRow = (state: MutableLogState, row: LogRow): AppliedEntry => {
 const passOver = (state: MutableLogState, row: LogRow): AppliedEntry => {
   state.seq = row.seq
   state.nonce = row.nonce
-  return { seq: row.seq, standing: "void", effects: [], grown: [] }
+  return { seq: row.seq, standing: "void", effects: [], grown: [], groupCommits: [] }
 }
 
 /** Applies a row whose effects have been checked. */
@@ -107,13 +110,13 @@ const advance = (state: MutableLogState, row: LogRow, effects: ReadonlyArray<Log
   state.seq = row.seq
   state.nonce = row.nonce
   state.epoch = row.epoch
-  const at = { row, index: 0, grown: [] }
+  const at = { row, index: 0, grown: [], groupCommits: [] }
   for (const effect of effects) {
     EFFECT_KINDS[effect.kind].apply(state, effect, at)
     at.index += 1
   }
   for (const finish of AFTER_ENTRY) finish(state, effects as ReadonlyArray<SharedEffect>)
-  return { seq: row.seq, standing: "valid", effects, grown: at.grown }
+  return { seq: row.seq, standing: "valid", effects, grown: at.grown, groupCommits: at.groupCommits }
 }
 
 /** The effects that `checkedEntry` decoded, cached so that `applyRow` does not have to decode them again. */

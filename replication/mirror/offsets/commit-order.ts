@@ -13,12 +13,13 @@
  * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be
  * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
  *
- * A command feeds offsets too, from any agent. It overwrites an offset at the source only while the group has members
- * here, so the controller takes the commits of that time from the log, and counts them as sent.
+ * A command feeds offsets too, from any agent, and the controller does not see its requests. A command has no earlier
+ * comparison, so it changes the source only if the group has members here, or no offset there. It sends only the final
+ * translation of a commit. The controller takes such commits from the log, and counts their translations as sent.
  */
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
+import { type GroupCommit } from "#core/log/features/groups/group-log.ts"
 import { type CommittedOffset, type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
-import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -46,10 +47,8 @@ interface Known extends Comparison {
   readonly latest: Latest
   /** The last offsets that the feed has sent to the source. */
   sent: ReadonlyArray<number>
-  /** The offset in this cluster that was marked last, if a command may have fed it. */
-  marked?: number | undefined
-  /** The last commits since that mark that a command may have sent. It cannot mark one that has been replaced. */
-  unmarked?: ReadonlyArray<number> | undefined
+  /** The offsets in this cluster that a command may have fed. The first one is always kept, because it may be marked. */
+  candidates: ReadonlyArray<number>
 }
 
 export class CommitOrder {
@@ -63,24 +62,22 @@ export class CommitOrder {
     const latest = latestOf(before, now)
     // An offset can be marked as fed before a read of the source shows it.
     const sent = before?.sent.slice(now.here === undefined ? -1 : 0) ?? []
-    this.#known.set(key, { ...before, ...now, latest, sent })
+    this.#known.set(key, { ...now, latest, sent, candidates: before?.candidates ?? [] })
     return latest
   }
 
-  /** Must be called with the effects of each entry, after it has been applied. */
-  follow(state: LogState, effects: ReadonlyArray<LogEffect>): void {
+  /** Must be called with the commits of each entry, after it has been applied. */
+  follow(state: LogState, commits: ReadonlyArray<GroupCommit>): void {
     if (this.#known.size === 0) return
-    for (const effect of effects) {
-      if (effect.kind !== "offsets-committed") continue
-      const group = state.group(effect.groupId)
+    for (const { groupId, offsets } of commits) {
+      const group = state.group(groupId)
       const hasMembers = group !== undefined && hasStoredMembers(group.records)
-      for (const each of effect.offsets) {
-        const known = this.#known.get(groupPartitionKeyOf({ ...each, groupId: effect.groupId }))
+      for (const each of offsets) {
+        const known = this.#known.get(groupPartitionKeyOf({ ...each, groupId }))
         if (known === undefined || each.offset < 0) continue
-        if (!isOwnedHere(each)) {
-          known.marked = hasMembers || known.unmarked?.includes(each.offset) ? each.offset : undefined
-          known.unmarked = undefined
-        } else if (hasMembers) known.unmarked = withOffset(known.unmarked ?? [], each.offset)
+        if (hasMembers || known.there === undefined) known.candidates = withOffset(known.candidates, each.offset, 1)
+        // The source has stored a marked offset, and has thereby replaced the earlier ones.
+        if (!isOwnedHere(each)) known.candidates = known.candidates.filter((offset) => offset === each.offset)
       }
     }
   }
@@ -88,9 +85,7 @@ export class CommitOrder {
   /** Returns the offsets in this cluster with which a command may have caused an unexplained change at the source. */
   candidatesFor(place: GroupPartition, there: number | undefined): ReadonlyArray<number> {
     const known = this.#known.get(groupPartitionKeyOf(place))
-    if (known === undefined || there === undefined || !isChanged(known, there)) return []
-    const { marked, unmarked = [] } = known
-    return marked === undefined ? unmarked : [marked, ...unmarked]
+    return known !== undefined && there !== undefined && isChanged(known, there) ? known.candidates : []
   }
 
   /** Must be called before the commit is sent, or before the comparison that first finds a command's commit. */
@@ -105,8 +100,11 @@ export class CommitOrder {
   }
 }
 
-const withOffset = (offsets: ReadonlyArray<number>, offset: number): ReadonlyArray<number> =>
-  offsets.includes(offset) ? offsets : [...offsets, offset].slice(-mirrorLimits.mirrorSentOffsetsKept)
+/** Appends an offset. A full list drops its oldest offset after the first `keptCount`. */
+const withOffset = (offsets: ReadonlyArray<number>, offset: number, keptCount: number = 0): ReadonlyArray<number> => {
+  if (offsets.includes(offset)) return offsets
+  return [...(offsets.length < mirrorLimits.mirrorSentOffsetsKept ? offsets : offsets.toSpliced(keptCount, 1)), offset]
+}
 
 const isChanged = (before: Known, there: number): boolean => there !== before.there && !before.sent.includes(there)
 

@@ -7,6 +7,7 @@
  * - An offset is fed only after all earlier transaction markers are in the buckets (durable-markers.ts).
  * - The commits have no member id, so the source itself rejects them while the group has members there.
  * - An offset is not fed to another topic of the same name, or over a commit that may be later (source-checks.ts).
+ * - A command sends no provisional translation, because the controller could not recognize it (commit-order.ts).
  * - An offset is marked as fed only after the source has stored its final translation, and only if it has not changed.
  */
 import { Effect } from "effect"
@@ -26,7 +27,7 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
-import { CommitOrder, groupPartitionKeyOf, type UnconfirmedCommits } from "./commit-order.ts"
+import { CommitOrder, type UnconfirmedCommits } from "./commit-order.ts"
 import { awaitDurableMarkers, findDurableSeq, noteRead, type ReadOffset } from "./durable-markers.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
@@ -35,10 +36,9 @@ import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-top
 /** A committed offset in this cluster. */
 export interface LocalOffset extends PartitionOffset, ReadOffset {
   readonly state: PartitionState
+  /** The source's offset, as it was last read or stored. It saves repeating a provisional commit every second. */
+  readonly there?: number | undefined
 }
-
-/** What the source has stored for each offset that is not final yet. It saves repeating the same commit every second. */
-export type ProvisionalOffsets = Map<string, number>
 
 /** The mirror's controller has the first two fields, because it keeps reading the source's offsets (group-homes.ts). */
 export interface OffsetFeeder extends OpenMirror {
@@ -50,8 +50,9 @@ export interface OffsetFeeder extends OpenMirror {
 
 interface Outcome {
   readonly local: LocalOffset
-  /** The kind of translation that the source has stored, if any. */
+  /** The kind of translation that the source has stored, if any, and its value. */
   readonly stored?: "final" | "provisional"
+  readonly there?: number
   /** The state that the offset gives its group, unless it is fed. */
   readonly pending?: Omit<GroupSync, "group">
 }
@@ -81,8 +82,7 @@ export const localOffsetsOf = (
  */
 export const feedGroups = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
-  topics: ReadonlyArray<TopicState>,
-  provisional: ProvisionalOffsets = new Map()
+  topics: ReadonlyArray<TopicState>
 ): Effect.fn.Return<ReadonlyArray<GroupSync>, Failure> {
   const syncedAtMs = Math.floor(mirror.log.databaseMs())
   yield* mirror.log.ownBarrier
@@ -93,7 +93,7 @@ export const feedGroups = Effect.fnUntraced(function* (
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
   const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
   const latest = checked.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
-  const fed = yield* feedOffsets(mirror, latest, provisional)
+  const fed = yield* feedOffsets(mirror, latest)
   const outcomes = Map.groupBy([...checked, ...fed], ({ local }) => local.groupId)
   return groups
     .map(({ group: { groupId } }): GroupSync => {
@@ -117,7 +117,8 @@ const checkOrder = Effect.fnUntraced(function* (
     const there = found.get(placeText({ ...local, topic: sourceTopicOf(log.state, local.state.topic) }))
     const latest = yield* findLatestCommit({ ...mirror, order }, local, { there, readAtMs })
     if (latest === "unknown") outcomes.push(undecided(mirror, local, there!))
-    else outcomes.push(latest === "here" ? { local } : waiting(local, "is older than the source's offset"))
+    else if (latest === "source") outcomes.push(waiting(local, "is older than the source's offset"))
+    else outcomes.push({ local: { ...local, there } })
   }
   return outcomes
 })
@@ -150,24 +151,21 @@ const conflictText = (there: number): string =>
 /** Commits the offsets at the source, and passes those that are final to the source's ownership. */
 export const feedOffsets = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
-  due: ReadonlyArray<LocalOffset>,
-  provisional: ProvisionalOffsets = new Map()
+  due: ReadonlyArray<LocalOffset>
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
-  const before = new Map(provisional)
-  provisional.clear()
   if (due.length === 0) return []
   const recreated = yield* findRecreated(
     mirror,
     due.map(({ state }) => state.topic)
   )
-  const sendAll = (offsets: ReadonlyArray<LocalOffset>, known: Round["before"]) => {
-    const round = { before: known, after: provisional, recreated, durableSeq: findDurableSeq(mirror.log.state) }
+  const sendAll = (offsets: ReadonlyArray<LocalOffset>) => {
+    const round = { recreated, durableSeq: findDurableSeq(mirror.log.state) }
     return forEachGroup(offsets, (groupId, own) => sendGroup(mirror, groupId, own, round))
   }
-  const outcomes = yield* sendAll(due, before)
+  const outcomes = yield* sendAll(due)
   yield* mirror.log.ownBarrier
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
-  yield* sendAll(overtaken, provisional)
+  yield* sendAll(overtaken)
   const fed = outcomes.flatMap(({ local, stored }) => (stored === "final" ? [local] : []))
   yield* passToSource(mirror, fed)
   return outcomes
@@ -178,11 +176,11 @@ export const feedOffsets = Effect.fnUntraced(function* (
  * overwritten a newer offset, or a newer translation, that another agent has fed. That agent may not have marked the
  * offset yet, and nothing sends it again after the mark.
  */
-const overtakenBy = ({ log }: OpenMirror, { local, stored }: Outcome): LocalOffset | undefined => {
+const overtakenBy = ({ log }: OpenMirror, { local, stored, there }: Outcome): LocalOffset | undefined => {
   const current = log.state.group(local.groupId)?.offsets.get(local.topicId, local.partition)
   if (current === undefined || current.offset < 0 || (stored === undefined && isOwnedHere(current))) return undefined
   const isSame = stored === "final" && current.offset === local.offset && current.metadata === local.metadata
-  return isSame ? undefined : { ...local, ...current, readAtSeq: log.state.seq }
+  return isSame ? undefined : { ...local, ...current, there, readAtSeq: log.state.seq }
 }
 
 /** Makes the source the owner of these offsets, except for those that a client has committed again. */
@@ -210,8 +208,6 @@ export const passToSource = (
 interface Round {
   readonly durableSeq: number
   readonly recreated: ReadonlySet<TopicState>
-  readonly before: ReadonlyMap<string, number>
-  readonly after: ProvisionalOffsets
 }
 
 /** A failure affects only the outcomes of its own group. */
@@ -236,7 +232,7 @@ const sendGroup = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   groupId: string,
   own: ReadonlyArray<LocalOffset>,
-  { before, after, recreated, durableSeq }: Round
+  { recreated, durableSeq }: Round
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const { log, source, unconfirmed, order } = mirror
   const outcomes: Array<Outcome> = []
@@ -260,9 +256,12 @@ const sendGroup = Effect.fnUntraced(function* (
       continue
     }
     const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)
-    if (!isFinal && before.get(groupPartitionKeyOf(local)) === offset) {
-      after.set(groupPartitionKeyOf(local), offset)
-      outcomes.push(storedProvisionally(local))
+    if (!isFinal && order === undefined) {
+      outcomes.push(postponed(mirror, local, AWAITS_RECORDS))
+      continue
+    }
+    if (!isFinal && local.there === offset) {
+      outcomes.push(storedProvisionally(local, offset))
       continue
     }
     // The metadata describes the group's state at its real offset.
@@ -281,9 +280,8 @@ const sendGroup = Effect.fnUntraced(function* (
   })
   for (const [index, { local, offset, isFinal }] of sent.entries()) {
     const code = codes[index]!
-    if (code === errorCodes.NONE && !isFinal) after.set(groupPartitionKeyOf(local), offset)
     if (code !== errorCodes.NONE) outcomes.push({ local, pending: refusalOf(local, code) })
-    else outcomes.push(isFinal ? { local, stored: "final" } : storedProvisionally(local))
+    else outcomes.push(isFinal ? { local, stored: "final", there: offset } : storedProvisionally(local, offset))
   }
   return outcomes
 })
@@ -300,9 +298,12 @@ const waiting = (local: LocalOffset, why: string): Outcome => ({
   pending: { state: "waiting", why: `${offsetText(local)} ${why}` }
 })
 
-const storedProvisionally = (local: LocalOffset): Outcome => ({
-  ...waiting(local, "waits for the reverse feed of its records"),
-  stored: "provisional"
+const AWAITS_RECORDS = "waits for the reverse feed of its records"
+
+const storedProvisionally = (local: LocalOffset, there: number): Outcome => ({
+  ...waiting(local, AWAITS_RECORDS),
+  stored: "provisional",
+  there
 })
 
 const refusalOf = (local: LocalOffset, code: number): Omit<GroupSync, "group"> => {

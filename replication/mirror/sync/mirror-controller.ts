@@ -25,7 +25,7 @@ import { type ControlReport, type GroupSync, type Observed } from "../status/mir
 import { type OpenMirror } from "../mirror-services.ts"
 import { isSealed, namesText } from "../mirrored-topic.ts"
 import { type CommitOrder, UnconfirmedCommits } from "../offsets/commit-order.ts"
-import { feedGroups, type ProvisionalOffsets } from "../offsets/group-feed.ts"
+import { feedGroups } from "../offsets/group-feed.ts"
 import { reconcileHomes, undoDelayedCommits } from "../offsets/group-homes.ts"
 import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
@@ -58,7 +58,6 @@ interface Controller extends OpenMirror {
   groups: ReadonlyArray<GroupSync>
   /** The groups whose offsets are fed to the source. */
   fedGroups: ReadonlyArray<GroupSync>
-  readonly provisional: ProvisionalOffsets
   readonly unconfirmed: UnconfirmedCommits
   readonly order: CommitOrder
   readonly groupActivity: GroupActivity
@@ -80,7 +79,6 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     findings: new Map(),
     groups: [],
     fedGroups: [],
-    provisional: new Map(),
     unconfirmed: new UnconfirmedCommits(),
     groupActivity: new GroupActivity(),
     lateWrites: []
@@ -104,7 +102,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
   ]
   return {
     run: Effect.acquireUseRelease(
-      Effect.sync(() => mirror.log.onApplied(({ effects }) => order.follow(mirror.log.state, effects))),
+      Effect.sync(() => mirror.log.onApplied(({ groupCommits }) => order.follow(mirror.log.state, groupCommits))),
       () => Effect.forEach(tasks, (task) => repeat(controller, task), { concurrency: "unbounded" }),
       (stop) => Effect.sync(stop)
     ),
@@ -209,9 +207,9 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
 })
 
 const feedCommittedOffsets: Task["round"] = Effect.fnUntraced(function* (controller) {
-  const { log, document, provisional } = controller
+  const { log, document } = controller
   const topics = syncedTopicsOf(log.state, document.name).filter((topic) => isTwoWay(log.state, topic))
-  const groups = topics.length === 0 ? [] : yield* feedGroups(controller, topics, provisional)
+  const groups = topics.length === 0 ? [] : yield* feedGroups(controller, topics)
   controller.fedGroups = withLastSync(groups, controller.fedGroups)
   return {}
 })

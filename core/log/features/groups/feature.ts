@@ -260,10 +260,11 @@ export const GROUPS: LogFeature<{
           `an offset of partition ${lost?.partition} of topic ${lost?.topicId}, which does not exist`
         )
       },
-      apply: (state, effect) => {
+      apply: (state, effect, { groupCommits }) => {
         state.transactions.discardStaged(effect.groupId, effect.offsets)
         state.passTime(effect.committedAtMs)
         state.groupLogs.commit(effect)
+        groupCommits.push(effect)
       }
     },
     "offsets-removed": {

@@ -31,6 +31,9 @@ export interface OffsetsCommitted {
   readonly committedAtMs: number
 }
 
+/** The offsets that a group gets from a commit, with or without a transaction. */
+export type GroupCommit = Omit<OffsetsCommitted, "kind">
+
 export interface OffsetsRemoved {
   readonly kind: "offsets-removed"
   readonly groupId: string
@@ -162,7 +165,7 @@ export class GroupLogs {
     this.update(effect.groupId, (group) => (effect.ends ? "ended" : group.change(effect)))
   }
 
-  commit({ groupId, offsets, committedAtMs }: Omit<OffsetsCommitted, "kind">): void {
+  commit({ groupId, offsets, committedAtMs }: GroupCommit): void {
     this.update(groupId, (group) => group.offsets.commit(offsets, committedAtMs))
   }
 

@@ -367,12 +367,12 @@ export const TRANSACTIONS: LogFeature<{
         assertTime(effect)
         applyEnd(overlay, effect, overlay.seq)
       },
-      apply: (state, effect) => {
+      apply: (state, effect, { groupCommits }) => {
         const { transactions, groupLogs: groups, keptTopics } = state
         const hasPartition = (each: TopicPartition): boolean =>
           state.topicById(each.topicId)?.partitions[each.partition] !== undefined
         state.passTime(effect.atMs)
-        applyEnd({ transactions, groups, keptTopics, hasPartition }, effect, state.seq)
+        applyEnd({ transactions, groups, keptTopics, hasPartition, groupCommits }, effect, state.seq)
         retire(state, effect.producerId, effect.next)
       }
     },

@@ -14,7 +14,7 @@ import { isSameIdentity, type ProducerInitialized, type TransactionEnded, type T
 import { type Moment, OpenTransaction, type StagedOffset } from "./open-transaction.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CommittedRun, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
-import { type GroupLogs } from "../groups/group-log.ts"
+import { type GroupCommit, type GroupLogs } from "../groups/group-log.ts"
 import { commitKeptOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -346,6 +346,8 @@ interface TransactionTarget {
   readonly hasPartition: (partition: TopicPartition) => boolean
   /** The deleted topics that can be restored. An overlay omits them, because no decision depends on their offsets. */
   readonly keptTopics?: Map<Uuid, KeptTopic<TopicLog>>
+  /** Collects the commits for the listeners of the log. An overlay has no listeners. */
+  readonly groupCommits?: Array<GroupCommit>
 }
 
 /** Ends the transaction in entry `seq`. A commit also gives the groups their staged offsets. */
@@ -357,6 +359,8 @@ export const applyEnd = (target: TransactionTarget, effect: TransactionEnded, se
     const existing = offsets.filter((offset) => target.hasPartition(offset))
     transactions.discardOverridden(groupId, offsets)
     if (target.keptTopics !== undefined) commitKeptOffsets(target.keptTopics, { groupId, offsets })
-    groups.commit({ groupId, offsets: existing, committedAtMs: effect.atMs })
+    const commit = { groupId, offsets: existing, committedAtMs: effect.atMs }
+    groups.commit(commit)
+    target.groupCommits?.push(commit)
   }
 }

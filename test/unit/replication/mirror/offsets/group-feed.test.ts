@@ -23,6 +23,7 @@ import { World } from "./offsets-world.ts"
 /** Offsets 10 to 14 are markers and aborted records. */
 const shifted = (): World => {
   const world = new World()
+  world.startController()
   world.feed([
     [15, 10],
     [30, 25]
@@ -40,6 +41,12 @@ const setMember = (world: World, record: Uint8Array | undefined): void => {
 }
 const join = (world: World): void => setMember(world, Uint8Array.of(1))
 const leave = (world: World): void => setMember(world, undefined)
+
+const commitInTransaction = (world: World, offset: number): void => {
+  const { commands } = producerOf(2, world.state)
+  world.submit(commands.stage(offset))
+  world.submit(commands.end("committed"))
+}
 
 const endTransaction = (world: World): void => {
   const producer = producerOf(1, world.state)
@@ -196,6 +203,20 @@ describe("a group that runs in this cluster", () => {
     const [{ offsets }] = localOffsetsOf(world.mirror, [world.partition.topic])
     await Effect.runPromise(passToSource(world.mirror, offsets))
     assert.deepEqual(await sync(world), expected)
+  })
+
+  it("gets its provisional offset back after a slow command has overwritten it", async () => {
+    const world = shifted()
+    world.produce(10)
+    join(world)
+    world.commit(20)
+    world.source.onCommit = () => {
+      world.source.onCommit = async () => {}
+      world.commit(35)
+      return world.feedOffsets()
+    }
+    await world.feedByCommand()
+    assert.deepEqual(await sync(world), [35, 25])
   })
 
   it("keeps the offset that an open transaction has staged, and feeds it after the commit", async () => {
@@ -396,28 +417,64 @@ describe("a group that commits in both clusters", () => {
     assert.deepEqual(await sync(world), [22, 17])
   })
 
-  it("has no conflict with an offset that a command has sent, but could not mark", async () => {
+  it.for([
+    ["without a transaction", (world: World, offset: number) => world.commit(offset)],
+    ["in transactions", commitInTransaction]
+  ] as const)("has no conflict with an offset that a command could not mark, if it commits %s", async ([, commit]) => {
     const world = await synced()
     const later = [22, 24]
     join(world)
-    world.commit(20)
-    world.source.onCommit = async () => later.splice(0, 1).forEach((offset) => world.commit(offset))
+    commit(world, 20)
+    world.source.onCommit = async () => later.splice(0, 1).forEach((offset) => commit(world, offset))
     await world.feedByCommand()
     leave(world)
     assert.deepEqual(offsetsOf(world), [24, 17])
     assert.deepEqual(await sync(world), [24, 19])
   })
 
-  it("has a conflict if a client commits at the source after a command", async () => {
+  it("has no conflict after a command has found its offset ahead of the fed records", async () => {
     const world = await synced()
+    world.produce(10)
     join(world)
+    world.commit(35)
+    await world.feedByCommand()
+    world.feed([[40, 35]])
+    world.commit(38)
+    leave(world)
+    assert.deepEqual(await sync(world), [38, 33])
+  })
+
+  it("has no conflict with the first offset at the source, if a command has fed it for a group without members", async () => {
+    const world = shifted()
+    world.commit(18)
+    world.source.isDenied = true
+    await world.feedOffsets()
+    world.source.isDenied = false
     world.commit(20)
     await world.feedByCommand()
     world.commit(22)
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it.for([
+    ["between its commits here", 16],
+    ["that only an aborted transaction has staged here", 18],
+    ["that it has committed here before the fed one", 13],
+    ["at the end of the fed records", 25]
+  ] as const)("has a conflict if a client at the source follows a command with an offset %s", async ([, offset]) => {
+    const world = await synced()
+    const { commands } = producerOf(2, world.state)
+    world.produce(10)
+    join(world)
+    world.commit(18)
+    world.commit(20)
+    await world.feedByCommand()
+    world.submit(commands.stage(23))
+    world.submit(commands.end("aborted"))
+    world.commit(35)
     leave(world)
-    // The source's offset 20 is offset 25 here.
-    commitThere(world, 20)
-    assert.deepEqual(await sync(world), [22, 20])
+    commitThere(world, offset)
+    assert.deepEqual([await world.feedOffsets(), ...(await sync(world))], ["waiting", 35, offset])
   })
 
   it.for([2, 6])("has a conflict with a reset to its earlier offset %i, which no command has sent", async (offset) => {

@@ -3,15 +3,19 @@
  * are real. The test plays the reverse feed, the clients and the source.
  */
 import { Effect } from "effect"
+import { TestClock } from "effect/testing"
+import { onTestFinished } from "vitest"
 import { type Cluster, ClusterError } from "#core/client/cluster.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
+import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { readAtSeqOf } from "#core/model/copied-offset.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { makeController } from "#replication/mirror/sync/mirror-controller.ts"
 import { syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
 import { type OpenMirror } from "#replication/mirror/mirror-services.ts"
 import { CommitOrder, UnconfirmedCommits } from "#replication/mirror/offsets/commit-order.ts"
@@ -121,6 +125,7 @@ export class World {
   nowMs = NOW_MS
   pageReads = 0
   #segments = 0
+  readonly #listeners = new Set<(applied: AppliedEntry) => void>()
 
   constructor(promotion: Parameters<typeof promotionCommandOf>[1] = {}) {
     this.submit(promotionCommandOf(this.state, promotion))
@@ -128,8 +133,8 @@ export class World {
 
   submit(command: Command) {
     const { effects, results } = decide(this.state, [command], { nowMs: (this.nowMs += 1) })
-    applyEffects(this.state, effects)
-    this.mirror.order?.follow(this.state, effects)
+    const applied = applyEffects(this.state, effects)
+    for (const listener of this.#listeners) listener(applied)
     return results[0]
   }
 
@@ -142,6 +147,10 @@ export class World {
       state: this.state,
       submit: (command) => Effect.sync(() => this.submit(command)),
       ownBarrier: Effect.void,
+      onApplied: (listener) => {
+        this.#listeners.add(listener)
+        return () => this.#listeners.delete(listener)
+      },
       databaseMs: () => this.nowMs
     },
     // The runs of this world have no bytes.
@@ -155,7 +164,7 @@ export class World {
           return { pages: 0, completed: 1 }
         })
     },
-    directory: { self: { region: "us-east-1" } },
+    directory: { self: { region: "us-east-1", session: "self" }, members: () => [] },
     coordinator: {
       submit: (_api, { topics }, { clientId }) =>
         Effect.sync(() => {
@@ -171,7 +180,13 @@ export class World {
         onResolved([outcome])
       }
     }
-  } as unknown as OpenMirror
+  } as unknown as OpenMirror & { readonly order: CommitOrder; readonly unconfirmed: UnconfirmedCommits }
+
+  /** Runs the real controller, which only follows the log: it owns no mirror, and its clock stands still. */
+  startController(): void {
+    const { run } = makeController(this.mirror, this.mirror.order)
+    onTestFinished(Effect.runCallback(Effect.provide(run, TestClock.layer())) as () => void)
+  }
 
   /** Appends offsets in this cluster. */
   produce(offsetCount: number, fields: Parameters<typeof batchOf>[0] = {}): void {
@@ -208,16 +223,14 @@ export class World {
   readonly toLocal = (offset: number): Promise<number> =>
     Effect.runPromise(toLocalOffset(this.mirror, this.partition, offset))
 
-  readonly #provisional = new Map<string, number>()
-
   /** Feeds the committed offsets once, and returns the group's state. */
   async feedOffsets(): Promise<string> {
-    return (await Effect.runPromise(feedGroups(this.mirror, [this.partition.topic], this.#provisional)))[0].state
+    return (await Effect.runPromise(feedGroups(this.mirror, [this.partition.topic])))[0].state
   }
 
   /** Feeds the committed offsets once, as a rollback on another agent does. */
   async feedByCommand(): Promise<void> {
-    const command = { ...this.mirror, order: undefined, unconfirmed: undefined }
+    const { order: _order, unconfirmed: _unconfirmed, ...command } = this.mirror
     await Effect.runPromise(feedGroups(command, [this.partition.topic]))
   }
 
