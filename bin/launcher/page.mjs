@@ -26,7 +26,8 @@ export const buildPage = async (root) => {
     bundle: true,
     minify: true,
     charset: "utf8",
-    format: "iife",
+    // The list of sections awaits its views, which only a module can do.
+    format: "esm",
     target: ["es2022", "chrome110", "firefox115", "safari16.4"],
     logLevel: "silent"
   })

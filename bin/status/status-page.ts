@@ -47,7 +47,7 @@ const fromSources = async (): Promise<string> => {
 /** Exported for tests. */
 export const policyOf = (html: string): string => {
   const hashOf = (element: "style" | "script"): string => {
-    const text = new RegExp(`<${element}>(.*?)</${element}>`, "s").exec(html)?.[1] ?? ""
+    const text = new RegExp(`<${element}[^>]*>(.*?)</${element}>`, "s").exec(html)?.[1] ?? ""
     return `'sha256-${createHash("sha256").update(text).digest("base64")}'`
   }
   return [

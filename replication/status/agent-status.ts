@@ -121,12 +121,19 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
     })
   ).pipe(Layer.provide(IndexPages.layer))
 
-type SectionServices = Effect.Services<Extract<(typeof SECTIONS)[number], { readonly start: unknown }>["start"]>
+/**
+ * The collectors are imported together with this module, so an agent starts without an import, also in simulated time.
+ * The sections of the overview have nothing to collect.
+ */
+const COLLECTORS = await Promise.all(
+  SECTIONS.flatMap((section) => ("loadCollector" in section ? [section.loadCollector()] : []))
+)
 
-/** The sections of the overview have nothing to collect. */
+type SectionServices = Effect.Services<(typeof COLLECTORS)[number]["section"]["start"]>
+
 const startCollectors = Effect.forEach(
-  SECTIONS.filter((section) => "start" in section),
-  ({ start }): Effect.Effect<Collector<object>, never, SectionServices> => start
+  COLLECTORS,
+  ({ section }): Effect.Effect<Collector<object>, never, SectionServices> => section.start
 )
 
 const withoutConfigs =

@@ -13,7 +13,8 @@ import { type Shortened, type StatusProblem } from "#regions/status/overview.ts"
 import { type MirrorPlan } from "../mirror/plan/plan-document.ts"
 import { type SectionView } from "./view.ts"
 
-export interface Section<Fields, Services> extends SectionView<Fields> {
+/** A collector returns the optional fields too. `collectedBy` (view.ts) recognizes its section by them. */
+export interface Section<Fields, Services> extends SectionView<Required<Fields>> {
   /** Runs once, when the agent starts. It may use any of the agent's services. */
   readonly start: Effect.Effect<Collector<Fields>, never, Services>
 }

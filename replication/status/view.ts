@@ -22,6 +22,15 @@ export interface SectionView<Fields = unknown> {
   readonly view: (status: Overview & Fields) => ReadonlyArray<Block>
 }
 
+/**
+ * Names the collector of a listed view, as `handledBy` names the handlers of a command. `loadCollector` imports it, and
+ * only an agent calls that (agent-status.ts). The collector of another section does not compile.
+ */
+export const collectedBy = <Fields, Module extends { readonly section: SectionView<Required<Fields>> }>(
+  { section }: { readonly section: SectionView<Fields> },
+  loadCollector: () => Promise<Module>
+) => ({ ...section, loadCollector })
+
 export type Medium = "page" | "terminal"
 
 /** Both media show a block that names no medium. */

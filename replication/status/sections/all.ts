@@ -1,19 +1,22 @@
 /**
- * All sections of the status, one on each line.
+ * All sections of the status, one on each line. This list loads their views, and only an agent loads their collectors.
  *
- * `#sections/NAME` is NAME/collect.ts in the program, and NAME/view.ts in the browser (`imports` in
- * package.json). The page therefore contains the views of the same sections, but none of the agent's code.
+ * `#sections/NAME` is NAME/collect.ts. In the browser it is NAME/view.ts (`imports` in package.json), because the
+ * bundler and the type checker of the page follow lazy imports too, and must not reach the agent's code.
  */
-export { section as events } from "#sections/events"
-export { section as format } from "#sections/format"
-export { section as groups } from "#sections/groups"
-export { section as latency } from "#sections/latency"
-export { section as limits } from "#sections/limits"
-export { section as mirrors } from "#sections/mirrors"
-export { section as peerProof } from "#sections/peer-proof"
-export { section as snapshots } from "#sections/snapshots"
-export { section as topics } from "#sections/topics"
-export { section as transactions } from "#sections/transactions"
+import { collectedBy } from "../view.ts"
+
+export const events = collectedBy(await import("./events/view.ts"), () => import("#sections/events"))
+export const format = collectedBy(await import("./format/view.ts"), () => import("#sections/format"))
+export const groups = collectedBy(await import("./groups/view.ts"), () => import("#sections/groups"))
+export const latency = collectedBy(await import("./latency/view.ts"), () => import("#sections/latency"))
+export const limits = collectedBy(await import("./limits/view.ts"), () => import("#sections/limits"))
+export const mirrors = collectedBy(await import("./mirrors/view.ts"), () => import("#sections/mirrors"))
+export const peerProof = collectedBy(await import("./peer-proof/view.ts"), () => import("#sections/peer-proof"))
+export const snapshots = collectedBy(await import("./snapshots/view.ts"), () => import("#sections/snapshots"))
+export const topics = collectedBy(await import("./topics/view.ts"), () => import("#sections/topics"))
+export const transactions = collectedBy(await import("./transactions/view.ts"), () => import("#sections/transactions"))
+
 export { agents } from "./overview/agents.ts"
 export { placements } from "./overview/placements.ts"
 export { buckets, regions } from "./overview/regions.ts"

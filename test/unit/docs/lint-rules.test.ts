@@ -1,6 +1,6 @@
 /**
  * Goal: the lint enforces the import rules that docs/internals/architecture.md states, and keeps all simulated code
- * deterministic. The program starts without the agent's code.
+ * deterministic. The program starts, and shows the status, without the agent's code.
  * Method: the real linter and its real configuration, on probe files at the product's paths in a temporary directory.
  */
 import { spawnSync } from "node:child_process"
@@ -92,13 +92,25 @@ const importsIn = (text: string) =>
     ([, names = "", path, lazyPath]) => ({ names, path: (path ?? lazyPath)!, isLazy: path === undefined })
   )
 
+/** Returns the files that Node loads with `entry`. It loads a file for `import { type X }`, but not for `import type { X }`. */
+const loadedWith = (entry: string): Array<string> =>
+  reachedFrom(entry, (file) => [
+    ...importsIn(read(file)).flatMap(({ names, path, isLazy }) => (isLazy || names.startsWith("type ") ? [] : path)),
+    // An import that is awaited outside any function is not lazy.
+    ...Array.from(read(file).matchAll(/^\w[^>\n]*await import\("([#.][^"]+)"\)/gm), ([, path]) => path!)
+  ])
+
 it("loads no code of the agent before the program has chosen a command", () => {
-  // Node also loads a file for `import { type X }`, but not for `import type { X }`.
-  const loaded = reachedFrom("bin/meridian.ts", (file) =>
-    importsIn(read(file)).flatMap(({ names, path, isLazy }) => (isLazy || names.startsWith("type ") ? [] : path))
-  )
+  const loaded = loadedWith("bin/meridian.ts")
   assert.include(loaded, "bin/commands/topic/flags.ts")
   assert.isEmpty(loaded.filter((file) => /^(bin\/agent|core\/agent|replication)\//.test(file)))
+})
+
+it("loads the views for `meridian status`, but neither their collectors nor the agent", () => {
+  const loaded = loadedWith("bin/commands/status/status.ts")
+  assert.include(loaded, "replication/status/sections/topics/view.ts")
+  const ofAgent = /^(bin\/agent|core\/agent\/handlers|core\/log\/state)\/|\/collect\.ts$/
+  assert.isEmpty(loaded.filter((file) => ofAgent.test(file)))
 })
 
 /**
