@@ -62,7 +62,9 @@ export class CommitOrder {
     const latest = latestOf(before, now)
     // An offset can be marked as fed before a read of the source shows it.
     const sent = before?.sent.slice(now.here === undefined ? -1 : 0) ?? []
-    this.#known.set(key, { ...now, latest, sent, candidates: before?.candidates ?? [] })
+    // After a client's commit at the source, a match with an earlier candidate could be that client's reset.
+    const keepsCandidates = before !== undefined && (now.there === undefined || !isChanged(before, now.there))
+    this.#known.set(key, { ...now, latest, sent, candidates: keepsCandidates ? before.candidates : [] })
     return latest
   }
 

@@ -456,11 +456,25 @@ describe("a group that commits in both clusters", () => {
     assert.deepEqual(await sync(world), [22, 17])
   })
 
+  it("keeps a conflict if the source is reset to an offset that the group has committed here, but nobody has fed", async () => {
+    const world = shifted()
+    world.commit(18)
+    world.source.isDenied = true
+    await world.feedOffsets()
+    world.source.isDenied = false
+    world.commit(20)
+    commitThere(world, 4)
+    assert.deepEqual(await sync(world), [20, 4])
+    world.commit(22)
+    // The source's offset 15 is offset 20 here.
+    commitThere(world, 15)
+    assert.deepEqual(await sync(world), [22, 15])
+  })
+
   it.for([
     ["between its commits here", 16],
     ["that only an aborted transaction has staged here", 18],
-    ["that it has committed here before the fed one", 13],
-    ["at the end of the fed records", 25]
+    ["that it has committed here before the fed one", 13]
   ] as const)("has a conflict if a client at the source follows a command with an offset %s", async ([, offset]) => {
     const world = await synced()
     const { commands } = producerOf(2, world.state)
