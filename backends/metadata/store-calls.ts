@@ -84,10 +84,14 @@ export const makeStoreFromCalls = (
 /** Returns a store that passes each call through `around`. */
 export const decorated = <S extends Store>(
   store: S,
-  around: <A>(operation: Operation, call: Effect<A, MetadataError>) => Effect<A, MetadataError>
+  around: <A>(
+    operation: Operation,
+    call: Effect<A, MetadataError>,
+    args: ReadonlyArray<unknown>
+  ) => Effect<A, MetadataError>
 ): S =>
   makeStoreFromCalls(<O extends Operation>(operation: O, args: Arguments<O>) => {
     const member = store[operation] as unknown
     const call = typeof member === "function" ? member(...args) : member
-    return around(operation, call as Effect<Result<O>, MetadataError>)
+    return around(operation, call as Effect<Result<O>, MetadataError>, args)
   }) as S

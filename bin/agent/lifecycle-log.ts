@@ -4,7 +4,6 @@ import { Cause, Effect, Exit } from "effect"
 import { logStateBytesOf, peakBytesOf } from "#core/config/memory-budgets.ts"
 import { type Settings, defaultSettingsOf, settingsTable } from "#core/config/settings.ts"
 import { MiB } from "#core/model/byte-units.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Topology, classWritten } from "#regions/topology/topology.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -45,8 +44,9 @@ export const logLifecycle = Effect.fnUntraced(function* ({ version, config, zone
 })
 
 /** Returns the settings that differ from their defaults, by name. */
-export const changedSettings = ({ settings, buckets, bucketSets }: Topology): Readonly<Record<string, unknown>> => {
-  const defaults = defaultSettingsOf(classWritten(buckets, bucketSets.get(QUORUM_SET)!))
+export const changedSettings = (topology: Topology): Readonly<Record<string, unknown>> => {
+  const { settings } = topology
+  const defaults = defaultSettingsOf(classWritten(topology))
   const isChanged = (field: keyof Settings): boolean => String(settings[field]) !== String(defaults[field])
   return Object.fromEntries(
     settingsTable.filter(({ field }) => isChanged(field)).map(({ name, field }) => [name, settings[field]])

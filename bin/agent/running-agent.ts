@@ -9,7 +9,6 @@ import { Effect, Layer, type Scope } from "effect"
 import * as EntropyLayer from "#backends/entropy.ts"
 import { traced } from "#backends/metadata/traced.ts"
 import * as Tcp from "#backends/network/tcp.ts"
-import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import * as Agent from "#core/agent/agent.ts"
 import { makeFirstUser } from "#core/agent/security/first-user.ts"
 import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
@@ -34,6 +33,7 @@ import { type CertificateWatch, watchListenerCertificate } from "../security/cer
 import * as Composition from "./composition.ts"
 import { type Credentials, watchCredentials } from "../security/credentials-watch.ts"
 import { DatabaseSpace } from "#regions/status/database-space.ts"
+import { emulationOf } from "./emulation.ts"
 import { type HttpState } from "./http-state.ts"
 import { instrument, type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { logLifecycle } from "./lifecycle-log.ts"
@@ -100,11 +100,13 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
   http.begin(telemetry.serveMetrics)
   yield* logLifecycle(options)
   yield* logTopologyWarnings(options)
-  const openedBuckets = yield* openBuckets(topology.buckets)
+  const emulation = emulationOf(topology, region)
+  const openedBuckets = yield* openBuckets(topology.buckets, emulation.bucket)
   const ownership = BucketOwnership.make(openedBuckets, (bucket) => !isInMemory(topology, bucket))
   const { buckets } = ownership
   const onWaiting = (reason: string): void => http.waiting(reason)
-  const opened = yield* openMetadata({ topology, region, name, buckets: openedBuckets, onWaiting })
+  const direct = yield* openMetadata({ topology, region, name, buckets: openedBuckets, onWaiting })
+  const opened = emulation.database(direct)
   http.starting()
   const databaseSpace = new DatabaseSpace()
   const metadata = instrument(traced(opened.store, topology.metadata.kind, yield* Tracing), databaseSpace.ended)
@@ -153,7 +155,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
     Layer.succeed(PeerSecurity, options.credentials.peers),
     EntropyLayer.layer,
     Tcp.layer,
-    TcpConnector.layer
+    emulation.connector(direct.store)
   )
   return yield* Effect.scoped(running).pipe(
     Effect.provide(Layer.provideMerge(composition, adapters)),

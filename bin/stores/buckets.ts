@@ -26,13 +26,19 @@ import { type CommandFailed, invalid } from "../process/command-failed.ts"
 import { type OpenedStore, openWithSecrets, resolveStoreAccess } from "./open-store.ts"
 import { programLimits } from "../limits.ts"
 
-/** Completes when all buckets are open, or after bucketLimits.bucketOpenWaitMs at the latest. */
-export const openBuckets = (
-  buckets: ReadonlyArray<TopologyBucket>
-): Effect.Effect<ReadonlyArray<OpenedBucket>, CommandFailed, Scope.Scope> =>
-  Effect.forEach(buckets, openBucket, { concurrency: "unbounded" })
+type Decorate = (store: ObjectStore, declared: TopologyBucket) => ObjectStore
 
-const openBucket = Effect.fnUntraced(function* (declared: TopologyBucket) {
+/**
+ * Completes when all buckets are open, or after bucketLimits.bucketOpenWaitMs at the latest. Metrics and traces measure
+ * the stores that `decorate` returns.
+ */
+export const openBuckets = (
+  buckets: ReadonlyArray<TopologyBucket>,
+  decorate: Decorate = (store) => store
+): Effect.Effect<ReadonlyArray<OpenedBucket>, CommandFailed, Scope.Scope> =>
+  Effect.forEach(buckets, (declared) => openBucket(declared, decorate), { concurrency: "unbounded" })
+
+const openBucket = Effect.fnUntraced(function* (declared: TopologyBucket, decorate: Decorate) {
   const { name, region, zone } = declared
   const opening: Opening = { store: undefined, why: "it is being opened" }
   const first = yield* Deferred.make<void, CommandFailed>()
@@ -45,7 +51,7 @@ const openBucket = Effect.fnUntraced(function* (declared: TopologyBucket) {
     () => opening.store?.interruptFrees,
     () => opening.store ?? opening.why
   )
-  const { store, counters } = InstrumentedStore.make(traced(delegate, yield* Tracing))
+  const { store, counters } = InstrumentedStore.make(traced(decorate(delegate, declared), yield* Tracing))
   return { bucket: { name, region, zone, store }, counters, isOpen: () => opening.store !== undefined }
 })
 

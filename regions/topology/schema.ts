@@ -184,6 +184,8 @@ const TopologyDocument = Schema.Struct({
   metadata: required(MetadataDeclaration, "`metadata: { url: … }`"),
   listeners: Schema.optionalKey(listOf(ListenerDeclaration, "listeners")),
   security: Schema.optionalKey(SecurityDeclaration),
+  // Only `meridian playground --realistic` writes this field, so the messages about a topology's form omit it.
+  emulation: Schema.optionalKey(Schema.Literal("realistic").annotate({ expected: "realistic" })),
   // core/config/settings.ts checks the names, types and limits.
   settings: Schema.optionalKey(Schema.Record(Schema.String, Schema.Unknown).annotate({ expected: "settings by name" }))
 }).annotate({
@@ -212,12 +214,17 @@ export const parseDocument = (text: string): ParsedDocument => {
   if (text.trim() === "") return failed("the file is empty: write a topology, { cluster, regions, buckets, metadata }")
   const parsed = parseYaml(text)
   if ("problem" in parsed) return failed(parsed.problem)
-  const decoded = decode(parsed.value)
+  const value = withoutEmptySettings(parsed.value)
+  const decoded = decode(value)
   if (Result.isSuccess(decoded)) return { document: decoded.success, problems: [] }
-  const problems = problemsOfIssue(decoded.failure, parsed.value)
-  const rest = Result.getOrUndefined(decode(withoutWrong(parsed.value, problems)))
+  const problems = problemsOfIssue(decoded.failure, value)
+  const rest = Result.getOrUndefined(decode(withoutWrong(value, problems)))
   return { document: rest, problems }
 }
+
+/** YAML reads a section as null if all of its lines are comments. */
+const withoutEmptySettings = (document: unknown): unknown =>
+  Object(document).settings === null ? { ...Object(document), settings: {} } : document
 
 /** Returns a problem for each string of the document whose references cannot be resolved. */
 export const missingReferences = (text: string, values: ReferenceValues): ReadonlyArray<Problem> => {

@@ -28,6 +28,9 @@ import { placeOf } from "./store-url.ts"
 
 export { type TopologyRegion }
 
+/** The cluster name in the topology that `meridian playground` generates. */
+export const PLAYGROUND_CLUSTER = "playground"
+
 export interface TopologyBucket {
   readonly name: string
   readonly region: string
@@ -91,6 +94,8 @@ export interface Topology {
   readonly home: string
   /** The region that sequencers and the database's leaders prefer while the home region is down. */
   readonly secondary?: string
+  /** Present if the agents emulate the delays of distant regions and of buckets in a cloud (bin/agent/emulation.ts). */
+  readonly emulation?: "realistic"
   /** The settings, including the overrides from this process's environment and flags. */
   readonly settings: Settings
   /** The source of each setting that is set explicitly, by name. */
@@ -204,23 +209,36 @@ const checkedTopology = (
   checkRegions(regions, problems)
   checkBuckets(buckets, regions, problems)
   const bucketSets = checkedBucketSets(document, buckets, problems)
+  const stores = { buckets, bucketSets, ...checkedEmulation(document, buckets, problems) }
   const checked = {
     cluster: document.cluster,
     regions,
-    buckets,
-    bucketSets,
+    ...stores,
     ...checkedMetadata(document.metadata, regions, place, problems),
     listeners: checkedListeners(document.listeners ?? [], { regions, references }, problems),
-    ...layeredSettings(
-      { written: document.settings ?? {}, overrides },
-      classWritten(buckets, bucketSets.get(QUORUM_SET)!),
-      problems
-    )
+    ...layeredSettings({ written: document.settings ?? {}, overrides }, classWritten(stores), problems)
   }
   return {
     ...checked,
     security: checkedSecurity(document, { directory: place.directory, settings: checked.settings }, problems)
   }
+}
+
+/**
+ * The emulation slows every request down, and takes any database for a replicated one. A topology that was copied from
+ * a playground must therefore not take it into production.
+ */
+const checkedEmulation = (
+  { emulation, cluster }: TopologyDocument,
+  buckets: ReadonlyArray<TopologyBucket>,
+  problems: Array<Problem>
+): Pick<Topology, "emulation"> => {
+  if (emulation === undefined) return {}
+  if (cluster !== PLAYGROUND_CLUSTER || buckets.some(({ location }) => bucketClassOf(location) !== "local")) {
+    const message = `is only for \`meridian playground --realistic\`, with \`cluster: ${PLAYGROUND_CLUSTER}\` and buckets in directories: leave it out`
+    problems.push({ path: "emulation", message })
+  }
+  return { emulation }
 }
 
 const checkRegions = (regions: ReadonlyArray<TopologyRegion>, problems: Array<Problem>): void => {
@@ -406,8 +424,11 @@ const membersOf = (
 }
 
 /** Returns the class of the buckets that segments are written to. The defaults of the flush settings depend on it. */
-export const classWritten = (buckets: ReadonlyArray<TopologyBucket>, set: TopologyBucketSet): BucketClass =>
-  classOfAll(buckets.filter(({ name }) => set.buckets.includes(name)).map(({ location }) => bucketClassOf(location)))
+export const classWritten = (topology: Pick<Topology, "buckets" | "bucketSets" | "emulation">): BucketClass => {
+  if (topology.emulation !== undefined) return "regional"
+  const written = topology.buckets.filter(({ name }) => topology.bucketSets.get(QUORUM_SET)!.buckets.includes(name))
+  return classOfAll(written.map(({ location }) => bucketClassOf(location)))
+}
 
 const checkUnique = (
   names: ReadonlyArray<string>,

@@ -8,7 +8,6 @@ import { boundsOf, boundsText, defaultText, followsMemory } from "#core/config/s
 import { layeredSettings, variableOf } from "#core/config/setting-sources.ts"
 import { type Setting } from "#core/config/setting.ts"
 import { defaultSettingsOf, nearestSetting, SETTING_SECTIONS, settingByName, SETTINGS } from "#core/config/settings.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { classWritten } from "#regions/topology/topology.ts"
 import { readAgentOverrides, wrongSettings } from "../../process/setting-overrides.ts"
 import { readTopologyOfBuckets } from "../../process/topology-file.ts"
@@ -67,7 +66,7 @@ const NO_TOPOLOGY =
 const withTopology = ({ config, settings }: ConfigFlags) =>
   Effect.map(readTopologyOfBuckets(config, readAgentOverrides(settings)), (topology) => ({
     ...topology,
-    bucketClass: classWritten(topology.buckets, topology.bucketSets.get(QUORUM_SET)!)
+    bucketClass: classWritten(topology)
   }))
 
 const withoutTopology = Effect.fnUntraced(function* ({ settings }: ConfigFlags) {

@@ -8,7 +8,7 @@
  */
 import { Effect } from "effect"
 import { problemText } from "#core/config/problem.ts"
-import { type Topology } from "#regions/topology/topology.ts"
+import { PLAYGROUND_CLUSTER, type Topology } from "#regions/topology/topology.ts"
 import { parseYaml } from "#regions/topology/yaml-text.ts"
 import { measureByPlacement, planByPlacement } from "#replication/cost/by-placement.ts"
 import { type CostOptions } from "#replication/cost/estimate.ts"
@@ -78,7 +78,7 @@ export const flagProblem = (flags: CostFlags): string | undefined => {
 }
 
 const measuredReport = Effect.fnUntraced(function* (flags: CostFlags, topology: Topology, prices: PriceTable) {
-  const written = flags.from ?? (topology.cluster === "playground" ? PLAYGROUND_ADDRESSES : undefined)
+  const written = flags.from ?? (topology.cluster === PLAYGROUND_CLUSTER ? PLAYGROUND_ADDRESSES : undefined)
   if (written === undefined) {
     return yield* invalid(
       "the load is not specified: give --from http://host:8080,… (the agents' HTTP addresses) to measure it, or " +

@@ -40,12 +40,15 @@ export const findTopology = Effect.fnUntraced(function* (
   const isNew = !existsSync(file)
   const text = isNew ? topologyText(flags.metadata) : yield* readTextFile(file, "the topology file")
   const topology = yield* parseTopologyText(file, text)
-  if (flags.listeners.length + flags.settings.length === 0)
+  const keepsEmulation = (flags.realistic === true) === (topology.emulation !== undefined)
+  if (flags.listeners.length + flags.settings.length === 0 && keepsEmulation)
     return { file, topology, isNew, newText: isNew ? text : undefined }
   const edited = withFlags(text, flags, agentRegions(topology.regions))
   if ("problem" in edited) return yield* invalid(edited.problem)
   const changed = yield* Effect.mapError(parseTopologyText(file, edited.text), ({ message }) =>
-    invalid(`--listener and --setting conflict with the topology; change them, or edit the file instead: ${message}`)
+    invalid(
+      `${flags.realistic === true ? "--realistic, " : ""}--listener and --setting conflict with the topology; change them, or edit the file instead: ${message}`
+    )
   )
   return { file, topology: changed, isNew, newText: edited.text }
 })

@@ -17,7 +17,11 @@ import {
 export const playground = processCommand("playground", {
   summary: "Runs three regions on this machine, with agents, buckets and a database, to try Meridian",
   changes: "nothing",
-  examples: ["meridian playground", "meridian playground --host 0.0.0.0 --advertised-host meridian"],
+  examples: [
+    "meridian playground",
+    "meridian playground --realistic",
+    "meridian playground --host 0.0.0.0 --advertised-host meridian"
+  ],
   flags: {
     dir: defaulted(
       text("dir"),
@@ -27,6 +31,10 @@ export const playground = processCommand("playground", {
     metadata: optional(
       text("metadata"),
       "URL of a database server, postgres://… (default: a SQLite file in the directory); saved for later starts"
+    ),
+    realistic: toggle(
+      "realistic",
+      "Emulate the delays of distant regions, cloud buckets and a replicated database, and use production defaults"
     ),
     host: optional(
       text("host"),

@@ -7,7 +7,7 @@ import { assert } from "#core/model/assert.ts"
 import { isLoopback, PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type ClientListener, listenersOf, type TopologyListener } from "#regions/topology/listeners.ts"
-import { type TopologyRegion } from "#regions/topology/topology.ts"
+import { PLAYGROUND_CLUSTER, type TopologyRegion } from "#regions/topology/topology.ts"
 import { fileBucketUrl, sqliteUrl } from "#regions/topology/url.ts"
 import { programLimits } from "../../limits.ts"
 import { type AgentGroup, agentGroupNameProblem } from "#core/model/agent-group.ts"
@@ -30,6 +30,8 @@ export interface PlaygroundOptions extends AddressFlags {
    * SQLite file.
    */
   readonly metadata: string | undefined
+  /** Whether the agents emulate a deployment. Unlike the other flags that change the topology, it is not saved. */
+  readonly realistic?: boolean
   readonly portBase: number
   readonly httpPortBase: number
   readonly agentsPerRegion: number
@@ -146,11 +148,18 @@ const tooHigh = (flag: string, base: number, span: number): string =>
 const zonesOf = (region: string): ReadonlyArray<string> =>
   Array.from({ length: ZONES_PER_REGION }, (_, index) => `${region}${"abc"[index]}`)
 
+/** The settings in which a playground differs from production, as lines of its topology file. */
+export const SHORTCUTS = {
+  flush: "flush.interval.ms: 0",
+  inFlight: "segments.in.flight: 2",
+  warmup: "clock.warmup.enable: false"
+} as const
+
 /** fsync is off, so acknowledged records survive killed processes but not a power failure. */
 export const topologyText = (
   metadataUrl: string = sqliteUrl("metadata.db", "no-fsync")
 ): string => `# Topology of this playground, created by \`meridian playground\`. You can edit it, even while the playground runs.
-cluster: playground
+cluster: ${PLAYGROUND_CLUSTER}
 regions:
 ${PLAYGROUND_REGIONS.map((region) => `  - { name: ${region}, zones: [${zonesOf(region).join(", ")}] }`).join("\n")}
 buckets:
@@ -161,10 +170,10 @@ metadata:
   url: ${JSON.stringify(metadataUrl)}
 settings:
   # Writes to a directory cost nothing, so an agent writes each segment within milliseconds.
-  flush.interval.ms: 0
-  segments.in.flight: 2
+  ${SHORTCUTS.flush}
+  ${SHORTCUTS.inFlight}
   # Retention by time applies from the start, as in Kafka. Do not copy this setting to production.
-  clock.warmup.enable: false
+  ${SHORTCUTS.warmup}
   # num.partitions: 3
 `
 

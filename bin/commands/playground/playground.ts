@@ -78,7 +78,7 @@ const playground = Effect.fnUntraced(function* (options: PlaygroundOptions) {
   yield* restrictDatabase(found)
   const readySeconds = ((yield* monotonicMs) - startedAtMs) / 1000
   yield* outages.watch(processes.map((process, index) => ({ ...process, region: agents[index]!.region })))
-  process.stdout.write(summaryText({ agents, address, dir: shownPath(dir), readySeconds }))
+  process.stdout.write(summaryText({ agents, address, topology: found.topology, dir: shownPath(dir), readySeconds }))
   yield* Effect.onInterrupt(
     Effect.forEach(processes, (process) => process.gone, { concurrency: "unbounded", discard: true }),
     () => Effect.sync(() => process.stdout.write("stopping …\n"))

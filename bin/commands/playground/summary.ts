@@ -1,7 +1,10 @@
 /** Formats the summary that a playground prints when it is ready: its addresses, and commands to try [pure]. */
+import { EMULATED_GET_MS, EMULATED_PUT_MS } from "#backends/emulation/delayed-bucket.ts"
+import { wanOf } from "#backends/emulation/wan.ts"
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { agentGroupText } from "#regions/status/words.ts"
+import { type Topology } from "#regions/topology/topology.ts"
 import { shownHost } from "../../process/host-name.ts"
 import { type AgentPlan, type PlaygroundAddress } from "./plan.ts"
 import { PLAYGROUND_TLS } from "./topology-flags.ts"
@@ -9,11 +12,12 @@ import { PLAYGROUND_TLS } from "./topology-flags.ts"
 interface SummaryOptions {
   readonly agents: ReadonlyArray<AgentPlan>
   readonly address: PlaygroundAddress
+  readonly topology: Topology
   readonly dir: string
   readonly readySeconds: number
 }
 
-export const summaryText = ({ agents, address, dir, readySeconds }: SummaryOptions): string => {
+export const summaryText = ({ agents, address, topology, dir, readySeconds }: SummaryOptions): string => {
   const host = shownHost(address.advertised)
   const production = agents.filter(({ agentGroup }) => agentGroup === undefined)
   const regions = [...Map.groupBy(production, ({ region }) => region)]
@@ -45,7 +49,7 @@ Meridian playground: ${plural(regions.length, "region")} on this machine
 
 ${rows.join("\n")}
 
-  status page              http://${host}:${regions[0]![1][0]!.httpPort}
+${topology.emulation === undefined ? "" : emulationText(topology)}  status page              http://${host}:${regions[0]![1][0]!.httpPort}
 ${security}  write in one region      echo hello | kcat -P -b ${host}:${first} -t greetings${options}
   read in another          kcat -C -b ${host}:${last} -t greetings -e${options}
   from other machines      ${fromOthers}
@@ -53,6 +57,17 @@ ${security}  write in one region      echo hello | kcat -P -b ${host}:${first} -
   stop                     Ctrl-C
 
 ready in ${readySeconds.toFixed(1)} s
+`
+}
+
+const emulationText = ({ regions, home, settings }: Topology): string => {
+  const names = regions.map(({ name }) => name)
+  const { roundTripsMs, standbyMs } = wanOf(names, home)
+  const trips = Object.entries(roundTripsMs).map(([pair, ms]) => `${pair.replace(" ", " to ")} ${ms} ms`)
+  return `  emulated round trips     ${trips.join(", ") || "none"}
+  emulated buckets         a PUT takes ${EMULATED_PUT_MS} ms, and a GET ${EMULATED_GET_MS} ms; the flush interval is ${settings.flushIntervalMs} ms
+  emulated database        in ${home}; a commit waits ${standbyMs} ms for a standby
+
 `
 }
 

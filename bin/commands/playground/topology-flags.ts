@@ -1,20 +1,20 @@
 /**
- * Writes `--listener` and `--setting` into the text of a playground's topology file [pure].
+ * Writes `--listener`, `--setting` and `--realistic` into the text of a playground's topology file [pure].
  *
- * The flags therefore apply to later starts too, so a playground with TLS or SASL does not restart without them. The
- * user's other edits in the file are preserved.
+ * The first two therefore apply to later starts too, so a playground with TLS or SASL does not restart without them. A
+ * start without `--realistic` undoes that flag's changes. The user's other edits in the file are preserved.
  */
 import { problemText } from "#core/config/problem.ts"
 import { overrideOfFlag } from "#core/config/setting-sources.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { hasSasl, hasTls, SECURITY_PROTOCOLS, type SecurityProtocol } from "#core/security/security-protocol.ts"
-import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION } from "./plan.ts"
+import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION, SHORTCUTS } from "./plan.ts"
 
 /** These paths are relative to the playground's directory. */
 export const PLAYGROUND_TLS = { certificate: "tls/agent.crt", key: "tls/agent.key", ca: "tls/ca.crt" } as const
 
-export type TopologyFlags = Pick<PlaygroundOptions, "listeners" | "settings" | "portBase">
+export type TopologyFlags = Pick<PlaygroundOptions, "listeners" | "settings" | "portBase" | "realistic">
 
 /** Storing users requires the newest log format, and a playground has no older agents to wait for. */
 const USERS_AT_ONCE = "format.upgrade.delay.ms=1000"
@@ -25,6 +25,7 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
   const ports = portsOf(flags, regions)
   if (typeof ports === "string") return { problem: ports }
   let edited = text.endsWith("\n") ? text : `${text}\n`
+  edited = flags.realistic === true ? withEmulation(edited) : withoutEmulation(edited)
   if (ports.size > 0) edited = edited.replace(sectionOf("listeners"), "") + listenersText(ports, regions)
   if ([...ports.keys()].some(hasTls) && !/\btls:/.test(sectionOf("security").exec(edited)?.[0] ?? "")) {
     const { certificate, key, ca } = PLAYGROUND_TLS
@@ -42,6 +43,27 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
   }
   return { text: edited }
 }
+
+const EMULATION_FIELD = "emulation: realistic # A start without --realistic removes this line.\n"
+/** This prefix turns a shortcut into a comment. */
+const SUSPENDED = "# without --realistic: "
+
+/** Suspends the shortcuts. A value that the user has chosen stays, and so does every value that is set later. */
+const withEmulation = (text: string): string => {
+  if (sectionOf("emulation").test(text)) return text
+  const shortcuts: ReadonlyArray<string> = Object.values(SHORTCUTS)
+  const suspend = (line: string): string =>
+    shortcuts.includes(line.trim()) ? line.replace(/^ */, `$&${SUSPENDED}`) : line
+  return text.split("\n").map(suspend).join("\n") + EMULATION_FIELD
+}
+
+/** Restores each shortcut, unless the user has chosen a value for its setting in the meantime. */
+const withoutEmulation = (text: string): string =>
+  text
+    .replace(/^emulation:.*\n/m, "")
+    .replaceAll(new RegExp(`^( *)${SUSPENDED}(([^:]+:).*\n)`, "gm"), (_, indent: string, line: string, name: string) =>
+      text.includes(`\n${indent}${name}`) ? "" : indent + line
+    )
 
 /**
  * Returns the first agent's port for each protocol. PLAINTEXT uses `--port-base`. If another protocol has no explicit

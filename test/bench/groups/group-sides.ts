@@ -11,7 +11,8 @@ import { startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { freePorts } from "../../system/harness.ts"
 import { GroupConnection, type Place } from "./group-member.ts"
 import { type RegionAgentOptions, type RegionAgentReport } from "./region-agent.ts"
-import { roundTripMs, WAN } from "../wan.ts"
+import { roundTripMs } from "#backends/emulation/wan.ts"
+import { WAN } from "../wan.ts"
 
 export interface Side {
   readonly name: "Meridian" | "Kafka"
@@ -67,7 +68,7 @@ async function startMeridian(dir: string): Promise<Side> {
         file: join(dir, "metadata.db"),
         peerPorts: regions.map((other) => base + other),
         oneWayMs: regions.map((other) => oneWayMs(region, other)),
-        quorumMs: WAN.quorumMs
+        standbyMs: WAN.standbyMs
       })
       agents.push(agent)
       await agent.reported()

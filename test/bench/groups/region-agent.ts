@@ -7,13 +7,14 @@
  * message. It exits with its parent.
  */
 import { Effect, Layer, References, type Scope } from "effect"
+import { delayedConnector } from "#backends/emulation/delayed-connector.ts"
+import { delayedDatabase } from "#backends/emulation/delayed-database.ts"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
 import { make as makeMemoryBucket } from "#backends/object/memory.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { Connector } from "#core/ports/connector.ts"
 import { REGIONS, startAgent } from "../../integration/cluster.ts"
-import { delayedConnector, delayedStore } from "../wan.ts"
 
 export interface RegionAgentOptions {
   /** The index of the agent's region, from 0 to 2. Region 0 is the database's home. */
@@ -23,7 +24,7 @@ export interface RegionAgentOptions {
   readonly peerPorts: ReadonlyArray<number>
   /** The one-way latency to each region. */
   readonly oneWayMs: ReadonlyArray<number>
-  readonly quorumMs: number
+  readonly standbyMs: number
 }
 
 export interface RegionAgentReport {
@@ -37,16 +38,16 @@ const settings = { ...defaultSettings, groupInitialRebalanceDelayMs: 0 }
 
 const main = (options: RegionAgentOptions): Effect.Effect<never, unknown, Scope.Scope> =>
   Effect.gen(function* () {
-    const { region, file, peerPorts, oneWayMs, quorumMs } = options
+    const { region, file, peerPorts, oneWayMs, standbyMs } = options
     const connector = Effect.map(Connector, (inner) =>
-      delayedConnector(inner, (port) => oneWayMs[peerPorts.indexOf(port)]!)
+      delayedConnector(inner, (port) => Effect.succeed(oneWayMs[peerPorts.indexOf(port)]!))
     )
     const store = yield* sqlite.make({ file, fsync: false })
     const { port, log } = yield* startAgent({
       name: REGIONS[region]!,
       region: REGIONS[region]!,
       settings,
-      metadata: delayedStore(store, { oneWayMs: oneWayMs[0]!, quorumMs }),
+      metadata: delayedDatabase(store, { oneWayMs: oneWayMs[0]!, standbyMs }),
       stores: REGIONS.map((name) => ({ name, region: name, zone: name, store: makeMemoryBucket({ bucket: name }) })),
       peerPort: peerPorts[region]!,
       connector: Layer.effect(Connector, connector).pipe(Layer.provide(tcpConnector.layer))

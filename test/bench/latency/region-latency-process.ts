@@ -23,7 +23,8 @@ import { until } from "../../support/until.ts"
 import { type Figures, isMet, median, printTable, quantile, randomBatch, rounded } from "../benchmark.ts"
 import { type ProgramOptions } from "../own-network-run.ts"
 import { checkProduced, fetched, fetchFrame, produceFrame, RawConnection } from "../raw-connection.ts"
-import { roundTripMs, WAN } from "../wan.ts"
+import { roundTripMs } from "#backends/emulation/wan.ts"
+import { WAN } from "../wan.ts"
 import { measureLatencies } from "./latency.ts"
 
 const [home] = DISTANT_REGIONS
@@ -76,7 +77,7 @@ async function producing(regions: DistantRegions, quick: boolean): Promise<Figur
   }
   printTable(rows)
   console.log(
-    `  a commit of the database alone: ${commitMs.toFixed(0)} ms, ${WAN.quorumMs} of them to its standby and back`
+    `  a commit of the database alone: ${commitMs.toFixed(0)} ms, ${WAN.standbyMs} of them to its standby and back`
   )
   return { commitMs: rounded(commitMs, 1), ...figures }
 }

@@ -7,6 +7,9 @@
  */
 import { monitorEventLoopDelay, performance } from "node:perf_hooks"
 import { type Context, Effect, Layer, References, Result, type Scope } from "effect"
+import { delayedConnector } from "#backends/emulation/delayed-connector.ts"
+import { delayedDatabase } from "#backends/emulation/delayed-database.ts"
+import { roundTripMs, type Wan } from "#backends/emulation/wan.ts"
 import * as entropy from "#backends/entropy.ts"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
@@ -27,7 +30,6 @@ import { DEFAULT_PROFILE } from "../../samples/profiles.ts"
 import { closedBlockServer, passingWriteCheck, unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { until } from "../../support/until.ts"
 import { commitOf, createTopic, IdempotentLoad } from "./commit-commands.ts"
-import { delayedConnector, delayedStore, roundTripMs, type Wan } from "../wan.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export interface AgentPlace {
@@ -135,14 +137,14 @@ const agentLayer = (options: AgentsOptions, place: AgentPlace) => {
   const store = Layer.effect(
     MetadataStore,
     Effect.map(MetadataStore, (inner) =>
-      timedAppends(delayedStore(inner, { oneWayMs: oneWayMs(homeRegion), quorumMs: wan.quorumMs }))
+      timedAppends(delayedDatabase(inner, { oneWayMs: oneWayMs(homeRegion), standbyMs: wan.standbyMs }))
     )
   ).pipe(Layer.provide(storeLayer(options)))
   const connector = Layer.effect(
     Connector,
     Effect.map(Connector, (inner) => {
       const regionOf = new Map(agents.map(({ peerPort, region }) => [peerPort, region]))
-      return delayedConnector(inner, (port) => oneWayMs(regionOf.get(port)!))
+      return delayedConnector(inner, (port) => Effect.succeed(oneWayMs(regionOf.get(port)!)))
     })
   ).pipe(Layer.provide(tcpConnector.layer))
   const { name, region, peerPort } = place

@@ -4,7 +4,7 @@
  * CPU time per commit.
  *
  * Method: the sequencer's agent has its own process, and the other agents share one process per region
- * (commit-agents.ts). They use a real PostgreSQL, and wan.ts delays the traffic between agents and to the database. The
+ * (commit-agents.ts). They use a real PostgreSQL, and backends/emulation delays the traffic between agents and to the database. The
  * figures are valid only if no process is short of CPU, so the tables also report the load of the machine, and the
  * utilization and timer lag of the event loops.
  *
@@ -36,7 +36,7 @@ import { WAN } from "../wan.ts"
 const REGIONS = ["home", "west", "eu"] as const
 type Region = (typeof REGIONS)[number]
 
-const NO_WAN = { quorumMs: 0, roundTripsMs: {} }
+const NO_WAN = { standbyMs: 0, roundTripsMs: {} }
 const FLUSH = { kind: "flush", intervalMs: 250, runs: 50 } as const
 /**
  * The commits in flight per agent. A much higher number could exceed `logLimits.segmentsRemembered` within a second,

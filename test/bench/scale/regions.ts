@@ -1,5 +1,6 @@
 /** The three regions of the simulated cluster, with the distances that the other benchmarks emulate. */
-import { roundTripMs as wanRoundTripMs, WAN } from "../wan.ts"
+import { roundTripMs as wanRoundTripMs } from "#backends/emulation/wan.ts"
+import { WAN } from "../wan.ts"
 
 /** The first region is the home region, and the second is its nearest neighbour. */
 export const REGIONS = ["home", "west", "eu"] as const

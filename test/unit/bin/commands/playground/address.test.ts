@@ -2,11 +2,14 @@
  * Goal: a playground tells clients an address at which they reach it, says who must know it, and refuses flags that lead nowhere.
  * Method: pure functions, no processes.
  */
+import { Result } from "effect"
 import { assert, describe, it } from "vitest"
-import { playgroundAddress } from "../../../../../bin/commands/playground/plan.ts"
+import { parseTopology } from "#regions/topology/topology.ts"
+import { playgroundAddress, topologyText } from "../../../../../bin/commands/playground/plan.ts"
 import { summaryText } from "../../../../../bin/commands/playground/summary.ts"
 
 const MACHINE = "laptop"
+const topology = Result.getOrThrow(parseTopology(topologyText(), "/data/topology.yaml"))
 
 const addressOf = (host?: string, advertisedHost?: string) => playgroundAddress({ host, advertisedHost }, MACHINE)
 
@@ -61,7 +64,7 @@ describe("what a playground says when it is ready", () => {
       guestPorts: new Map()
     }
     const listeners = [{ protocol: "PLAINTEXT", port: agent.kafkaPort }]
-    return summaryText({ agents: [{ ...agent, listeners }], address, dir: "data", readySeconds: 1 })
+    return summaryText({ agents: [{ ...agent, listeners }], address, topology, dir: "data", readySeconds: 1 })
   }
 
   it("names the addresses that clients are told, and who must know them", () => {
