@@ -4,6 +4,7 @@
  * A setting has Kafka's name if Kafka has the same setting. A numeric setting has its unit in its name, a range, and a
  * default in limits.ts or core/model/limits.ts.
  */
+import { BROKER_IDS_MAX } from "#core/model/broker-aliases.ts"
 import { GiB, KiB, MiB } from "#core/model/byte-units.ts"
 import { TRANSACTION_SETTINGS } from "./transaction-configs.ts"
 import { limits } from "#core/model/limits.ts"
@@ -261,6 +262,17 @@ const CONNECTION_SETTINGS = {
     min: 1,
     max: 1_000_000,
     doc: "The maximum number of client connections to one agent. Further connections are closed at once."
+  }),
+  producerBrokerIds: integer({
+    name: "producer.broker.ids",
+    isShared: true,
+    unit: "count",
+    defaultValue: 16,
+    min: 1,
+    max: BROKER_IDS_MAX,
+    doc:
+      "The number of broker ids, and so of connections, over which a region's agents spread a busy idempotent " +
+      "producer of librdkafka 2.10 or later. Each id adds five requests in flight. 1 gives each agent one id."
   }),
   connectionIdleMs: integer({
     name: "connections.max.idle.ms",

@@ -44,6 +44,13 @@ export type ClientTrait =
    * coordinator only when one of its connections changes state.
    */
   | "waitsForDeadCoordinator"
+  /**
+   * Each Produce request has the batch of one partition, and an idempotent producer has five requests in flight to each
+   * broker id. The number of broker ids therefore limits its rate of batches.
+   */
+  | "sendsOneBatchPerRequest"
+  /** The client opens a connection for each broker id, even if several ids have the same host and port. */
+  | "acceptsBrokerAliases"
 
 export interface Client {
   /** The library's name in the table, or else the name that the client reported. It is empty if neither exists. */
@@ -71,17 +78,17 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
   {
     library: "librdkafka",
     software: librdkafka(/2\.[4-7]\./),
-    traits: ["needsRisingEpoch", "waitsForDeadCoordinator"]
+    traits: ["needsRisingEpoch", "waitsForDeadCoordinator", "sendsOneBatchPerRequest"]
   },
   {
     library: "librdkafka",
     software: librdkafka(/2\.\d\d\./),
-    traits: ["deadlocksInValidation", "waitsForDeadCoordinator"]
+    traits: ["deadlocksInValidation", "waitsForDeadCoordinator", "sendsOneBatchPerRequest", "acceptsBrokerAliases"]
   },
   {
     library: "librdkafka",
     software: librdkafka(/[1-9]/),
-    traits: ["waitsForDeadCoordinator"]
+    traits: ["waitsForDeadCoordinator", "sendsOneBatchPerRequest"]
   },
   { library: "java", software: /^apache-kafka-java /, traits: ["waitsForEpochOfOffset"] },
   { library: "franz-go", software: /^kgo /, traits: [] },
@@ -130,6 +137,13 @@ export const clientOfSoftware = (reportedName: string, reportedVersion: string, 
   const traits = row?.traits ?? (apiVersion === RENAMED_LIBRDKAFKA.apiVersion ? RENAMED_LIBRDKAFKA.traits : [])
   return { library: row?.library ?? reportedName, version: reportedVersion, traits: new Set(traits) }
 }
+
+/**
+ * Returns the number of broker ids over which the agents of a region spread a busy idempotent producer of this library.
+ * A region with more agents than that has one id for each agent (core/model/broker-aliases.ts).
+ */
+export const brokerIdsFor = ({ traits }: Client, settings: { readonly producerBrokerIds: number }): number =>
+  traits.has("acceptsBrokerAliases") ? settings.producerBrokerIds : 1
 
 const UNNAMED_CLIENTS = CLIENT_LIBRARIES.flatMap(({ library, requestVersions, traits }) =>
   requestVersions === undefined ? [] : [{ requestVersions, client: { library, version: "", traits: new Set(traits) } }]
