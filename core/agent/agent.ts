@@ -37,6 +37,7 @@ import { NameGuard } from "./topics/name-guard.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { PartitionWatches } from "#core/fetch/partition-watches.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
+import { ProducerWindows } from "#core/produce/producer-window.ts"
 import { makeProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { LoginBudget } from "#core/server/login-budget.ts"
 import { RefusalLog } from "#core/server/refusal-log.ts"
@@ -50,7 +51,7 @@ import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { type InlineCheck } from "#core/produce/inline-lane.ts"
+import { type InlineCheck } from "#core/produce/inline/inline-forecast.ts"
 import { type AgentServices } from "./handler.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
@@ -127,6 +128,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     pages: yield* IndexPages,
     producerIds: yield* makeProducerIds(log),
     producerAdmission: yield* makeProducerAdmission(log, metrics),
+    producerWindows: new ProducerWindows(),
     fetchSessions,
     metadataCache: new MetadataCache(),
     entropy,

@@ -18,6 +18,7 @@ import { type FetchSessions } from "#core/fetch/fetch-sessions.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
 import { type ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { type ProducerIds } from "#core/produce/producer-ids.ts"
+import { type ProducerWindows } from "#core/produce/producer-window.ts"
 import { type RefusalLog } from "#core/server/refusal-log.ts"
 import { type Reply, type RequestContext } from "#core/server/reply.ts"
 import { type RunReader } from "#core/fetch/run-reader.ts"
@@ -25,7 +26,7 @@ import { type SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { type Authorizer } from "#core/authorization/authorizer.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
-import { type InlineCheck } from "#core/produce/inline-lane.ts"
+import { type InlineCheck } from "#core/produce/inline/inline-forecast.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
@@ -76,6 +77,7 @@ export interface AgentServices {
   readonly pages: IndexPages["Service"]
   readonly producerIds: ProducerIds
   readonly producerAdmission: ProducerAdmission
+  readonly producerWindows: ProducerWindows
   readonly fetchSessions: FetchSessions
   readonly metadataCache: MetadataCache
   readonly quotas: RequestQuotas

@@ -1,13 +1,5 @@
 /** The configs that choose a topic's placement (core/model/topic-placement.ts) [pure]. */
-import {
-  INLINE_CONFIG,
-  isInlineValue,
-  pinnedRegionOf,
-  parsePlacement,
-  PLACEMENT_CONFIG,
-  placementOf,
-  placementText
-} from "#core/model/topic-placement.ts"
+import { parsePlacement, PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type Check, type ConfigDefinition, type DynamicConfig, invalid } from "./config-definition.ts"
 
 type Configs = ReadonlyMap<string, string>
@@ -49,23 +41,3 @@ const DURABILITY = { local: 0, async: 1, quorum: 2 } as const
 
 export const lowersDurability = (before: Configs, after: Configs): boolean =>
   DURABILITY[placementOf(after).kind] < DURABILITY[placementOf(before).kind]
-
-export const INLINE_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "feature"> = {
-  name: INLINE_CONFIG,
-  type: "boolean",
-  defaultValue: "false",
-  feature: "transactions",
-  doc:
-    "Whether small batches are committed inside the commit log, without the flush interval and the PUT. The metadata " +
-    "database then stores these records, so it must be as durable as the buckets."
-}
-
-/** Returns an error message if the configs would put the records of a local topic into the database. */
-export const inlineConflictProblem = (configs: Configs): string | undefined => {
-  const region = pinnedRegionOf(configs)
-  if (region === undefined || !isInlineValue(configs.get(INLINE_CONFIG))) return undefined
-  return (
-    `${INLINE_CONFIG}=true stores records in the metadata database, but ${PLACEMENT_CONFIG}=local:${region} keeps them ` +
-    `in that region's buckets: set ${INLINE_CONFIG}=false, or choose another placement`
-  )
-}

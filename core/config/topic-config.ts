@@ -5,7 +5,8 @@
  * Configs that do not apply to object storage (flush.ms, index.interval.bytes, …) are stored but have no effect.
  */
 import { type CompactionConfig } from "#core/compaction/pass.ts"
-import { INLINE_DEFINITION, inlineConflictProblem, PLACEMENT_DEFINITION } from "./placement-config.ts"
+import { INLINE_DEFINITION, inlineConflictProblem } from "./inline-config.ts"
+import { PLACEMENT_DEFINITION } from "./placement-config.ts"
 import {
   atLeast,
   between,

@@ -24,6 +24,7 @@ import { TokenBucket } from "#core/model/token-bucket.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { REFUSED, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { type InlineOptions } from "./inline/inline-forecast.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
 import { produceLimits } from "./limits.ts"
@@ -31,15 +32,6 @@ import { behindLost, DECLINED } from "./produced-batch.ts"
 import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-
-/** Returns the reason why the database must not hold the only copy of records, with the fix, or undefined if it may. */
-export type InlineCheck = () => string | undefined
-
-export interface InlineOptions {
-  readonly inlineBytesPerSecond: number
-  readonly inlineBatchesPerSecond: number
-  readonly checkInline: InlineCheck
-}
 
 /** A command that has been submitted. */
 interface Commit extends SealedInline {

@@ -21,6 +21,23 @@ export const produceLimits = {
   validationJobWork: 8 * MiB,
   /** How many batches of one request are read back at once, if their producer id may be shared. */
   confirmationsAtOnce: 16,
+  /** A producer counts as blocked for this long after the last evidence (producer-window.ts). */
+  blockedRememberedMs: 5_000,
+  /** A new connection is presumed to wait for its responses for this long after its first batches. */
+  waitingPresumedMs: 3_000,
+  /** A producer that was blocked keeps its lane until no two requests have been this close together for this long. */
+  busyRequestGapMs: 1_000,
+  waitingRememberedMs: 60_000,
+  /** The maximum number of clients with a common window, and of producers with a share of the inline budget. */
+  producersRemembered: 10_000,
+  /** Clients whose ids differ only after this many characters have a common window. */
+  clientIdLengthCompared: 128,
+  /** A connection with more bytes in flight does not write inline automatically. */
+  inlineWindowBytesMax: 512 * KiB,
+  /** Above this fraction of an inline budget, the largest producers have to write a part of their load to segments. */
+  inlineContendedUsage: 0.75,
+  /** The allowance of automatic inline writes does not apply to a producer with at most this many bytes per second. */
+  smallProducerRate: 32 * KiB,
   /** A larger batch of an inline topic is written to a segment. */
   inlineBatchBytesMax: 64 * KiB,
   /** How many inline commits of one agent may wait for their results. Further batches wait, and share a command. */

@@ -11,6 +11,7 @@
  * core/agent/late-requests uses this knowledge.
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { type ProducerWindow } from "#core/produce/producer-window.ts"
 import { serverLimits } from "./limits.ts"
 
 /** A time without requests that was long enough for the client to give up on the connection. */
@@ -43,6 +44,8 @@ export class ConnectionHistory {
   nonMemberSeq = 0
   /** Whether the client has produced or fetched while the agent served only pinned topics (core/agent/topics/replicas.ts). */
   hasUsedPinnedLeader = false
+  /** Set by the first produce request. */
+  producerWindow: ProducerWindow | undefined
   #sentAfterSeq: number
   #requestCount = 0
   #lastArrivalMs: number

@@ -44,6 +44,8 @@ import {
   type TopicResponses
 } from "#core/produce/produce-response.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
+import { type WindowRequest } from "#core/produce/producer-window.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
 import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
@@ -85,7 +87,8 @@ const write = Effect.fnUntraced(function* (
   // 2. Validate a heavy request on worker threads. A request with acks=0 does not wait for them, because its client may
   // close the connection right after sending it, which would cancel the request.
   const validator = new RequestValidator(apiVersion, [log.databaseMs(), clock.currentTimeMillisUnsafe()])
-  const pending: PendingProduce = { services, request, context, access, certainty, validator }
+  const window = (context.history.producerWindow ??= services.producerWindows.open(context))
+  const pending: PendingProduce = { services, request, context, access, certainty, validator, window }
   if (acks !== 0 && mayBeHeavy(request)) yield* validator.prepare(batchesToValidate(pending), context.countWork)
 
   // 3. The remaining steps start in the order of the connection's requests.
@@ -122,10 +125,9 @@ const NO_OUTCOMES = Effect.succeed<Outcomes>([])
  * is acknowledged, the agent may have to look for its original (retry-review.ts), or compare it with the stored records
  * (produce-confirmation.ts).
  */
-const append = (
-  { services, context }: PendingProduce,
-  accepted: ReadonlyArray<Accepted>
-): Effect.Effect<Outcomes, Failure> => {
+const append = (pending: PendingProduce, accepted: ReadonlyArray<Accepted>): Effect.Effect<Outcomes, Failure> => {
+  const { services, context } = pending
+  const leaveWindow = enterWindow(pending, accepted)
   const confirmation = prepareConfirmation(services, context.client, accepted)
   // The batches count against the request budget until their outcome is known, even if the client has disconnected,
   // and for as long as a confirmation retains them.
@@ -157,10 +159,26 @@ const append = (
   const resolved = Deferred.makeUnsafe<Outcomes, Failure>()
   services.buffer.append(accepted, (outcomes) => {
     releaseBudget()
+    leaveWindow?.()
     Deferred.doneUnsafe(resolved, review(outcomes))
   })
   context.park()
   return Deferred.await(resolved)
+}
+
+/** Reports the request to its producer's window. Returns the function that reports the response, if there will be one. */
+const enterWindow = (
+  { services: { clock }, request, window }: PendingProduce,
+  accepted: ReadonlyArray<Accepted>
+): (() => void) | undefined => {
+  if (request.acks === 0) return undefined
+  const entered: WindowRequest = {
+    arrivedAtMs: monotonicMsOf(clock),
+    bytes: accepted.reduce((sum, { batch }) => sum + batch.length, 0),
+    isTransactional: accepted[0]!.summary.transaction !== undefined
+  }
+  window.requestArrived(entered)
+  return () => window.responseLeft(entered, monotonicMsOf(clock))
 }
 
 const isOverProducerLimit = ({ partitionResponses }: TopicResponses[number]): boolean =>

@@ -67,7 +67,9 @@ export const FEATURE_LEVELS = {
    */
   lostCopies: 6,
   /** A snapshot records which of its topics were mirror topics. */
-  snapshotMirrors: 6
+  snapshotMirrors: 6,
+  /** Topics without `meridian.inline` can be written inline, and more inline runs may wait for their pack. */
+  autoInline: 6
 } as const
 
 export type FeatureName = keyof typeof FEATURE_LEVELS

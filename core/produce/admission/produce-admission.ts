@@ -35,6 +35,7 @@ import {
   refusedAsInvalid,
   type TopicResponses
 } from "../produce-response.ts"
+import { type ProducerWindow } from "../producer-window.ts"
 import { clientWriterOf, type Refusal, writePolicyOf, writeRefusalOf } from "../write-policy.ts"
 import { admitFollowingTopics, ServedTopics } from "#core/agent/topics/replicas.ts"
 import { dynamicConfigsOf } from "#core/agent/topics/resource-configs.ts"
@@ -89,6 +90,7 @@ export interface PendingProduce {
   readonly access: Access
   readonly certainty: Certainty
   readonly validator: RequestValidator
+  readonly window: ProducerWindow
 }
 
 /** Returns the batches that `admitBatches` would validate in the current log state. It has no side effects. */

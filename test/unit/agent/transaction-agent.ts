@@ -12,6 +12,7 @@ import { type Command } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Client, UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
+import { ProducerWindows } from "#core/produce/producer-window.ts"
 import { type SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { encodeRequest, LENGTH_PREFIX_BYTES } from "#core/protocol/frame.ts"
 import { type Api, type RequestInput, type RequestOf, type ResponseOf } from "#core/protocol/schema.ts"
@@ -70,6 +71,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     refusals: new RefusalLog(yield* Clock.Clock),
     recentAborts: yield* followAborts(log),
     producerAdmission: new ProducerAdmission(state, () => 0),
+    producerWindows: new ProducerWindows(),
     metrics: { counters: {} },
     traffic: { of: () => ({}) },
     cluster: {

@@ -10,6 +10,7 @@ import { TopicTraffic } from "#core/agent/topic-traffic.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { inlineWorkers, WorkerLost, Workers } from "#core/ports/workers.ts"
 import { ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
+import { ProducerWindows } from "#core/produce/producer-window.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
@@ -29,6 +30,7 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
     cluster: { selfNodeId: 1, isAdvertised: () => agent.isAdvertised, servesPinned: () => false },
     metrics: { counters: {} },
     producerAdmission: new ProducerAdmission(state, () => 0),
+    producerWindows: new ProducerWindows(),
     traffic: new TopicTraffic(1, () => true),
     buffer: {
       isForwarded: () => false,

@@ -1,0 +1,46 @@
+/**
+ * Answers which producers may write inline to a topic [pure]. Agents choose lanes by it, and the sequencer enforces it.
+ *
+ * Automatic inline writes put records into the database, so an upgrade must not turn them on. Their default is therefore
+ * stored when a new log gets its first format level (upkeep/direct-log.ts). It is a config of a reserved broker, which
+ * no client can change, and which every checkpoint and backup contains.
+ */
+import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { ALL_BROKERS, type ConfigResource } from "#core/log/format/resource.ts"
+import { INLINE_CONFIG, isInlineValue, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { type Configured } from "../configs/format.ts"
+
+type Configs = ReadonlyMap<string, string>
+
+/** With `auto`, only the producers that wait for their responses write inline (core/produce/producer-window.ts). */
+export type InlineMode = "always" | "auto" | "never"
+
+export interface ClusterConfigs {
+  readonly formatLevel: number
+  configsOf(resource: ConfigResource): Configs
+}
+
+const INITIAL_DEFAULTS: ConfigResource = { type: "broker", name: "initial-defaults" }
+
+export const NEW_CLUSTER_DEFAULTS: Configured = {
+  kind: "configured",
+  resource: INITIAL_DEFAULTS,
+  configs: [[AUTO_INLINE_CONFIG, "true"]]
+}
+
+/** Returns undefined for an upgraded cluster whose operator has not chosen yet. */
+export const autoInlineChoiceOf = (cluster: ClusterConfigs): boolean | undefined => {
+  const value =
+    cluster.configsOf(ALL_BROKERS).get(AUTO_INLINE_CONFIG) ??
+    cluster.configsOf(INITIAL_DEFAULTS).get(AUTO_INLINE_CONFIG)
+  return value === undefined ? undefined : isInlineValue(value)
+}
+
+/** The log is in all regions, so a pinned topic is never inline. */
+export const inlineModeOf = (cluster: ClusterConfigs, topicConfigs: Configs): InlineMode => {
+  if (pinnedRegionOf(topicConfigs) !== undefined) return "never"
+  const own = topicConfigs.get(INLINE_CONFIG)
+  if (own !== undefined) return isInlineValue(own) ? "always" : "never"
+  return hasFeature(cluster, "autoInline") && autoInlineChoiceOf(cluster) === true ? "auto" : "never"
+}
