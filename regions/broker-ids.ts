@@ -11,7 +11,8 @@
  * another protocol, or a changed host or port) gets its own id from a separate row in the same table. These additional
  * rows are never listed as live agents.
  *
- * client-view.ts chooses which of these ids and addresses each client sees.
+ * client-view.ts chooses which of these ids and addresses each client sees. Some producers also see aliases of these ids,
+ * which need no rows (core/model/broker-aliases.ts).
  */
 import { createHash } from "node:crypto"
 import { Effect } from "effect"

@@ -4,7 +4,7 @@
  * 1. The candidates are the brokers that serve the topic to the client's listener (client-view.ts), narrowed to those
  *    that suit the client. If a client needs a single leader, its unpinned topics follow one of its pinned topics.
  * 2. A seed selects one candidate (routing.ts). The seed is the partition's, or the client's if the client needs a
- *    single leader.
+ *    single leader. A producer that is spread over several broker ids gets one of its aliases (aliased-brokers.ts).
  * 3. The epoch is one that makes the client accept that leader (core/model/leader-epoch.ts).
  *
  * Invariant: every candidate serves every partition of the topic to the clients that may be sent to it. So agents remember
@@ -19,6 +19,7 @@ import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { NO_REPLICAS, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
+import { brokersWithAliases, withAliasedLeader } from "./aliased-brokers.ts"
 import { type ClientView, type Leaders } from "./client-view.ts"
 import { readerNear } from "./routing.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
@@ -34,7 +35,7 @@ export const makeRoutes = (
   routed: RoutedClient,
   topicIds: ReadonlyArray<string> = []
 ): Routes => {
-  const { listener, client, apiVersion } = routed
+  const { listener, client, apiVersion, brokerIds = 1 } = routed
   const mayHaveOldAgents = !hasFeature(state, "leaderEpochs")
   const epochKind = epochKindOf(client, apiVersion, mayHaveOldAgents)
   const epoch = { none: NO_EPOCH, log: LOG_EPOCH, high: HIGH_EPOCH, rising: directory.risingEpoch.current }[epochKind]
@@ -55,12 +56,23 @@ export const makeRoutes = (
     const serving = servingOf(topicId)
     return avoidsOldAgents ? (serving?.upgraded ?? serving) : serving
   }
-  const replicasOf: Routes["replicasOf"] = (topicId, partition) =>
-    candidatesOf(topicId)?.replicasOf(topicId, partition, assignmentOf(state, topicId).get(partition), seed) ??
-    NO_REPLICAS
+  const replicasOf: Routes["replicasOf"] = (topicId, partition) => {
+    const replicas = candidatesOf(topicId)?.replicasOf(
+      topicId,
+      partition,
+      assignmentOf(state, topicId).get(partition),
+      seed
+    )
+    if (replicas === undefined) return NO_REPLICAS
+    return brokerIds === 1
+      ? replicas
+      : withAliasedLeader(replicas, servingOf(topicId)!, { topicId, partition, brokerIds })
+  }
 
   return {
-    key: () => `${epoch} ${avoidsOldAgents} ${follows} ${seed === undefined ? "" : choicesOf(viewOf(listener), seed)}`,
+    key: () =>
+      `${epoch} ${avoidsOldAgents} ${follows} ${brokerIds} ${seed === undefined ? "" : choicesOf(viewOf(listener), seed)}`,
+    brokers: () => (brokerIds === 1 ? viewOf(listener).brokers : brokersWithAliases(viewOf(listener), brokerIds)),
     replicasOf,
     leaderEpochOf: (topicId) => (avoidsOldAgents && servingOf(topicId)?.upgraded === undefined ? LOG_EPOCH : epoch),
     readerNear: (reader) => {

@@ -14,6 +14,7 @@ import { Effect, Layer, type Scope } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
+import { withoutAlias } from "#core/model/broker-aliases.ts"
 import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { isRisingEpoch, NO_EPOCH } from "#core/model/leader-epoch.ts"
 import { type ReportedAddresses, requestAddresses } from "#core/peer/peer-addresses.ts"
@@ -78,7 +79,7 @@ const make = Effect.fnUntraced(function* ({
     selfNodeId: self.nodeId,
     nodeIdAt,
     protocolAt: (listener) => audienceOf(listener).protocol,
-    isSelf: (nodeId) => own.has(nodeId),
+    isSelf: (nodeId) => own.has(withoutAlias(nodeId)),
     region: self.region,
     isAdvertised: (listener) => isAmong(viewOf(listener)),
     servesPinned: (listener) => isAmong(viewOf(listener).pinned.get(self.region)),

@@ -37,6 +37,7 @@ import { NameGuard } from "./topics/name-guard.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { PartitionWatches } from "#core/fetch/partition-watches.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
+import { ProducerSpreading, type SpreadingOptions } from "#core/produce/producer-spreading.ts"
 import { ProducerWindows } from "#core/produce/producer-window.ts"
 import { makeProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { LoginBudget } from "#core/server/login-budget.ts"
@@ -118,6 +119,8 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   yield* auditDirectChanges(log)
   const traffic = yield* observedTraffic(log, metrics)
   const securityHandlers = [...userHandlers(log, entropy), ...implement(AclsCommand, { denials: () => denials })]
+  const { admission, principals, hasRoom } = yield* limitConnections(settings)
+  const nowMs = (): number => monotonicMsOf(clock)
   const dispatcher = makeKafkaDispatcher({
     log: { ...log, barrier: clientBarrier(log.barrier, cluster, yield* DatabaseOutage) },
     cluster,
@@ -129,6 +132,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     producerIds: yield* makeProducerIds(log),
     producerAdmission: yield* makeProducerAdmission(log, metrics),
     producerWindows: new ProducerWindows(),
+    spreading: new ProducerSpreading({ settings, cluster, hasRoom, counters: metrics.counters, nowMs }),
     fetchSessions,
     metadataCache: new MetadataCache(),
     entropy,
@@ -151,22 +155,31 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     findHandler: makeHandlerLookup(securityHandlers, options.commandHandlers)
   })
   yield* observe(metrics, { requestBudget, fetchBudget, fetchSessions })
-  const configs = () => effectiveBrokerConfigs(dynamicConfigsOf({ log, cluster }))
   const policy: ConnectionPolicy = {
     dispatcher,
     principalOfSubject: subjectPrincipals(settings),
     beginLogin: yield* makeLogins(options),
     loginBudget: new LoginBudget(),
-    admitPrincipal: yield* limitPrincipalConnections(configs),
+    admitPrincipal: principals.admit,
     frameBytesMax: settings.requestBytesMax,
     requestsInFlightMax: agentLimits.requestsInFlightPerConnection
   }
-  const admission = new ConnectionAdmission(() => connectionLimitsOf(configs(), settings))
-  yield* trackLimit("client_connections", () => admission.usage)
   const listeners = yield* Effect.forEach(options.listeners, (listener) =>
     listenAt(listener, options, { policy, admission, requestBudget })
   )
   return Agent.of({ ...(yield* superviseListeners(listeners)), traffic })
+})
+
+/** Creates the limits on connections: in total, for each address, and for each principal. */
+const limitConnections = Effect.fnUntraced(function* (settings: Settings) {
+  const [log, cluster] = [yield* CommitLog, yield* ClusterView]
+  const configs = () => effectiveBrokerConfigs(dynamicConfigsOf({ log, cluster }))
+  const admission = new ConnectionAdmission(() => connectionLimitsOf(configs(), settings))
+  const principals = yield* limitPrincipalConnections(configs)
+  yield* trackLimit("client_connections", () => admission.usage)
+  const hasRoom: SpreadingOptions["hasRoom"] = ({ peer, principal }, connections) =>
+    admission.hasRoom(peer, connections) && principals.hasRoom(principal, connections)
+  return { admission, principals, hasRoom }
 })
 
 /** Redirects the listeners' clients when needed, and returns the functions that cover all of their connections. */

@@ -18,6 +18,7 @@ import { type FetchSessions } from "#core/fetch/fetch-sessions.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
 import { type ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { type ProducerIds } from "#core/produce/producer-ids.ts"
+import { type ProducerSpreading } from "#core/produce/producer-spreading.ts"
 import { type ProducerWindows } from "#core/produce/producer-window.ts"
 import { type RefusalLog } from "#core/server/refusal-log.ts"
 import { type Reply, type RequestContext } from "#core/server/reply.ts"
@@ -78,6 +79,7 @@ export interface AgentServices {
   readonly producerIds: ProducerIds
   readonly producerAdmission: ProducerAdmission
   readonly producerWindows: ProducerWindows
+  readonly spreading: ProducerSpreading
   readonly fetchSessions: FetchSessions
   readonly metadataCache: MetadataCache
   readonly quotas: RequestQuotas

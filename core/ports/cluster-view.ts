@@ -44,12 +44,16 @@ export interface RoutedClient {
   /** The client's address and port. */
   readonly peer: string
   readonly apiVersion: number
+  /** The number of node ids over which the leaders of a region spread the partitions. By default each has one. */
+  readonly brokerIds?: number
 }
 
 /** One client's view of the partitions, for one request. It follows changes of the cluster. */
 export interface Routes {
   /** Clients of a listener that have the same key get the same results, until `brokers` changes. */
   readonly key: () => string
+  /** Returns `ClusterView.brokers` for the client's listener, with the aliases that `brokerIds` needs. */
+  readonly brokers: () => ReadonlyArray<Broker>
   /** Returns the leader epoch that Metadata reports for the topic's partitions (core/model/leader-epoch.ts). */
   readonly leaderEpochOf: (topicId: string) => number
   /**
@@ -83,7 +87,7 @@ export class ClusterView extends Context.Service<
     /** Returns the node id by which clients of the listener know this agent. */
     readonly nodeIdAt: (listener: string) => number
     readonly protocolAt: (listener: string) => SecurityProtocol
-    /** Returns whether clients of any listener know this agent by this node id. */
+    /** Returns whether clients of any listener know this agent by this node id, which may be an alias. */
     readonly isSelf: (nodeId: number) => boolean
     /**
      * Returns whether this agent is in the listener's `leaders` list. If it is not, clients of the listener should move

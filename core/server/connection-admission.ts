@@ -7,6 +7,10 @@ import { type ConnectionLimits } from "#core/config/connection-limits.ts"
 import { hostOfPeer } from "#core/model/host.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 
+/** Optional connections may start only in the first half of a limit, and must fit into the second. */
+export const isAmple = (limit: number, { open, more }: { readonly open: number; readonly more: number }): boolean =>
+  2 * Math.max(open, more) <= limit
+
 export class ConnectionAdmission {
   private readonly limits: () => ConnectionLimits
   private readonly byAddress = new Tally<string>()
@@ -28,6 +32,16 @@ export class ConnectionAdmission {
     this.count += 1
     this.byAddress.add(address, 1)
     return () => this.leave(address)
+  }
+
+  /** Returns whether the limits leave ample room for this many more connections from the peer's address. */
+  hasRoom(peer: string, connections: number): boolean {
+    const { connectionsMax, perAddressMax, byAddress } = this.limits()
+    const address = hostOfPeer(peer)
+    return (
+      isAmple(connectionsMax, { open: this.count, more: connections }) &&
+      isAmple(byAddress.get(address) ?? perAddressMax, { open: this.byAddress.of(address), more: connections })
+    )
   }
 
   /** The used part of the limit on all connections, or undefined if no connection is allowed. */

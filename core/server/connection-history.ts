@@ -11,6 +11,7 @@
  * core/agent/late-requests uses this knowledge.
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { type SpreadProducer } from "#core/produce/producer-spreading.ts"
 import { type ProducerWindow } from "#core/produce/producer-window.ts"
 import { serverLimits } from "./limits.ts"
 
@@ -46,6 +47,8 @@ export class ConnectionHistory {
   hasUsedPinnedLeader = false
   /** Set by the first produce request. */
   producerWindow: ProducerWindow | undefined
+  /** The producer of the last idempotent batch, if its library accepts broker aliases. */
+  spreadProducer: SpreadProducer | undefined
   #sentAfterSeq: number
   #requestCount = 0
   #lastArrivalMs: number

@@ -82,6 +82,11 @@ export const COUNTERS = {
     "Batches that an idempotent producer resent and that were recognized as duplicates."
   ),
   produceRejected: spec("meridian_produce_rejected", "{batch}", "Batches that were rejected with an error."),
+  producersSpread: spec(
+    "meridian_producers_spread",
+    "{batch}",
+    "Batches that were rejected so that their producer finds further broker ids (producer.broker.ids). Producers retry them."
+  ),
   ...TRANSACTION_COUNTERS,
   ...SNAPSHOT_COUNTERS,
   fetchBytes: spec("meridian_fetch_bytes", "By", "Bytes of record batches sent to consumers."),

@@ -8,7 +8,8 @@
  *
  * - v8+ identifies invalid records (KIP-467).
  * - v10+ has CurrentLeader, which is never set. An agent returns NOT_LEADER_OR_FOLLOWER only if it is fenced
- *   (regions/fencing.ts) or leaving (regions/leaving.ts), or if the topic is pinned to another region.
+ *   (regions/fencing.ts) or leaving (regions/leaving.ts), if the topic is pinned to another region, or to spread the
+ *   producer over further broker ids (core/produce/producer-spreading.ts).
  * - v11+ has TRANSACTION_ABORTABLE.
  * - v12+ selects transaction protocol 2, in which a batch adds its partition to the transaction (KIP-890).
  * - v13 uses topic ids.

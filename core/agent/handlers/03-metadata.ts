@@ -4,7 +4,8 @@
  * The brokers are the agents that this listener's clients should use, and one of them leads each partition. Any agent
  * serves any partition, so leaders only spread the load and keep clients in their region.
  * A pinned topic is the exception: the agents of its region lead it, and it has no leaders while that region is down.
- * The leaders and their epoch are chosen for each client (regions/client-routes.ts).
+ * The leaders and their epoch are chosen for each client (regions/client-routes.ts). A busy producer of librdkafka gets
+ * several node ids for each leader (core/produce/producer-spreading.ts).
  *
  * - In v0, an empty list requests all topics. In v1+, null requests all topics.
  * - v4+ has allowAutoTopicCreation. Older versions always allow it.
@@ -24,7 +25,7 @@
  * clients with the same permissions and routes share a cached response.
  */
 import { Effect, Semaphore } from "effect"
-import { type Routes } from "#core/ports/cluster-view.ts"
+import { type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
@@ -134,7 +135,7 @@ const resolveTopic = Effect.fnUntraced(function* (
 /** Resolves the topics concurrently, so that new topics are committed together. Then it chooses all leaders at once. */
 const buildTopicResponses = Effect.fnUntraced(function* (
   services: AgentServices,
-  context: RequestContext,
+  context: RequestContext & RoutedClient,
   request: Request,
   access: Access
 ) {
@@ -218,7 +219,7 @@ const describeAll = Effect.fnUntraced(function* (services: AgentServices, routes
 const respond = Effect.fnUntraced(function* (
   services: AgentServices,
   request: Request,
-  context: RequestContext,
+  context: RequestContext & RoutedClient,
   access: Access
 ) {
   const { log, cluster, metadataCache } = services
@@ -246,7 +247,7 @@ const respond = Effect.fnUntraced(function* (
     }
   }
   const body = {
-    brokers: cluster.brokers(listener),
+    brokers: routes.brokers(),
     clusterId: uuidToBase64(log.state.clusterId ?? UUID_ZERO),
     controllerId: cluster.leaderOf(listener, "controller", 0).nodeId,
     topics,
@@ -271,7 +272,8 @@ export const metadata = defineHandler(Metadata, PER_RESOURCE, (services) => {
   return Effect.fnUntraced(function* (request, context, access) {
     const requested = request.topics
     if (requested !== null && context.apiVersion < BY_ID_SINCE && requested.some(isById)) return malformed(requested)
-    const response = respond(services, request, context, access)
+    const routed = { ...context, brokerIds: services.spreading.brokerIdsOf(context) }
+    const response = respond(services, request, routed, access)
     if (!isForAll(request, context)) return yield* response
     // Wait for a log barrier, because clients that list topics have often just created one through another agent.
     yield* confirmState(services.log)

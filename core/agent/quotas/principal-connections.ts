@@ -2,25 +2,30 @@
 import { Clock, Effect, FiberSet, type Scope } from "effect"
 import { CONNECTIONS_PER_PRINCIPAL, principalLimitsOf } from "#core/config/principal-limits.ts"
 import { Tally } from "#core/model/collections/tally.ts"
+import { isAmple } from "#core/server/connection-admission.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 
-/** Admits a connection. Returns a function to call when the connection ends, or undefined if it is refused. */
-type AdmitPrincipal = (principal: string) => (() => void) | undefined
+interface PrincipalAdmission {
+  /** Admits a connection. Returns a function to call when the connection ends, or undefined if it is refused. */
+  readonly admit: (principal: string) => (() => void) | undefined
+  /** Returns whether the limit leaves ample room for this many more connections of the principal. */
+  readonly hasRoom: (principal: string, connections: number) => boolean
+}
 
 /** `configs` returns the current result of `effectiveBrokerConfigs`. */
 export const limitPrincipalConnections = Effect.fnUntraced(function* (
   configs: () => ReadonlyMap<string, string>
-): Effect.fn.Return<AdmitPrincipal, never, Metrics | Scope.Scope> {
+): Effect.fn.Return<PrincipalAdmission, never, Metrics | Scope.Scope> {
   const { counters } = yield* Metrics
   const clock = yield* Clock.Clock
   const fork = yield* FiberSet.makeRuntime<never, void, never>()
   const logged = new LogLimiter({ pauseMs: serverLimits.refusalLogMs, keysMax: serverLimits.refusedClientsMax })
   const open = new Tally<string>()
-  return (principal) => {
+  const admit: PrincipalAdmission["admit"] = (principal) => {
     const connectionsMax = principalLimitsOf(configs()).connectionsMax(principal)
     if (open.of(principal) < connectionsMax) {
       open.add(principal, 1)
@@ -33,4 +38,7 @@ export const limitPrincipalConnections = Effect.fnUntraced(function* (
     }
     return undefined
   }
+  const hasRoom: PrincipalAdmission["hasRoom"] = (principal, more) =>
+    isAmple(principalLimitsOf(configs()).connectionsMax(principal), { open: open.of(principal), more })
+  return { admit, hasRoom }
 })

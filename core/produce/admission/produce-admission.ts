@@ -47,6 +47,7 @@ type TopicData = RequestOf<typeof Produce>["topicData"][number]
 export const TRANSACTIONS_NOT_ENABLED = missingFeatureText("transactions", "a transaction")
 const FENCED = "this agent is stopping or cannot write: produce to another agent of the region"
 const PINNED = "this topic is pinned to another region: produce to the partition's leader"
+const SPREAD = "this producer can use further broker ids: request metadata, and send the batch again"
 const LATE = "the batch may be a delayed part of an aborted transaction: send it again"
 const TOO_MANY =
   "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
@@ -216,11 +217,11 @@ const summaryOf = (
  * send again is marked as lost, so that the producer's later batches cannot overtake it.
  */
 const admissionRefusal = (
-  { pending: { services, request, certainty }, served, isLate }: Admission,
+  { pending: { services, request, context, certainty, window }, served, isLate }: Admission,
   batch: SegmentBatch,
   { topic }: PartitionState
 ): Refusal | undefined => {
-  const { log, buffer, cluster, producerAdmission } = services
+  const { log, buffer, cluster, producerAdmission, spreading } = services
   const { transactionalId } = request
   const { transaction, producerId } = batch.summary
   if (!served.has(topic)) {
@@ -238,6 +239,10 @@ const admissionRefusal = (
   if (transaction !== undefined && isLate) {
     buffer.markLost(batch)
     return [errorCodes.NOT_ENOUGH_REPLICAS, LATE]
+  }
+  if (spreading.observe(context, window, batch) === "refuse") {
+    buffer.markLost(batch)
+    return [errorCodes.NOT_LEADER_OR_FOLLOWER, SPREAD]
   }
   return producerAdmission.admits(batch) ? undefined : [errorCodes.THROTTLING_QUOTA_EXCEEDED, TOO_MANY]
 }

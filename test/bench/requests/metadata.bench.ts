@@ -18,7 +18,7 @@ import { encodeRequest } from "#core/protocol/frame.ts"
 import { makeReplicasOf } from "#regions/replicas.ts"
 import { leaderAmong } from "#regions/routing.ts"
 import { type BenchmarkOptions, type Figures, isMet, median, printTable, rounded } from "../benchmark.ts"
-import { fixedRoutes } from "../../fakes/fixed-routes.ts"
+import { fixedRoutes, NO_SPREADING } from "../../fakes/fixed-routes.ts"
 
 const BAR_MS = 20
 const VERSION = 12
@@ -59,13 +59,13 @@ const makeAgent = ({ topics, partitions }: (typeof SHAPES)[number]) => {
   const services = {
     log: { state, barrier: Effect.void, onApplied: () => () => {} },
     cluster: {
-      brokers: () => brokers,
       leaderOf: (_listener: string, topicId: string, partition: number) => leaderAmong(brokers, topicId, partition),
-      ...fixedRoutes(replicasOf)
+      ...fixedRoutes(() => brokers, replicasOf)
     },
     metrics: { counters: {}, record: {} },
     clock: { monotonicTimeNanosUnsafe: () => 0n },
     settings: defaultSettings,
+    spreading: NO_SPREADING,
     metadataCache: new MetadataCache()
   } as unknown as AgentServices
   return { services, createOne: () => create(1, 1) }

@@ -25,7 +25,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { stateWithTopic } from "../log/log-builders.ts"
 import { fetchFrame, makeFetchAgent, partitionsAt, readAnswer, TOPIC_ID } from "../fetch/fetch-agent.ts"
-import { fixedRoutes } from "../../fakes/fixed-routes.ts"
+import { fixedRoutes, NO_SPREADING } from "../../fakes/fixed-routes.ts"
 
 const away = Effect.fail(unavailable("indefinite", "away"))
 const log = { state: stateWithTopic(), barrier: away } as unknown as CommitLog["Service"]
@@ -62,7 +62,14 @@ describe("while the database is away", () => {
       const broker = { nodeId: 1, host: "here", port: 9092, rack: null }
       const services = {
         log: { state: stateWithTopic(), barrier: Effect.void, submit: () => away },
-        cluster: { brokers: () => [broker], leaderOf: () => broker, ...fixedRoutes(() => REPLICAS) },
+        cluster: {
+          leaderOf: () => broker,
+          ...fixedRoutes(
+            () => [broker],
+            () => REPLICAS
+          )
+        },
+        spreading: NO_SPREADING,
         metadataCache: new MetadataCache(),
         checkName: () => Effect.undefined,
         entropy: { uuid: () => "0".repeat(32) },

@@ -10,6 +10,7 @@ import { unavailable } from "#core/log/commit-log.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { HIGH_EPOCH } from "#core/model/leader-epoch.ts"
 import { NO_REPLICAS } from "#core/ports/cluster-view.ts"
+import { NO_SPREADING } from "../../fakes/fixed-routes.ts"
 import { stateWithTopic } from "../log/log-builders.ts"
 
 const RISING = HIGH_EPOCH + 500
@@ -63,11 +64,12 @@ it.effect("a cached Metadata response is not sent to a client with other routes"
     const brokers = [{ nodeId: 1, host: "agent", port: 9092, rack: null }]
     const routesFor = ({ epoch }) => ({
       key: () => `${epoch}`,
+      brokers: () => brokers,
       leaderEpochOf: () => epoch,
       replicasOf: () => NO_REPLICAS
     })
     const cluster = { brokers: () => brokers, leaderOf: () => brokers[0], routesFor }
-    const handle = metadata.make({ log, cluster, metadataCache: new MetadataCache() })
+    const handle = metadata.make({ log, cluster, spreading: NO_SPREADING, metadataCache: new MetadataCache() })
     const [first, other, again] = yield* Effect.forEach([0, RISING, 0], (epoch) =>
       handle({ topics: null }, { apiVersion: 12, epoch })
     )

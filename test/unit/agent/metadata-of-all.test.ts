@@ -7,7 +7,7 @@ import { MetadataCache } from "#core/agent/metadata-cache.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { createTopicOf, settle } from "../log/log-builders.ts"
-import { fixedRoutes } from "../../fakes/fixed-routes.ts"
+import { fixedRoutes, NO_SPREADING } from "../../fakes/fixed-routes.ts"
 
 const brokersOf = (nodeId: number) => [{ nodeId, host: "agent", port: 9092, rack: null }]
 
@@ -17,14 +17,21 @@ const largeCluster = () => {
   settle(state, [createTopicOf("first", 1, 5_000), createTopicOf("second", 2, 5_000)])
   const world = { described: 0, brokers: brokersOf(1) }
   const cluster = {
-    brokers: () => world.brokers,
     leaderOf: () => world.brokers[0],
-    ...fixedRoutes(() => {
-      world.described += 1
-      return { leader: world.brokers[0]!.nodeId, nodeIds: [], inSync: [], offline: [] }
-    })
+    ...fixedRoutes(
+      () => world.brokers,
+      () => {
+        world.described += 1
+        return { leader: world.brokers[0]!.nodeId, nodeIds: [], inSync: [], offline: [] }
+      }
+    )
   }
-  const services = { log: { state, barrier: Effect.void }, cluster, metadataCache: new MetadataCache() }
+  const services = {
+    log: { state, barrier: Effect.void },
+    cluster,
+    spreading: NO_SPREADING,
+    metadataCache: new MetadataCache()
+  }
   const handle = metadata.make(services as unknown as AgentServices)
   const request = handle({ topics: null } as never, { apiVersion: 12, listener: "" } as RequestContext)
   return { world, start: Effect.forkChild(request, { startImmediately: true }) }

@@ -35,7 +35,7 @@ import {
   settle,
   TOPIC
 } from "../log/log-builders.ts"
-import { fixedRoutes } from "../../fakes/fixed-routes.ts"
+import { fixedRoutes, NO_SPREADING } from "../../fakes/fixed-routes.ts"
 
 /** Knows the topic "orders" with two partitions; `unread` is in the log, too. */
 const agentWith = (unread: ReadonlyArray<Command>, beforeAppend: Effect.Effect<void> = Effect.void) => {
@@ -60,12 +60,15 @@ const agentWith = (unread: ReadonlyArray<Command>, beforeAppend: Effect.Effect<v
           )
       },
       cluster: {
-        brokers: () => [broker],
         leaders: () => [broker],
         leaderOf: () => broker,
-        ...fixedRoutes(() => REPLICAS),
+        ...fixedRoutes(
+          () => [broker],
+          () => REPLICAS
+        ),
         selfNodeId: 1
       },
+      spreading: NO_SPREADING,
       metadataCache: new MetadataCache(),
       entropy: { uuid: () => idOf("topic", ++ids) },
       settings: defaultSettings

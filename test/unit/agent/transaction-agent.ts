@@ -20,6 +20,7 @@ import { ConnectionHistory } from "#core/server/connection-history.ts"
 import { ProduceOrder } from "#core/server/produce-order.ts"
 import { RefusalLog } from "#core/server/refusal-log.ts"
 import { type RequestContext } from "#core/server/reply.ts"
+import { NO_SPREADING } from "../../fakes/fixed-routes.ts"
 import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { CoordinatorWorld } from "../coordinator/coordinator-world.ts"
@@ -72,6 +73,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     recentAborts: yield* followAborts(log),
     producerAdmission: new ProducerAdmission(state, () => 0),
     producerWindows: new ProducerWindows(),
+    spreading: NO_SPREADING,
     metrics: { counters: {} },
     traffic: { of: () => ({}) },
     cluster: {

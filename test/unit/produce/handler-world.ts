@@ -16,6 +16,7 @@ import { type ResponseInput } from "#core/protocol/schema.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { ProduceOrder } from "#core/server/produce-order.ts"
 import { type RequestContext } from "#core/server/reply.ts"
+import { NO_SPREADING } from "../../fakes/fixed-routes.ts"
 import { createTopicOf, NOW_MS, settle, stateWithTopic } from "../log/log-builders.ts"
 
 export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = [], partitions = 8) {
@@ -31,6 +32,7 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
     metrics: { counters: {} },
     producerAdmission: new ProducerAdmission(state, () => 0),
     producerWindows: new ProducerWindows(),
+    spreading: NO_SPREADING,
     traffic: new TopicTraffic(1, () => true),
     buffer: {
       isForwarded: () => false,
