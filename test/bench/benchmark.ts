@@ -20,8 +20,12 @@ export interface BenchmarkOptions {
   readonly backupMinutes?: number | undefined
   /** The number of segments per second that `recovery` writes after its backup. */
   readonly segmentRate?: number | undefined
-  /** The names or name prefixes of the cases that `scale`, `produce-consume`, `placement-latency` and `merge` run. */
+  /** The names or name prefixes of the cases to run, for the benchmarks that have cases. */
   readonly cases?: ReadonlyArray<string> | undefined
+  /** The names or name prefixes of the clusters on which `untuned` and `placement-latency` measure. */
+  readonly sides?: ReadonlyArray<string> | undefined
+  /** The duration of each measurement of `untuned`. */
+  readonly seconds?: number | undefined
   readonly throughput?: ThroughputOptions
   readonly soakMinutes?: number | undefined
   /** Whether `soak` makes a worker thread crash or hang each minute. */
@@ -40,6 +44,19 @@ export interface Benchmark {
 }
 
 export const recordBytes = 1024
+
+/** Returns the items whose names start with one of the values of `--case` or `--side`, or all items without that flag. */
+export function selectByName<Item extends { readonly name: string }>(
+  flag: "case" | "side",
+  items: readonly Item[],
+  prefixes: readonly string[] | undefined
+): readonly Item[] {
+  const unknown = prefixes?.find((prefix) => !items.some(({ name }) => name.startsWith(prefix)))
+  if (unknown !== undefined) {
+    throw new Error(`no ${flag} starts with "${unknown}": the ${flag}s are ${items.map(({ name }) => name).join(", ")}`)
+  }
+  return items.filter(({ name }) => prefixes?.some((prefix) => name.startsWith(prefix)) ?? true)
+}
 
 export function median(values: readonly number[]): number {
   return quantile(values, 0.5)

@@ -12,13 +12,14 @@ import { postgresMissing } from "../peers/postgres/postgres.ts"
 import { build } from "../system/harness.ts"
 import { type BenchmarkOptions, type Figures } from "./benchmark.ts"
 
-export interface ProgramOptions extends Pick<BenchmarkOptions, "dir" | "quick" | "cases"> {
+export interface ProgramOptions extends Pick<BenchmarkOptions, "dir" | "quick" | "cases" | "sides"> {
   /** A folder that every user can enter, for the databases. */
   readonly openDir: string
 }
 
 /** The program gets its `ProgramOptions` as JSON, and prints its figures as the last line. */
-export const runInOwnNetwork = async (program: URL, { dir, quick, cases }: BenchmarkOptions): Promise<Figures> => {
+export const runInOwnNetwork = async (program: URL, options: BenchmarkOptions): Promise<Figures> => {
+  const { dir, quick, cases, sides } = options
   const missing = networkNamespacesMissing() ?? postgresMissing()
   if (missing !== undefined) {
     console.log(`  left out: ${missing}`)
@@ -30,7 +31,7 @@ export const runInOwnNetwork = async (program: URL, { dir, quick, cases }: Bench
   chmodSync(openDir, 0o755)
   let figures: Figures = {}
   const script = fileURLToPath(program)
-  const running = startInOwnNetwork(process.execPath, [script, JSON.stringify({ dir, openDir, quick, cases })], {
+  const running = startInOwnNetwork(process.execPath, [script, JSON.stringify({ dir, openDir, quick, cases, sides })], {
     logFile: join(dir, "regions.log"),
     onStdout: eachLine((line) => {
       if (line.startsWith("{")) figures = JSON.parse(line) as Figures

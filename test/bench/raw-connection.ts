@@ -14,7 +14,7 @@ const produceVersion = 7
 export const fetchKey = 1
 const fetchVersion = 11
 const connectDeadlineMs = 10_000
-const clientId = "bench"
+const defaultClientId = "bench"
 
 export class RawConnection {
   private readonly socket: Socket
@@ -107,11 +107,12 @@ export class RawConnection {
 /** One Produce request with acks=all; `batches` are whole record batches, one per partition. */
 export function produceFrame(
   topic: string,
-  batches: ReadonlyArray<{ readonly partition: number; readonly batch: Buffer }>
+  batches: ReadonlyArray<{ readonly partition: number; readonly batch: Buffer }>,
+  clientId = defaultClientId
 ): Buffer {
   const body = [int16(-1), int16(-1), int32(30_000), int32(1), string(topic), int32(batches.length)]
   for (const { partition, batch } of batches) body.push(int32(partition), int32(batch.length), batch)
-  return frame(produceKey, produceVersion, body)
+  return frame(produceKey, produceVersion, body, clientId)
 }
 
 /** Throws if any partition of a Produce response has an error. */
@@ -168,7 +169,7 @@ export function fetched(answer: Buffer): { readonly bytes: number; readonly next
   return { bytes, next }
 }
 
-function frame(apiKey: number, version: number, body: readonly Buffer[]): Buffer {
+function frame(apiKey: number, version: number, body: readonly Buffer[], clientId = defaultClientId): Buffer {
   const all = Buffer.concat([int32(0), int16(apiKey), int16(version), int32(0), string(clientId), ...body])
   all.writeInt32BE(all.length - 4, 0)
   return all

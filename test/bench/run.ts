@@ -40,6 +40,7 @@ import { parseThroughputFlags, THROUGHPUT_FLAGS, THROUGHPUT_USAGE } from "./thro
 import { produceConsume } from "./throughput/produce-consume.ts"
 import { tls } from "./agent/tls.ts"
 import { transactions } from "./transactions/transactions.ts"
+import { untuned } from "./untuned/untuned.ts"
 import { abortedReads } from "./transactions/aborted-reads.ts"
 
 const suffix = ".bench.ts"
@@ -48,12 +49,14 @@ const oldMebibytesMax = 10_240
 const backupMinutesMax = 1_440
 const segmentRateMax = 1_000
 const soakMinutesMax = 1_440
+const secondsMax = 600
 /** The released names of benchmarks that have been renamed. */
 const ALIASES: ReadonlyMap<string, string> = new Map([["freeing", "garbage-collection"]])
 const benchmarks: readonly Benchmark[] = [
   startUp,
   coldStart,
   latency,
+  untuned,
   lightLoad,
   produceConsume,
   transactions,
@@ -87,7 +90,9 @@ async function main(): Promise<number> {
     `  --old-mib N  \`reads\` and \`merge\` catch up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and do nothing else`,
     `  --backup-minutes N  \`recovery\` restores a backup of this age, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    \`recovery\` finds N segments for each second since the backup, at most ${segmentRateMax} (default: 12)`,
-    "  --case NAME  `scale`, `scale-costs`, `produce-consume`, `placement-latency` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    "  --case NAME  `scale`, `scale-costs`, `produce-consume`, `placement-latency`, `untuned` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    "  --side NAME  `untuned` measures only on kafka, stretched, home or remote, and `placement-latency` on namespaces (its default) or playground (repeatable)",
+    "  --seconds N  each measurement of `untuned` takes N seconds (default: 20). It also accepts --setting",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
     `  names        ${known.join(", ")} (default: all except soak)\n`,
@@ -134,6 +139,7 @@ async function main(): Promise<number> {
         quick: values.quick,
         dir,
         cases: values.case,
+        sides: values.side,
         hasThreadFaults: values["thread-faults"]
       })
       rmSync(dir, { recursive: true, force: true })
@@ -159,6 +165,8 @@ function readArguments() {
         "backup-minutes": { type: "string" },
         "segment-rate": { type: "string" },
         case: { type: "string", multiple: true },
+        side: { type: "string", multiple: true },
+        seconds: { type: "string" },
         minutes: { type: "string" },
         "thread-faults": { type: "boolean", default: false },
         ...THROUGHPUT_FLAGS,
@@ -174,8 +182,10 @@ function readArguments() {
     if (!isSize(segmentRate, segmentRateMax)) return `--segment-rate is a whole number from 1 to ${segmentRateMax}`
     const soakMinutes = values.minutes === undefined ? undefined : Number(values.minutes)
     if (!isSize(soakMinutes, soakMinutesMax)) return `--minutes is a whole number from 1 to ${soakMinutesMax}`
+    const seconds = values.seconds === undefined ? undefined : Number(values.seconds)
+    if (!isSize(seconds, secondsMax)) return `--seconds is a whole number from 1 to ${secondsMax}`
     const throughput = parseThroughputFlags(values)
-    return { values, positionals, oldMebibytes, backupMinutes, segmentRate, soakMinutes, throughput }
+    return { values, positionals, oldMebibytes, backupMinutes, segmentRate, soakMinutes, seconds, throughput }
   } catch (error) {
     return error instanceof Error ? error.message : String(error)
   }

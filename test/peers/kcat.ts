@@ -47,6 +47,17 @@ export async function kcatProduce(options: {
   await run("kcat", args, { deadlineMs: options.deadlineMs, input: Buffer.concat(parts) })
 }
 
+/** Reads a topic to its current end, verifies the checksums, and returns the number of its records. */
+export async function kcatCount(options: {
+  readonly bootstrap: string
+  readonly topic: string
+  readonly deadlineMs: number
+}): Promise<number> {
+  const args = ["-C", "-q", "-e", "-b", options.bootstrap, "-t", options.topic, "-o", "beginning"]
+  const { stdout } = await run("kcat", [...args, "-X", "check.crcs=true", "-f", "."], options)
+  return stdout.length
+}
+
 /** Reads a topic or one partition from the start to the current end. The default isolation is `read_committed`. */
 export async function kcatConsume(options: {
   readonly bootstrap: string

@@ -1,6 +1,6 @@
 /**
  * Draws groups of horizontal bars as SVG. Each bar has its name and its value beside it, so a chart needs no legend and no
- * axis. All bars start at zero and share one scale. A range is solid up to its lower bound, and pale up to its upper bound.
+ * axis. All bars start at zero and share one scale, unless the groups have different units. A range is solid up to its lower bound, and pale up to its upper bound.
  *
  * A chart has its own background, because the reader's color scheme can differ from the theme of the page around the chart.
  */
@@ -24,6 +24,8 @@ export interface BarChart {
   /** The unit, and the conditions without which the chart would mislead. */
   readonly subtitle: string
   readonly groups: readonly BarGroup[]
+  /** If true, each group has its own scale. */
+  readonly hasMixedUnits?: true
 }
 
 const WIDTH = 800
@@ -53,12 +55,11 @@ const STYLE = `
     .baseline { fill: var(--baseline) }
     .range { opacity: 0.4 }`
 
-export function renderBarChart({ title, subtitle, groups }: BarChart): string {
-  const scale = BARS_WIDTH / Math.max(...groups.flatMap(({ bars }) => bars.map(({ figure }) => figure.high)))
+export function renderBarChart({ title, subtitle, groups, hasMixedUnits }: BarChart): string {
   const elements = [renderText("title", MARGIN, 36, title), renderText("muted", MARGIN, 57, subtitle)]
   let top = HEADER_HEIGHT
   for (const group of groups) {
-    elements.push(...renderGroup(group, top, scale))
+    elements.push(...renderGroup(group, top, scaleOf(hasMixedUnits ? [group] : groups)))
     top += Math.max(group.bars.length, group.label.length) * ROW_HEIGHT + GROUP_GAP
   }
   const height = top
@@ -72,6 +73,9 @@ export function renderBarChart({ title, subtitle, groups }: BarChart): string {
     "</svg>\n"
   ].join("\n")
 }
+
+const scaleOf = (groups: readonly BarGroup[]): number =>
+  BARS_WIDTH / Math.max(...groups.flatMap(({ bars }) => bars.map(({ figure }) => figure.high)))
 
 function renderGroup({ label: [name, detail], bars }: BarGroup, top: number, scale: number): string[] {
   return [

@@ -1,5 +1,6 @@
 /** The charts of docs/benchmarks.md. Each one selects cells from that page's tables, which are the only source of the figures. */
 import { readFileSync, writeFileSync } from "node:fs"
+import { CASES, COLUMNS, LIMIT_COLUMN, rowNameOf, TABLE_HEADING } from "../untuned/cases.ts"
 import { type BarChart, type BarGroup, renderBarChart } from "./bar-chart.ts"
 import { parseTable } from "./markdown-table.ts"
 
@@ -87,6 +88,31 @@ function mirroringChart(page: string): BarChart {
     title: "Mirroring compared with MirrorMaker 2",
     subtitle: "Records of 1 KiB per second, on two cores. The pale part of a bar is the range. Longer is better.",
     groups: [group("Mirroring from Kafka", "from Kafka"), group("Feeding back to Kafka", "back to Kafka")]
+  }
+}
+
+/** The chart omits the local Kafka, whose bars would make all others too short to compare. */
+export function untunedChart(page: string, cases = CASES): BarChart {
+  const table = parseTable(page, TABLE_HEADING)
+  return {
+    title: "Applications with default settings",
+    subtitle: "The second copy is 65 ms away. Each application has its own scale. Longer is better, except for ms.",
+    hasMixedUnits: true,
+    groups: cases.map((each) => {
+      const bar = (column: string, label = column) => {
+        const figure = table(rowNameOf(each), column)
+        return { label, figure: { ...figure, text: `${figure.text} ${each.unit}` } }
+      }
+      return {
+        label: each.label,
+        bars: [
+          bar(COLUMNS.home),
+          bar(COLUMNS.remote),
+          { ...bar(COLUMNS.stretched, each.hasOneAck ? "Kafka, only one copy" : COLUMNS.stretched), isBaseline: true },
+          { ...bar(LIMIT_COLUMN), isBaseline: true }
+        ]
+      }
+    })
   }
 }
 

@@ -1,5 +1,7 @@
 /** The cases of the benchmark `placement-latency`. Cases with the same setup share a cluster. */
+import { EMULATED_PUT_MS } from "#backends/emulation/delayed-bucket.ts"
 import { type RegionName } from "../../system/regions/distant-regions.ts"
+import { type BenchmarkOptions, selectByName } from "../benchmark.ts"
 
 export interface Setup {
   readonly settings: Readonly<Record<string, number | boolean>>
@@ -14,6 +16,8 @@ export interface LatencyCase {
   readonly configsIn: (region: RegionName) => Readonly<Record<string, string>>
   /** If true, another client writes to a `quorum` topic through the same agent. */
   readonly isBusy?: true
+  /** The time between an acknowledgement and the next record. The default is 0. */
+  readonly pauseMs?: number
   /** If true, all regions write at once and at random times, so that the sequencer always has an INSERT in flight. */
   readonly isContinuous?: true
   /** If true, the case also measures how long only one region has a segment, with a busy producer in each region. */
@@ -29,9 +33,12 @@ const BATCHED = { "flush.interval.ms": 250, "put.budget.per.second": 4 }
 
 const DIRECT: Setup = { settings: { ...UNBATCHED, "put.forwarding.enable": false }, putMs: 0 }
 const IDLE: Setup = { settings: UNBATCHED, putMs: 0 }
-const SLOW_PUTS: Setup = { settings: BATCHED, putMs: 100 }
+const SLOW_PUTS: Setup = { settings: BATCHED, putMs: EMULATED_PUT_MS }
 
-const QUORUM = { configsIn: () => ({}) }
+/** Without this config, the records of a producer that waits for each of them would go inline. */
+export const SEGMENTS_ONLY = { "meridian.inline": "false" }
+
+const QUORUM = { configsIn: () => SEGMENTS_ONLY }
 const INLINE = {
   setup: SLOW_PUTS,
   configsIn: () => ({ "meridian.inline": "true" }),
@@ -46,7 +53,7 @@ export const CASES: ReadonlyArray<LatencyCase> = [
     name: "async",
     doc: "`async`, and the lag of its copies",
     setup: IDLE,
-    configsIn: () => ({ "meridian.placement": "async" }),
+    configsIn: () => ({ "meridian.placement": "async", ...SEGMENTS_ONLY }),
     measuresCopyLag: true
   },
   {
@@ -55,10 +62,28 @@ export const CASES: ReadonlyArray<LatencyCase> = [
     setup: IDLE,
     configsIn: (region) => ({ "meridian.placement": `local:${region}` })
   },
+  {
+    name: "quorum-spaced",
+    doc: "`quorum` with PUTs of 100 ms, and pauses that are longer than the flush interval",
+    setup: SLOW_PUTS,
+    ...QUORUM,
+    pauseMs: 300
+  },
   { name: "inline-quiet", doc: "inline, with buckets that take 100 ms for a PUT", ...INLINE },
   { name: "inline-busy", doc: "the same, while the agent writes 4 segments per second", isBusy: true, ...INLINE },
   { name: "inline-continuous", doc: "inline writes from all regions at once", isContinuous: true, ...INLINE }
 ]
 
-export const selectCases = (prefixes: ReadonlyArray<string> | undefined): ReadonlyArray<LatencyCase> =>
-  CASES.filter(({ name }) => prefixes?.some((prefix) => name.startsWith(prefix)) ?? true)
+const SIDES = [{ name: "namespaces" }, { name: "playground" }] as const
+export type Side = (typeof SIDES)[number]["name"]
+
+type Selection = Pick<BenchmarkOptions, "cases" | "sides">
+
+export const selectSides = ({ sides = ["namespaces"] }: Selection): ReadonlyArray<Side> =>
+  selectByName("side", SIDES, sides).map(({ name }) => name)
+
+/** Returns the selected cases that all selected sides can run. A playground's PUTs always take the same time. */
+export const selectCases = (selection: Selection): ReadonlyArray<LatencyCase> =>
+  selectByName("case", CASES, selection.cases).filter(
+    ({ setup }) => setup.putMs === EMULATED_PUT_MS || !selectSides(selection).includes("playground")
+  )

@@ -62,11 +62,18 @@ export async function installKafka(jars: "kafka" | "streams" = "kafka"): Promise
 
 /** Compiles one of our programs if it is not cached, and returns its class path. */
 export async function installProgram(program: JavaProgram): Promise<string> {
-  const source = join(kit, `${program}.java`)
-  const jars = await installKafka(program === "StreamsApp" ? "streams" : "kafka")
-  const classes = await cached(`${program}-${hash([source, join(kit, "pom.xml")])}`, async (target) => {
-    await run("javac", ["-cp", `${jars}/*`, "-d", target, source], { deadlineMs: installDeadlineMs })
-  })
+  return await compileWithKafka(join(kit, `${program}.java`), program === "StreamsApp" ? "streams" : "kafka")
+}
+
+/** Compiles a source file against Kafka's jars if it is not cached, and returns its class path. */
+export async function compileWithKafka(source: string, kind: "kafka" | "streams"): Promise<string> {
+  const jars = await installKafka(kind)
+  const classes = await cached(
+    `${basename(source, ".java")}-${hash([source, join(kit, "pom.xml")])}`,
+    async (target) => {
+      await run("javac", ["-cp", `${jars}/*`, "-d", target, source], { deadlineMs: installDeadlineMs })
+    }
+  )
   return `${classes}:${jars}/*`
 }
 

@@ -25,8 +25,18 @@ export interface KafkaOptions {
   readonly properties?: Readonly<Record<string, string>>
   /** System properties of the JVM. */
   readonly systemProperties?: Readonly<Record<string, string>>
+  /** Gives each node a separate listener for inter-broker traffic. */
+  readonly replicationListener?: (node: number) => ReplicationListener
   readonly heapMiB?: number
   readonly compiled?: Compiled
+}
+
+interface ReplicationListener {
+  readonly port: number
+  /** The host name that the node advertises. */
+  readonly name: string
+  /** The file with which the node resolves all names. */
+  readonly hostsFile: string
 }
 
 export interface KafkaCluster {
@@ -116,6 +126,8 @@ export async function startKafka(options: KafkaOptions): Promise<KafkaCluster> {
 async function launch(options: KafkaOptions, jars: string, node: number): Promise<Running> {
   const java = javaArguments(`${jars}/*`, options.heapMiB ?? 512, options.compiled)
   const system = Object.entries(options.systemProperties ?? {}).map(([name, value]) => `-D${name}=${value}`)
+  const replication = options.replicationListener?.(node)
+  if (replication !== undefined) system.push(`-Djdk.net.hosts.file=${replication.hostsFile}`)
   const args = [...java, ...system, toolClass("server-start"), propertiesFile(options.dir, node)]
   // Truncate the log, so that `ready` does not find the startup message of an earlier run.
   writeFileSync(logFile(options.dir, node), "")
@@ -156,11 +168,13 @@ function properties(options: KafkaOptions, node: number): string {
   const minIsr = nodes < 3 ? "1" : "2"
   const controllers = Array.from({ length: nodes }, (_, other) => controllerOf(options, other))
   const client = `${addressOf(options, node)}:${options.port + node}`
+  const listeners = `CLIENT://${client},CONTROLLER://${controllerOf(options, node)}`
+  const replication = options.replicationListener?.(node)
   const settings: Record<string, string> = {
     "process.roles": "broker,controller",
     "node.id": String(node),
     "log.dirs": join(options.dir, `node-${node}`),
-    listeners: `CLIENT://${client},CONTROLLER://${controllerOf(options, node)}`,
+    listeners,
     "advertised.listeners": `CLIENT://${client}`,
     "listener.security.protocol.map": "CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT",
     "inter.broker.listener.name": "CLIENT",
@@ -174,6 +188,12 @@ function properties(options: KafkaOptions, node: number): string {
     "transaction.state.log.min.isr": minIsr,
     "transaction.state.log.num.partitions": "4",
     "group.initial.rebalance.delay.ms": "0",
+    ...(replication && {
+      listeners: `${listeners},REPLICATION://${addressOf(options, node)}:${replication.port}`,
+      "advertised.listeners": `CLIENT://${client},REPLICATION://${replication.name}:${replication.port}`,
+      "listener.security.protocol.map": "CLIENT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICATION:PLAINTEXT",
+      "inter.broker.listener.name": "REPLICATION"
+    }),
     ...options.properties
   }
   return Object.entries(settings)

@@ -31,6 +31,8 @@ const databaseName = "meridian"
 
 export interface DistantRegions {
   readonly primaryUrl: string
+  /** Runs a statement on the primary. */
+  readonly query: (statement: string) => Promise<ReadonlyArray<Readonly<Record<string, unknown>>>>
   readonly agents: Readonly<Record<RegionName, Agent>>
   readonly bootstrap: Readonly<Record<RegionName, string>>
   readonly guestAddress: (guest: { readonly at: RegionName; readonly of: RegionName }) => string
@@ -100,6 +102,7 @@ export async function startDistantRegions(options: {
     `${network.addressOf(at)}:${ports.guests + DISTANT_REGIONS.indexOf(of)}`
   return {
     primaryUrl: database.home.url(databaseName),
+    query: (statement) => sql(database.home.url(databaseName), statement),
     agents,
     bootstrap,
     guestAddress,

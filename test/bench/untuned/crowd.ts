@@ -1,0 +1,155 @@
+/**
+ * Measures 200 small producers, first alone and then beside one that floods the same topic. They are spread over the
+ * three regions, and each sends one record per second on average. The flood comes from the home region.
+ */
+import { defaultSettings } from "#core/config/settings.ts"
+import { KiB } from "#core/model/byte-units.ts"
+import { delay } from "../../peers/child-process.ts"
+import { kcatCount } from "../../peers/kcat.ts"
+import { until } from "../../support/until.ts"
+import { DISTANT_REGIONS, type RegionName } from "../../system/regions/distant-regions.ts"
+import { type Figures, isMet, median, printTable, quantile, randomBatch, rounded } from "../benchmark.ts"
+import { checkProduced, produceFrame, RawConnection } from "../raw-connection.ts"
+import { type Regions } from "../realistic-playground.ts"
+import { type SmallProducer, startSmallProducer } from "../small-producer.ts"
+
+interface Crowd {
+  readonly name: string
+  readonly doc: string
+  readonly configs: Readonly<Record<string, string>>
+  readonly burstRecords: number
+}
+
+export const CROWDS: readonly Crowd[] = [
+  {
+    name: "crowd-default",
+    doc: "200 producers that send and wait in bursts of 5 records, beside one that floods",
+    configs: {},
+    burstRecords: 5
+  },
+  {
+    name: "crowd-inline",
+    doc: "200 producers of single records to an inline topic, beside one that floods",
+    configs: { "meridian.inline": "true" },
+    burstRecords: 1
+  }
+]
+
+const PRODUCERS = 200
+/** The flood's batches are small enough to go inline, and it has 390 KB in flight. */
+const FLOOD = { batchRecords: 16, window: 24 }
+/** The first part of each phase is not measured. */
+const WARM_UP_SHARE = 1 / 4
+const READ_DEADLINE_MS = 120_000
+const SLOWDOWN_MAX = 1.3
+const BUDGET_KIB_PER_SECOND = (3 * defaultSettings.inlineBytesPerSecond) / KiB
+
+type Producers = ReadonlyArray<SmallProducer & { readonly region: RegionName }>
+
+interface Phase {
+  readonly latenciesMs: ReadonlyMap<RegionName, readonly number[]>
+  readonly inlineKibPerSecond: number
+  readonly entriesPerSecond: number
+}
+
+export async function measureCrowds(regions: Regions, crowds: readonly Crowd[], seconds: number): Promise<Figures> {
+  const figures: Record<string, Figures> = {}
+  for (const crowd of crowds) figures[crowd.name] = await measureCrowd(regions, crowd, seconds)
+  return figures
+}
+
+async function measureCrowd(regions: Regions, crowd: Crowd, seconds: number): Promise<Figures> {
+  const { name: topic, configs, burstRecords } = crowd
+  await regions.createTopic(topic, 1, configs)
+  const producers = await Promise.all(
+    Array.from({ length: PRODUCERS }, async (_, index) => {
+      const region = DISTANT_REGIONS[index % DISTANT_REGIONS.length]!
+      const options = { topic, name: `small-${index}`, pauseMs: 1_000 * burstRecords, burstRecords }
+      return { region, ...(await startSmallProducer({ ...options, bootstrap: regions.bootstrap[region] })) }
+    })
+  )
+  const alone = await measurePhase(regions, producers, seconds)
+  const stopFlood = await startFlood(regions.bootstrap.home, topic)
+  const flooded = await measurePhase(regions, producers, seconds)
+  const floodRecords = await stopFlood()
+  await Promise.all(producers.map(({ stop }) => stop()))
+  const acknowledged = producers.reduce((sum, { latenciesMs }) => sum + latenciesMs.length, floodRecords)
+  const stored = await kcatCount({ bootstrap: regions.bootstrap.eu, topic, deadlineMs: READ_DEADLINE_MS })
+  if (stored !== acknowledged) throw new Error(`${topic} has ${stored} records, but ${acknowledged} were acknowledged`)
+  console.log(
+    `\n  ${topic}: ${stored} records read back, and the flood wrote ${Math.round(floodRecords / seconds)} per second`
+  )
+  return { ...reportLatencies(alone, flooded), database: reportDatabase(alone, flooded) }
+}
+
+async function measurePhase(regions: Regions, producers: Producers, seconds: number): Promise<Phase> {
+  await delay(seconds * 1_000 * WARM_UP_SHARE)
+  const counts = producers.map(({ latenciesMs }) => latenciesMs.length)
+  const before = await readLoad(regions)
+  await delay(seconds * 1_000 * (1 - WARM_UP_SHARE))
+  const after = await readLoad(regions)
+  const latenciesIn = (wanted: RegionName): readonly number[] =>
+    producers.flatMap(({ region, latenciesMs }, index) => (region === wanted ? latenciesMs.slice(counts[index]) : []))
+  const measuredSeconds = (after.atMs - before.atMs) / 1_000
+  return {
+    latenciesMs: new Map(DISTANT_REGIONS.map((region) => [region, latenciesIn(region)])),
+    inlineKibPerSecond: rounded((after.inlineBytes - before.inlineBytes) / KiB / measuredSeconds, 0),
+    entriesPerSecond: rounded((after.seq - before.seq) / measuredSeconds, 0)
+  }
+}
+
+async function readLoad({ agents }: Regions) {
+  const all = await Promise.all(
+    DISTANT_REGIONS.map((region) => until(`the agent of ${region} reports its metrics`, agents[region].metrics))
+  )
+  return {
+    atMs: performance.now(),
+    inlineBytes: all.reduce((sum, metrics) => sum + metrics.sum("meridian_inline_bytes_total"), 0),
+    seq: all[0]!.sum("meridian_log_seq")
+  }
+}
+
+/** Returns a function that stops the flood, and returns the number of its acknowledged records. */
+async function startFlood(bootstrap: string, topic: string): Promise<() => Promise<number>> {
+  const connection = await RawConnection.open(bootstrap)
+  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(FLOOD.batchRecords) }], "flood")
+  const state = { isStopped: false, records: 0 }
+  const keepSending = async (): Promise<void> => {
+    for (; !state.isStopped; state.records += FLOOD.batchRecords) checkProduced(await connection.request(frame))
+  }
+  const sending = Promise.all(Array.from({ length: FLOOD.window }, keepSending))
+  // A failure is reported when the flood is stopped.
+  sending.catch(() => {})
+  return async () => {
+    state.isStopped = true
+    await sending
+    connection.close()
+    return state.records
+  }
+}
+
+function reportLatencies(alone: Phase, flooded: Phase): Figures {
+  const rows = [["small producers", "p50 ms alone", "p50 ms flooded", "p99 ms flooded", "ratio", "target", "met"]]
+  const figures: Record<string, Figures> = {}
+  for (const region of DISTANT_REGIONS) {
+    const aloneMs = rounded(median(alone.latenciesMs.get(region)!), 0)
+    const floodedMs = rounded(median(flooded.latenciesMs.get(region)!), 0)
+    const floodedP99Ms = rounded(quantile(flooded.latenciesMs.get(region)!, 0.99), 0)
+    const ratio = rounded(floodedMs / aloneMs)
+    rows.push([region, aloneMs, floodedMs, floodedP99Ms, ratio, SLOWDOWN_MAX, isMet(ratio, SLOWDOWN_MAX)].map(String))
+    figures[region] = { aloneMs, floodedMs, floodedP99Ms }
+  }
+  printTable(rows)
+  return figures
+}
+
+function reportDatabase(alone: Phase, flooded: Phase): Figures {
+  const { inlineKibPerSecond, entriesPerSecond } = flooded
+  const verdict = isMet(inlineKibPerSecond, BUDGET_KIB_PER_SECOND)
+  printTable([
+    ["database", "alone", "flooded", "budget", "met"],
+    ["inline KiB/s", alone.inlineKibPerSecond, inlineKibPerSecond, BUDGET_KIB_PER_SECOND, verdict].map(String),
+    ["entries/s", alone.entriesPerSecond, entriesPerSecond].map(String)
+  ])
+  return { inlineKibPerSecond, entriesPerSecond }
+}
