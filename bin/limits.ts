@@ -26,6 +26,8 @@ export const programLimits = {
   mirrorCaughtUpMs: 2_000,
   /** Without `--verbose`, a line of `meridian mirror plan` names at most this many topics. */
   mirrorPlanTopicsNamed: 5,
+  /** `meridian clients` names at most this many applications for a known bug. */
+  clientsNamed: 10,
   /** The maximum number of topic ids in one request. The arguments of a request are limited to 32 KB. */
   mirrorTopicIdsPerRequest: 500,
   /** The interval at which `meridian mirror promote` repeats its request while it waits. */

@@ -31,6 +31,7 @@ import {
   MetadataStore
 } from "#core/ports/metadata-store.ts"
 import { type Fenced, PeerDirectory } from "#core/ports/peer-directory.ts"
+import { RENEWAL_STEP, WriteTimes } from "#core/produce/write-times.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { registerAgent, type NameTaken } from "./agent-name.ts"
@@ -349,6 +350,8 @@ const renew = Effect.fnUntraced(function* (store: Store, state: State, ttlMs: nu
   if (response._tag === "Failure") return yield* noteFailure(state, "renew", response.failure.message)
   if (response.success._tag === "None") return yield* noteFailure(state, "renew", "no response in time")
   yield* noteSuccess(state, "renew")
+  const writeTimes = yield* WriteTimes
+  writeTimes.add(RENEWAL_STEP, (yield* monotonicMs) - askedAtMs)
   if (response.success.value === "renewed") state.memberUntilMs = Math.max(state.memberUntilMs, askedAtMs + ttlMs)
   return response.success.value
 })

@@ -19,6 +19,7 @@ import * as PeeredLog from "#core/peer/peered-log.ts"
 import * as RegionBlocks from "#core/peer/region-blocks.ts"
 import { type ServerTls } from "#core/ports/network.ts"
 import { type VerifyToken } from "#core/ports/token-verifier.ts"
+import { RecentWriteTimes, WriteTimes } from "#core/produce/write-times.ts"
 import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import * as ClusterView from "#regions/cluster-view.ts"
@@ -119,9 +120,12 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
   const { topology, settings, stores, copies, listeners, overrides } = parts
   const { buckets, bucketSets } = stores
   const quorum = { buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! }
-  const limitUsage = Layer.sync(LimitUsage, () => new LimitUsages())
+  const measurements = Layer.merge(
+    Layer.sync(LimitUsage, () => new LimitUsages()),
+    Layer.sync(WriteTimes, () => new RecentWriteTimes())
+  )
   const pageCache = Layer.succeed(IndexPageCacheBytes, indexPageCacheBytesOf(settings.memoryBytes))
-  return Layer.provideMerge(Quorum.layer({ ...stores, settings }), limitUsage).pipe(
+  return Layer.provideMerge(Quorum.layer({ ...stores, settings }), measurements).pipe(
     andThen(followedLog(parts)),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
     andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),
@@ -233,6 +237,7 @@ const commitLog = ({ topology, settings, agent, peerHost, log, gate, durability,
         port: agent.peerPort,
         settings,
         report: gate.report,
+        commandHandlers: gate.handlers,
         outage: { regions: agentRegions(topology.regions), durability },
         log: {
           ...log,

@@ -5,6 +5,7 @@
 export { acls } from "./acls/flags.ts"
 export { bench } from "./bench/flags.ts"
 export { buckets } from "./buckets/flags.ts"
+export { clients } from "./clients/flags.ts"
 export { configCommand } from "./config/flags.ts"
 export { cost } from "./cost/flags.ts"
 export { drill } from "./drill/flags.ts"

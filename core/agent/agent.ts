@@ -19,6 +19,7 @@ import { hasSasl, type SecurityProtocol } from "#core/security/security-protocol
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { clientBarrier, redirectClientsWhenUnadvertised, RedirectedMembers } from "./redirect-clients.ts"
+import { ClientTable } from "./client-table.ts"
 import { type Handler, implement, makeHandlerLookup } from "./cluster-commands.ts"
 import { auditDirectChanges } from "./security/direct-change-audit.ts"
 import { followAborts } from "./late-requests/recent-aborts.ts"
@@ -52,7 +53,12 @@ import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { type InlineCheck } from "#core/produce/inline/inline-forecast.ts"
+import {
+  type BlockedLoad,
+  forecastInline,
+  type InlineCheck,
+  type InlineForecast
+} from "#core/produce/inline/inline-forecast.ts"
 import { type AgentServices } from "./handler.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
@@ -68,6 +74,8 @@ interface AgentOptions {
     readonly name: string
     readonly port: number
     readonly protocol: SecurityProtocol
+    /** The region whose clients use the listener. */
+    readonly clientsOf: string
   }>
   /** Required if a listener uses TLS. */
   readonly tlsIdentity?: ServerTls["identity"] | undefined
@@ -95,6 +103,12 @@ export class Agent extends Context.Service<
      * modify them.
      */
     readonly traffic: Pick<TopicTraffic, "counts" | "produceLatencies">
+    readonly clients: Pick<ClientTable, "read">
+    /** What determines the latency of this agent's writes, besides the distances. */
+    readonly writePaths: {
+      readonly flushIntervalMs: number
+      readonly forecastInline: (load: BlockedLoad) => InlineForecast
+    }
     /** See `ConnectionSet.endQuiet`. */
     readonly endQuiet: (quietMs: number) => Effect.Effect<void>
   }
@@ -103,8 +117,10 @@ export class Agent extends Context.Service<
 export const layer = (options: AgentOptions) =>
   Layer.effect(Agent, make(options)).pipe(
     Layer.provide(IndexPages.layer),
-    Layer.provide(SegmentBuffer.layerForClients({ ...options.settings, checkInline: options.checkInline }))
+    Layer.provide(SegmentBuffer.layerForClients(bufferOptionsOf(options)))
   )
+
+const bufferOptionsOf = ({ settings, checkInline }: AgentOptions) => ({ ...settings, checkInline })
 
 const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const { settings } = options
@@ -118,6 +134,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const { authorizer, denials } = yield* Authorization
   yield* auditDirectChanges(log)
   const traffic = yield* observedTraffic(log, metrics)
+  const clients = new ClientTable((listener) => options.listeners.find(({ name }) => name === listener)!.clientsOf)
   const securityHandlers = [...userHandlers(log, entropy), ...implement(AclsCommand, { denials: () => denials })]
   const { admission, principals, hasRoom } = yield* limitConnections(settings)
   const nowMs = (): number => monotonicMsOf(clock)
@@ -147,6 +164,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     responseBudget: new FetchResponseBudget(settings.fetchBytesInFlight / 2),
     metrics,
     traffic,
+    clients,
     authorizer,
     checkPlacement: options.checkPlacement,
     checkName: yield* NameGuard,
@@ -167,7 +185,17 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const listeners = yield* Effect.forEach(options.listeners, (listener) =>
     listenAt(listener, options, { policy, admission, requestBudget })
   )
-  return Agent.of({ ...(yield* superviseListeners(listeners)), traffic })
+  return Agent.of({
+    ...(yield* superviseListeners(listeners)),
+    traffic,
+    clients,
+    writePaths: writePathsOf(options, log)
+  })
+})
+
+const writePathsOf = (options: AgentOptions, { state }: CommitLog["Service"]): Agent["Service"]["writePaths"] => ({
+  flushIntervalMs: options.settings.flushIntervalMs,
+  forecastInline: (load) => forecastInline(state, bufferOptionsOf(options), load)
 })
 
 /** Creates the limits on connections: in total, for each address, and for each principal. */

@@ -32,6 +32,7 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { CLUSTER, type Operation, type Resource } from "#core/security/acl.ts"
+import { type ClientTable } from "./client-table.ts"
 import { type FindHandler } from "./cluster-commands.ts"
 import { type RedirectedMembers } from "./redirect-clients.ts"
 import { type RecentAborts } from "./late-requests/recent-aborts.ts"
@@ -97,6 +98,7 @@ export interface AgentServices {
   readonly responseBudget: FetchResponseBudget
   readonly metrics: Metrics["Service"]
   readonly traffic: TopicTraffic
+  readonly clients: ClientTable
   readonly findHandler: FindHandler
   readonly checkPlacement: PlacementCheck
   readonly checkName: NameGuard

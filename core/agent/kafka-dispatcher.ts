@@ -1,6 +1,9 @@
 /** The Kafka APIs that an agent serves, with their handlers. */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
+import { SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
+import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
+import { SaslAuthenticate } from "#core/protocol/api/36-sasl-authenticate.ts"
 import { advertise, type AdvertisedVersions } from "#core/protocol/registry.ts"
 import { type Api, type RequestOf } from "#core/protocol/schema.ts"
 import { type RequestDispatcher } from "#core/server/request.ts"
@@ -23,6 +26,11 @@ const PRIVATE_HANDLERS = [clusterCommand] as const
 export const servedApis = HANDLERS.map(({ api }) => api)
 
 export const advertisedVersions: ReadonlyArray<AdvertisedVersions> = advertise(servedApis)
+
+/** These requests do not add a connection to the table of clients. They precede authentication, or come from an operator. */
+const UNLISTED_APIS: ReadonlySet<number> = new Set(
+  [ApiVersions, SaslHandshake, SaslAuthenticate, clusterCommand.api].map(({ key }) => key)
+)
 
 /** Limits the size of fetch responses to the client's quota, as Kafka does. */
 const withinQuota = ({ quotas }: AgentServices, handle: ServedApi["handle"]): ServedApi["handle"] => {
@@ -55,8 +63,10 @@ export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher 
     clock: services.clock,
     quotas: services.quotas,
     appliedSeq: () => services.log.state.seq,
-    onResponse: ({ key }, tookMs) => {
+    onResponse: ({ key }, tookMs, context) => {
+      const client = UNLISTED_APIS.has(key) ? undefined : services.clients.rowOf(context)
       if (key !== Produce.key) return
+      client?.noteProduceResponse(tookMs)
       record.produceLatencyMs(tookMs)
       services.traffic.produceLatencies.add(tookMs)
     }

@@ -38,6 +38,9 @@ export const agentLimits = {
   requestThrottleMsMax: 1_000,
   /** The number of topics that have their own metric series. All others share one series. */
   topicSeriesMax: 1_000,
+  /** The number of connections in the table of clients, and how often a full table looks for closed ones. */
+  clientRowsMax: 10_000,
+  clientRowsSweepMs: 1_000,
   /** The number of redirected group members that an agent remembers, at about 200 bytes each. */
   redirectedMembersMax: 10_000,
   /** How often an agent checks whether it must redirect its clients. */

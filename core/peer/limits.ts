@@ -110,6 +110,8 @@ export const peerLimits = {
   // --- Status ---
   /** The timeout for requesting another agent's report. Callers use their own, shorter wait (see `requestReport`). */
   reportTimeoutMs: 30_000,
+  /** How long a cluster command waits for the parts of the other agents (peer-commands.ts). */
+  commandWaitMs: 3_000,
 
   // --- Groups ---
   /**

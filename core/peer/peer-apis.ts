@@ -17,6 +17,7 @@ import { PeerAddresses } from "./api/10007-peer-addresses.ts"
 import { PeerReport } from "./api/10008-peer-report.ts"
 import { PeerProof } from "./api/10009-peer-proof.ts"
 import { PeerDenials } from "./api/10010-peer-denials.ts"
+import { PeerCommand } from "./api/10011-peer-command.ts"
 import { PeerUpkeep } from "./api/10012-peer-upkeep.ts"
 import { PeerPut } from "./api/10013-peer-put.ts"
 import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
@@ -36,6 +37,7 @@ export const peerApis = [
   PeerReport,
   PeerProof,
   PeerDenials,
+  PeerCommand,
   PeerUpkeep,
   PeerPut,
   PeerSubmitEarly,

@@ -1,40 +1,50 @@
 /** Requests the status reports of other agents, and serves this agent's own (api/10008-peer-report.ts). */
 import { Effect } from "effect"
+import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { PeerReport } from "./api/10008-peer-report.ts"
 import { peerLimits } from "./limits.ts"
 import { type PeerLinks, type PeerAddress } from "./peer-links.ts"
 import { type PeerHandlers } from "./peer-session.ts"
 import { type PeerDenials } from "./api/10010-peer-denials.ts"
 
-export type PeerReportResponse =
-  /** The report is empty while the agent is starting. */
-  | { readonly kind: "report"; readonly report: Buffer }
-  /** The agent is alive, but runs an older version that has no report. */
-  | { readonly kind: "older" }
-  | { readonly kind: "silent"; readonly why: string }
+type NoResponse =
+  /** The agent is alive, but runs an older version that does not know the request. */
+  { readonly kind: "older" } | { readonly kind: "silent"; readonly why: string }
 
-/**
- * Requests an agent's report, and returns within `waitMs`. The request itself has a longer timeout, because a request
- * that times out can close the connection, which also carries group requests.
- */
+/** The report is empty while the agent is starting. */
+export type PeerReportResponse = { readonly kind: "report"; readonly report: Buffer } | NoResponse
+
 export const requestReport = (
   links: PeerLinks["Service"],
   agent: PeerAddress,
   waitMs: number,
   api: typeof PeerReport | typeof PeerDenials = PeerReport
 ): Effect.Effect<PeerReportResponse> =>
+  Effect.map(requestWithin(links, agent, { api, request: {}, waitMs }), (sent) =>
+    sent.kind === "response" ? { kind: "report", report: sent.response.report } : sent
+  )
+
+/**
+ * Sends a request for an operator, and returns within `waitMs`. The request itself has a longer timeout, because a
+ * request that times out can close the connection, which also carries group requests.
+ */
+export const requestWithin = <A extends Api>(
+  links: PeerLinks["Service"],
+  agent: PeerAddress,
+  { api, request, waitMs }: { readonly api: A; readonly request: RequestInput<A>; readonly waitMs: number }
+): Effect.Effect<{ readonly kind: "response"; readonly response: ResponseOf<A> } | NoResponse> =>
   links
     .link(agent, "groups")
-    .request(api, {}, { timeoutMs: peerLimits.reportTimeoutMs })
+    .request(api, request, { timeoutMs: peerLimits.reportTimeoutMs })
     .pipe(
       Effect.match({
-        onSuccess: ({ report }): PeerReportResponse => ({ kind: "report", report }),
-        onFailure: ({ reason }): PeerReportResponse =>
+        onSuccess: (response) => ({ kind: "response", response }) as const,
+        onFailure: ({ reason }): NoResponse =>
           reason === "Malformed" ? { kind: "older" } : { kind: "silent", why: WHYS[reason] }
       }),
       Effect.timeoutOrElse({
         duration: waitMs,
-        orElse: () => Effect.succeed<PeerReportResponse>({ kind: "silent", why: `no response within ${waitMs} ms` })
+        orElse: () => Effect.succeed<NoResponse>({ kind: "silent", why: `no response within ${waitMs} ms` })
       })
     )
 

@@ -26,6 +26,7 @@ import { advertisedPeerVersions } from "./peer-apis.ts"
 import { type PeerGreeting } from "./peer-greeting.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { PeerDenials } from "./api/10010-peer-denials.ts"
+import { PeerCommand } from "./api/10011-peer-command.ts"
 import { PeerUpkeep } from "./api/10012-peer-upkeep.ts"
 import { PeerPut } from "./api/10013-peer-put.ts"
 import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
@@ -56,9 +57,10 @@ export interface PeerHandlers {
   readonly addresses: Handle<typeof PeerAddresses>
   /** The responses to this request are sent as soon as they are ready, in any order. */
   readonly writeCheck: Handle<typeof PeerWriteCheck>
-  /** The responses to `report`, `denials`, `upkeep` and `put` are sent in any order. */
+  /** The responses to `report`, `denials`, `command`, `upkeep` and `put` are sent in any order. */
   readonly report: Handle<typeof PeerReport>
   readonly denials: Handle<typeof PeerDenials>
+  readonly command: Handle<typeof PeerCommand>
   readonly upkeep: Handle<typeof PeerUpkeep>
   readonly put: Handle<typeof PeerPut>
   /**
@@ -120,6 +122,7 @@ export class PeerSession {
       unordered(PeerWriteCheck, handlers.writeCheck),
       unordered(PeerReport, handlers.report),
       unordered(PeerDenials, handlers.denials),
+      unordered(PeerCommand, handlers.command),
       unordered(PeerUpkeep, handlers.upkeep),
       unordered(PeerPut, handlers.put),
       {

@@ -1,5 +1,6 @@
 /** Assembles a shard's log, its connections to the other agents, its group coordinator, and the peer listener. */
 import { Effect, Layer } from "effect"
+import { type Handler, makeHandlerLookup } from "#core/agent/cluster-commands.ts"
 import { groupApis } from "#core/agent/groups/group-apis.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { coordinatorSettingsOf } from "#core/coordinator/coordinator-settings.ts"
@@ -22,6 +23,7 @@ import { WriteCheck } from "#core/ports/write-check.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
 import { BlockServer } from "./block-server.ts"
 import { peerLimits } from "./limits.ts"
+import { makeCommandHandler } from "./peer-commands.ts"
 import { coordinatorPeersLayer, makeGroupHandler } from "./peer-coordinator.ts"
 import { PeerLinks } from "./peer-links.ts"
 import { listen } from "./peer-listener.ts"
@@ -50,6 +52,8 @@ interface PeeredLogOptions extends RegionPreference {
   readonly outage?: OutageOptions
   /** Returns the report that this agent gives to other agents (api/10008-peer-report.ts). By default it is empty. */
   readonly report?: () => Buffer | undefined
+  /** Returns the handlers of the cluster commands, or undefined while they are not running. */
+  readonly commandHandlers?: () => ReadonlyArray<Handler> | undefined
 }
 
 export const layer = (
@@ -78,7 +82,8 @@ export const layer = (
         addresses,
         put: makePutHandler(yield* RelayedPuts),
         report,
-        denials
+        denials,
+        command: makeCommandHandler(makeHandlerLookup([], options.commandHandlers))
       }
       const { host, port } = options
       yield* listen({ host, port, ...own, handlers, connectionsMax: peerLimits.peerConnectionsMax })

@@ -10,6 +10,7 @@ import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
+import { WriteTimes } from "./write-times.ts"
 
 export const makeLaneServices = Effect.all({
   store: SegmentStore,
@@ -18,6 +19,7 @@ export const makeLaneServices = Effect.all({
   entropy: Entropy,
   metrics: Metrics,
   tracing: Tracing,
+  writeTimes: WriteTimes,
   scope: Effect.scope,
   clock: Clock.Clock
 })

@@ -47,6 +47,8 @@ export const produceLimits = {
   inlinePauseMaxMs: 60_000,
   /** The maximum number of partitions for which the agent remembers a batch that was too large to be inline. */
   largeBatchPartitionsRemembered: 10_000,
+  /** The number of times of each step that an agent keeps (write-times.ts). */
+  writeTimesKept: 32,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */
   putBudgetSavedMs: 1_000,
   /** A lane whose oldest write has waited this long for the buckets is treated as failing (segment-buffer.ts). */

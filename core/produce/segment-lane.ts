@@ -22,6 +22,7 @@ import { type BatchFailure, behindLost, keyOf, notCommitted } from "./produced-b
 import { produceLimits } from "./limits.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
+import { COMMIT_STEP } from "./write-times.ts"
 import { GroupFlush, PutBudget } from "./flush-policy.ts"
 import { type SealedSegment, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -300,6 +301,8 @@ const recordCommit = (
   if (atRiskIn === undefined) record.quorumWriteMs(writeMs)
   record.commitMs(commitMs)
   record.flushMs(writeMs + commitMs)
+  services.writeTimes.add(COMMIT_STEP, commitMs)
+  services.writeTimes.add(placementText(options.placement), writeMs + commitMs)
 }
 
 /** A segment waits for the buckets as long as its commit depends on a PUT. */

@@ -45,6 +45,7 @@ export class ConnectionHistory {
   nonMemberSeq = 0
   /** Whether the client has produced or fetched while the agent served only pinned topics (core/agent/topics/replicas.ts). */
   hasUsedPinnedLeader = false
+  isClosed = false
   /** Set by the first produce request. */
   producerWindow: ProducerWindow | undefined
   /** The producer of the last idempotent batch, if its library accepts broker aliases. */

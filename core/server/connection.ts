@@ -299,6 +299,7 @@ export class Connection {
   end(reason: string, manner: "orderly" | "fault" | "refused"): void {
     if (this.#ended) return
     this.#ended = true
+    this.#history.isClosed = true
     this.#lingering?.cancel()
     this.#cancelReservation?.()
     this.#cancelLoginDeadline?.()

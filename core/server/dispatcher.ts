@@ -65,7 +65,7 @@ interface DispatcherOptions {
   readonly served: ReadonlyArray<ServedApi>
   readonly counters: RequestCounters
   readonly clock: Clock.Clock
-  readonly onResponse?: (api: Api, tookMs: number) => void
+  readonly onResponse?: (api: Api, tookMs: number, context: RequestContext) => void
   readonly quotas?: Quotas
   readonly appliedSeq?: () => number
 }
@@ -136,7 +136,7 @@ export const makeDispatcher = (options: DispatcherOptions): RequestDispatcher =>
     if (counted !== undefined) handles.onWaiting = counted.onWaiting
     return Effect.map(handle(body as never, context), (reply): ResponseFrame | Hangup => {
       counters.requests++
-      onResponse?.(api, monotonicMsOf(clock) - startedMs)
+      onResponse?.(api, monotonicMsOf(clock) - startedMs, context)
       if (isHangup(reply)) return reply
       const response = reply === NO_RESPONSE ? NOTHING : encode(api, header, reply)
       counters.responseBytes += response.byteLength

@@ -70,12 +70,13 @@ import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
 import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
-import { promote } from "./promotion/promotion.ts"
+import { isInProgress, promote } from "./promotion/promotion.ts"
 import { checkSourceChange } from "./document/source-change.ts"
 import { brokersOfOneCluster } from "./source/source-identity.ts"
 import { storeDocument } from "./document/store-document.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topic-patterns.ts"
 import { surveyTopics, uncopiedOf } from "./sync/topic-sync.ts"
+import { type Forecaster, makeForecaster } from "./throughput/forecaster.ts"
 import { verifyPartition } from "./verify/verify.ts"
 import { endFeeds } from "./reverse/end-feed.ts"
 import { MirrorCommand, type MirrorResponses, type MirrorSummary } from "./mirror-requests.ts"
@@ -83,7 +84,7 @@ import { abandonedCopyLines } from "./status/problems.ts"
 
 export const mirrorHandlers = Effect.gen(function* () {
   const { services, open, reports } = yield* Mirrors
-  const cluster = { ...services, open, reports, links: yield* PeerLinks }
+  const cluster = { ...services, open, reports, links: yield* PeerLinks, forecaster: yield* makeForecaster }
   // Each request reads the log to its end first, because another agent may have handled the previous one.
   const serve =
     <Args, Result>(act: (cluster: Cluster, args: Args) => Effect.Effect<Result, Failure, Scope.Scope>) =>
@@ -97,10 +98,11 @@ export const mirrorHandlers = Effect.gen(function* () {
     list: serve(list),
     status: serve(status),
     plan: serve(plan),
+    observations: (args) => Effect.sync(() => cluster.forecaster.observe(args)),
     topics: serve(topics),
     pause: serve(pausing("paused")),
     resume: serve(pausing("running")),
-    promote: serve(promoteTopics),
+    promote: serve(promoteWithForecast),
     rollback: serve(rollBackTopics),
     "end-feed": serve(endingFeeds({ isDryRun: false })),
     "end-feed-preview": serve(endingFeeds({ isDryRun: true })),
@@ -120,6 +122,7 @@ export const mirrorHandlers = Effect.gen(function* () {
 
 interface Cluster extends MirrorServices, Pick<Mirrors["Service"], "open" | "reports"> {
   readonly links: PeerLinks["Service"]
+  readonly forecaster: Forecaster
 }
 
 type Act<Action extends ActionOf<MirrorCommand>> = (
@@ -164,7 +167,8 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
     : surveyed
   const preview = withPlacementChanges(checked, log.state, document, { allowsUnpin })
   const placement = placementIn(storedDocumentOf(log.state, document.name))
-  if (isDryRun || preview.problems.length > 0) return { preview, applied: undefined }
+  if (preview.problems.length > 0) return { preview, applied: undefined }
+  if (isDryRun) return { preview, applied: undefined, throughput: yield* cluster.forecaster.preview(mirror, preview) }
   yield* Effect.mapError(requireFeature(log.state, "mirrors", "a mirror"), unavailable)
   if (document.forward === true) yield* prepareForwarding(cluster, document.name)
   yield* storeDocument(cluster, document, { source, placement })
@@ -190,7 +194,11 @@ const plan: Act<"plan"> = Effect.fnUntraced(function* (cluster, args) {
     clientsMax: mirrorLimits.mirrorPlanClientsMax,
     showsPrincipals: true
   }
-  return buildPlan(mirror, yield* collectReports(cluster, name), options)
+  const [reports, throughput] = yield* Effect.all(
+    [collectReports(cluster, name), cluster.forecaster.forecast({ name, topics: patterns })],
+    { concurrency: 2 }
+  )
+  return { ...buildPlan(mirror, reports, options), throughput }
 })
 
 const pausing = (state: "paused" | "running"): Act<"pause"> =>
@@ -204,6 +212,12 @@ const pausing = (state: "paused" | "running"): Act<"pause"> =>
     })
     return summaryOf(cluster, { document, isPaused })
   })
+
+const promoteWithForecast: Act<"promote"> = Effect.fnUntraced(function* (cluster, args) {
+  const promotion = yield* promoteTopics(cluster, args)
+  if (!args.isDryRun || isInProgress(promotion, args.isDryRun)) return promotion
+  return { ...promotion, throughput: yield* cluster.forecaster.forecast(args) }
+})
 
 const promoteTopics: Act<"promote"> = Effect.fnUntraced(function* (cluster, args) {
   const { document, isPaused } = yield* findMirror(cluster, args)

@@ -182,6 +182,20 @@ export const mirrorLimits = {
   mirrorObservedKnownMs: 20_000,
   /** The number of clients of each kind that `meridian mirror plan` lists for one topic. */
   mirrorPlanClientsMax: 500,
+  /** The number of producers in a forecast of the throughput, and of each kind in one agent's part of it. */
+  mirrorForecastProducersMax: 1_000,
+  /** The number of direct producers whose load an agent measures for one mirror. */
+  mirrorMeteredProducersMax: 5_000,
+  /** A mirror that lags by more than this does not show the rates of the source's producers. */
+  mirrorMeteredLagMs: 5_000,
+  /**
+   * The dry run of `apply` samples the records of this period. It reads at most this many bytes, from at most this many
+   * partitions. The bytes are divided into at least `mirrorLoadSampleShares` parts, of which each partition gets one.
+   */
+  mirrorLoadSampleMs: 10_000,
+  mirrorLoadSampleBytes: 32 * MiB,
+  mirrorLoadSamplePartitions: 256,
+  mirrorLoadSampleShares: 16,
   /** The cluster status lists this many topics of each mirror, with this many clients of each kind, and caches them. */
   mirrorPageTopicsMax: 500,
   mirrorPageClientsMax: 10,

@@ -26,6 +26,8 @@ import { type Rollback } from "./ownership/rollback.ts"
 import { type Promotion } from "./promotion/promotion.ts"
 import { Baseline } from "./promotion/source-activity.ts"
 import { type MirrorStatus } from "./status/mirror-status.ts"
+import { AgentObservations } from "./throughput/agent-observations.ts"
+import { type ThroughputForecast } from "./throughput/forecast-document.ts"
 import { type RangeKeys } from "./verify/deleted-keys.ts"
 import { type VerifiedPartition } from "./verify/verify.ts"
 
@@ -89,12 +91,16 @@ export const MirrorCommand = declareCommand("mirror", {
     }),
     result: Schema.Struct({
       preview: reportWith<SourcePreview>("topics", "problems"),
-      applied: Schema.optional(MirrorSummary)
+      applied: Schema.optional(MirrorSummary),
+      /** Only a dry run without problems has this field. Older agents omit it. */
+      throughput: Schema.optional(reportWith<ThroughputForecast>("producers", "gaps"))
     })
   },
   list: { ...reads, arguments: NO_ARGUMENTS, result: Schema.Array(MirrorSummary) },
   status: { ...reads, arguments: Schema.Struct(mirror), result: reportWith<MirrorStatus>("topics", "promoted") },
   plan: { ...reads, arguments: Schema.Struct(topics), result: reportWith<MirrorPlan>("topics", "problems") },
+  /** The agent that forecasts the throughput sends this request to the others. */
+  observations: { ...reads, arguments: Schema.Struct(topics), result: AgentObservations },
   topics: {
     ...reads,
     arguments: Schema.Struct({ ...topics, includesFedBack: off, isForDeletion: off }),

@@ -30,7 +30,7 @@ import { type MirrorError } from "./mirror-error.ts"
 import { type ForwardReport, type MirrorReport } from "./status/mirror-report.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { clientKeyOf, resolveCredentials, openSource, SourceSecurity } from "./source/mirror-source.ts"
-import { makeWorker } from "./copy/mirror-worker.ts"
+import { type CopiedLoads, makeWorker } from "./copy/mirror-worker.ts"
 import { CommitOrder } from "./offsets/commit-order.ts"
 import { copiersOf } from "./mirrored-topic.ts"
 import { mirrorsOf, sourceClusterIdOf, topicsOfMirror } from "./mirrors-in-log.ts"
@@ -45,6 +45,8 @@ export class Mirrors extends Context.Service<
     readonly services: MirrorServices
     /** Returns a report for each mirror that is not paused. */
     readonly reports: () => ReadonlyArray<MirrorReport>
+    /** Returns undefined unless the mirror is running on this agent. */
+    readonly directLoadsOf: (mirror: string) => CopiedLoads | undefined
     /** Opens a new client for the source, for use by a command. Fails if the secrets cannot be read. */
     readonly open: (
       document: MirrorDocument,
@@ -68,6 +70,7 @@ interface Running {
   /** The reason why the secrets cannot be read. The mirror continues with the secrets that it read earlier. */
   loginProblem?: string | undefined
   report: () => Omit<MirrorReport, "mirror">
+  directLoads?: (() => CopiedLoads) | undefined
 }
 
 const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
@@ -137,7 +140,8 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     services,
     open: (document, purpose, brokerCheck) =>
       Effect.flatMap(resolveCredentials(document, secrets), (login) => open(document, login, purpose, brokerCheck)),
-    reports: () => reportsOf(all, forwarding.reports())
+    reports: () => reportsOf(all, forwarding.reports()),
+    directLoadsOf: (mirror) => all.get(mirror)?.directLoads?.()
   })
 })
 
@@ -175,6 +179,8 @@ const run = (
     const feeder = mirror.document.reverse === true ? yield* makeFeeder(yield* open("feed")) : undefined
     const [worker, controller] = [yield* makeWorker(mirror), makeController(mirror, running.order)]
     running.report = () => ({ ...worker.report(), feed: feeder?.report(), control: controller.report() })
+    running.directLoads = worker.directLoads
+    yield* Effect.addFinalizer(() => Effect.sync(() => (running.directLoads = undefined)))
     return yield* Effect.raceAllFirst([worker.run, controller.run, feeder?.run ?? Effect.never])
   }).pipe(
     Effect.scoped,

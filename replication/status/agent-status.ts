@@ -32,7 +32,7 @@ export class AgentStatus extends Context.Service<
     readonly report: () => AgentReport
     /** Requests the reports of all agents, and combines them. */
     readonly cluster: Effect.Effect<ClusterStatus>
-    /** The same status for the HTTP port, whose callers may be allowed to see more. */
+    /** The same status for the HTTP port, whose callers may see more with a token, and less without one. */
     readonly clusterOverHttp: Effect.Effect<ClusterStatus>
   }
 >()("meridian/replication/status/AgentStatus") {}
@@ -115,8 +115,12 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
       const { topology } = file
       const whole = yield* makeStatusBoard({ topology, ownReport: report, collectors })
       // Where ACLs are enforced, a caller may lack the permission DescribeConfigs. Only the HTTP token grants everything.
-      const cluster = topology.settings.aclMode === "enforce" ? Effect.map(whole, withoutConfigs(collectors)) : whole
-      const clusterOverHttp = topology.security.httpToken === undefined ? cluster : whole
+      const cluster =
+        topology.settings.aclMode === "enforce" ? Effect.map(whole, redacted(collectors, "withoutConfigs")) : whole
+      const clusterOverHttp =
+        topology.security.httpToken === undefined
+          ? Effect.map(cluster, redacted(collectors, "withoutClientIds"))
+          : whole
       return { notReady, degraded, logStopped: readiness.logStopped, report, cluster, clusterOverHttp }
     })
   ).pipe(Layer.provide(IndexPages.layer))
@@ -136,10 +140,10 @@ const startCollectors = Effect.forEach(
   ({ section }): Effect.Effect<Collector<object>, never, SectionServices> => section.start
 )
 
-const withoutConfigs =
-  (collectors: ReadonlyArray<Collector<object>>) =>
+const redacted =
+  (collectors: ReadonlyArray<Collector<object>>, redaction: "withoutConfigs" | "withoutClientIds") =>
   (status: ClusterStatus): ClusterStatus =>
-    Object.assign({}, status, ...collectors.map((collector) => collector.withoutConfigs?.(status)))
+    Object.assign({}, status, ...collectors.map((collector) => collector[redaction]?.(status)))
 
 const FENCED = "the agent is fenced: it cannot work while other agents can, so its clients are redirected to them"
 

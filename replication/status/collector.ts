@@ -28,6 +28,8 @@ export interface Collector<Fields> {
   readonly report?: () => object
   /** Removes the values of configs, for callers that may lack the permission DescribeConfigs. */
   withoutConfigs?(fields: Fields): Fields
+  /** Removes what identifies clients, for the callers of an HTTP port without a token. */
+  withoutClientIds?(fields: Fields): Fields
 }
 
 /** Any problem makes the cluster `degraded`. */

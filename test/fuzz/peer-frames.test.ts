@@ -24,6 +24,7 @@ import { PeerPut } from "#core/peer/api/10013-peer-put.ts"
 import { PeerSubmitEarly } from "#core/peer/api/10014-peer-submit-early.ts"
 import { PeerQuorumReached } from "#core/peer/api/10015-peer-quorum-reached.ts"
 import { PeerDenials } from "#core/peer/api/10010-peer-denials.ts"
+import { PeerCommand } from "#core/peer/api/10011-peer-command.ts"
 import { peerApis } from "#core/peer/peer-apis.ts"
 import { refusalOf } from "#core/peer/peer-identity.ts"
 import { listen, type PeerHandlers } from "#core/peer/peer-listener.ts"
@@ -92,6 +93,7 @@ const REQUESTS = [
   frameOf(PeerAddresses, {}),
   frameOf(PeerReport, {}),
   frameOf(PeerDenials, {}),
+  frameOf(PeerCommand, { command: "clients", arguments: "{}" }),
   frameOf(PeerUpkeep, {
     shard: 0,
     epoch: 1,
@@ -130,6 +132,7 @@ const UNORDERED: ReadonlySet<number> = new Set([
   PeerWriteCheck.key,
   PeerReport.key,
   PeerDenials.key,
+  PeerCommand.key,
   PeerUpkeep.key,
   PeerPut.key
 ])
@@ -202,6 +205,7 @@ class SlowHandlers implements PeerHandlers {
   readonly report: PeerHandlers["report"] = () => this.#answer({ report: Buffer.alloc(0) })
   readonly upkeep: PeerHandlers["upkeep"] = () => this.#answer({ errorCode: 0, errorMessage: null, result: 1 })
   readonly denials: PeerHandlers["denials"] = () => this.#answer({ report: Buffer.alloc(0) })
+  readonly command: PeerHandlers["command"] = () => this.#answer({ errorMessage: null, result: Buffer.alloc(0) })
   readonly group: PeerHandlers["group"] = ({ request }, _from, park) => {
     if (this.#random.oneIn(2)) park()
     return this.#answer({ errorCode: 0, errorMessage: null, answer: request })

@@ -24,6 +24,7 @@ import { regionLimits } from "#regions/limits.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
+import { clientListLimits } from "#replication/clients/limits.ts"
 import { copyLimits } from "#replication/copies/limits.ts"
 import { relayLimits } from "#replication/relay/limits.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
@@ -63,6 +64,7 @@ const ALL = [
   bucketLimits,
   topologyLimits,
   statusLimits,
+  clientListLimits,
   copyLimits,
   relayLimits,
   gcLimits,

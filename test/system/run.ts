@@ -52,6 +52,7 @@ import { leaders } from "./clients/leaders.ts"
 import { logState } from "./upgrade/log-state.ts"
 import { messageSchema } from "./clients/message-schema.ts"
 import { migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
+import { throughputForecast } from "./migration/throughput-forecast.ts"
 import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
 import { mirrorOfKafka } from "./mirror/mirror.ts"
 import { nearestRegion } from "./regions/nearest-region.ts"
@@ -131,6 +132,7 @@ const tests: readonly SystemTest[] = [
   ...mirrorsOfOld,
   migrationWithFaults,
   migrationFromKafka2,
+  throughputForecast,
   abandonedRegion,
   compactionAsKafka,
   compactionCases,

@@ -68,4 +68,4 @@ export const drill = command("drill", {
     reports: defaulted(text("reports"), ".meridian/drills", "The directory for the reports (default .meridian/drills)")
   },
   run: async (flags) => (await import("./drill.ts")).run({ ...flags, version })
-}).pipe(listedIn("operate", 5))
+}).pipe(listedIn("operate", 6))

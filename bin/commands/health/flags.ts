@@ -30,4 +30,4 @@ export const health = command("health", {
     const result = await queryHealth(flags)
     return result.isHealthy ? report(result, () => `${result.text}\n`) : report(result, () => "", result.text)
   }
-}).pipe(listedIn("operate", 2))
+}).pipe(listedIn("operate", 3))

@@ -23,6 +23,7 @@ import { linesText, listed, print, quietly, dryRunNote, report, reportOnOneLine 
 import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
 import { type Detail, previewText, summaryText } from "./text.ts"
+import { throughputParagraphs } from "./throughput-text.ts"
 
 type MirrorFlags = ClusterFlags & { readonly name: string }
 
@@ -63,15 +64,18 @@ export const apply = ({ file, dryRun, verbose, allowActiveClients, allowUnpin, .
         invalid(linesText(listed(file, problems.map(problemText))).trimEnd())
       const document = parseMirrorDocument(yield* readTextFile(file, "the mirror's document"))
       if (!isMirrorDocument(document)) return yield* refuse(document)
-      const { preview, applied } = yield* send("apply", {
+      const { preview, applied, throughput } = yield* send("apply", {
         document,
         isDryRun: dryRun,
         allowsActiveClients: allowActiveClients,
         allowsUnpin: allowUnpin,
         replacement: flags.replaceSource
       })
-      const result = { preview, applied, isDryRun: dryRun }
-      const reported = yield* report(result, () => previewText(preview, { verbose }) + appliedText(result))
+      const result = { preview, applied, throughput, isDryRun: dryRun }
+      const forecast =
+        dryRun && preview.problems.length === 0 ? linesText(...throughputParagraphs(throughput, { verbose })) : ""
+      const text = previewText(preview, { verbose }) + (forecast && `\n${forecast}`) + appliedText(result)
+      const reported = yield* report(result, () => text)
       return preview.problems.length > 0 ? yield* refuse(preview.problems) : reported
     })
   )

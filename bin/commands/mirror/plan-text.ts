@@ -2,7 +2,7 @@
  * Formats the output of `meridian mirror plan` [pure]. Clients and steps are listed once with all of their topics, so the
  * output stays short for thousands of topics.
  */
-import { type MirrorPlan, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
+import { isOwnedHere, type MirrorPlan, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import {
   blockersHeading,
   CLIENT_COLUMNS,
@@ -20,6 +20,7 @@ import { plural } from "#core/model/text/formatting.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 import { type Detail, shortened } from "./text.ts"
+import { throughputParagraphs } from "./throughput-text.ts"
 
 type Topics = ReadonlyArray<TopicPlan>
 
@@ -48,6 +49,7 @@ export const planText = (plan: MirrorPlan, detail: Detail): string => {
     ...Array.from(Map.groupBy(topics, blockersHeading), ([heading, some]) =>
       section(heading, blockerLines(some, detail))
     ),
+    ...(topics.every(({ stage }) => isOwnedHere(stage)) ? [] : throughputParagraphs(plan.throughput, detail)),
     section("warnings", plan.warnings ?? []),
     section("problems", plan.problems),
     listed(

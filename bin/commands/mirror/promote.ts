@@ -14,6 +14,7 @@ import { programLimits } from "../../limits.ts"
 import { dryRunNote, type Lines, linesText, listed, progressPrinter, report } from "../shared/output.ts"
 import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 import { type Detail, forecastLines, groupsText, refusalText, shortened, TRANSACTIONAL } from "./text.ts"
+import { throughputParagraphs } from "./throughput-text.ts"
 
 export interface PromoteFlags extends Selection, Detail {
   readonly withoutSource: boolean
@@ -47,7 +48,7 @@ export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: Pro
     yield* Effect.sleep(Math.max(leftMs, programLimits.mirrorPromoteCheckMs))
     response = yield* send("promote", { ...request, since: response.watch?.since ?? "now" })
   }
-  const detail: PromotionDetail = { verbose, status, firstSnapshot: first.watch?.snapshot }
+  const detail: PromotionDetail = { verbose, status, isDryRun: dryRun, firstSnapshot: first.watch?.snapshot }
   const text = promotionText(response, detail) || `mirror ${name} has no topics\n`
   const continues = `mirror ${name} continues to report late writes and to copy new topics that match, until you delete it\n`
   const end = dryRun || request.topics.length > 0 ? dryRunNote(dryRun) : continues
@@ -64,6 +65,7 @@ const progressText = ({ watch, pending }: Promotion): string => {
 }
 
 interface PromotionDetail extends Detail {
+  readonly isDryRun?: boolean
   /** The mirror's status before a promotion with `--without-source`. */
   readonly status?: MirrorStatus | undefined
   /** The state of the source at the start of the quiet period. */
@@ -89,6 +91,7 @@ export const promotionText = (promotion: Promotion, detail: PromotionDetail = { 
       )
     ],
     forecastLines(forecasts, detail),
+    ...(detail.isDryRun === true && pending.length > 0 ? throughputParagraphs(promotion.throughput, detail) : []),
     listed("recent writers at the source", short(writerLines(promotion, detail))),
     listed("active groups at the source", short(activeGroupLines(promotion, detail))),
     listed("warnings", [

@@ -41,6 +41,6 @@ export const region = commandGroup("region", "Takes a region out of service, or 
   changing("restore", "Returns a drained or evacuated region to service"),
   abandon
 ]).pipe(
-  listedIn("operate", 3),
+  listedIn("operate", 4),
   handledBy(async () => (await import("#replication/buckets/region-command.ts")).regionHandlers)
 )

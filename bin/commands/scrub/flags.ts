@@ -18,4 +18,4 @@ export const scrub = command("scrub", {
     set: optional(text("set"), "Bucket set to scrub (default: all)")
   },
   run: async (flags) => (await import("./scrub.ts")).run(flags)
-}).pipe(listedIn("operate", 4))
+}).pipe(listedIn("operate", 5))

@@ -83,7 +83,8 @@ const linesOf = (block: Block, paint: Paint): Lines => {
   }
 }
 
-const textOf = (content: Content): string => {
+/** Returns the text of a cell, escaped for the terminal. */
+export const textOf = (content: Content): string => {
   const { text, detail } = cellOf(content)
   return printable(detail === undefined ? text : `${text}, ${detail}`)
 }

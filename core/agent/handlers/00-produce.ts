@@ -128,6 +128,7 @@ const NO_OUTCOMES = Effect.succeed<Outcomes>([])
  */
 const append = (pending: PendingProduce, accepted: ReadonlyArray<Accepted>): Effect.Effect<Outcomes, Failure> => {
   const { services, context } = pending
+  services.clients.rowOf(context)?.noteBatches(accepted, pending.request.acks)
   const leaveWindow = enterWindow(pending, accepted)
   const confirmation = prepareConfirmation(services, context.client, accepted)
   // The batches count against the request budget until their outcome is known, even if the client has disconnected,

@@ -249,12 +249,15 @@ const updateKnown = (
   return !isKnown
 }
 
-const countByTopic = ({ traffic }: AgentServices, { results }: FetchRead): void => {
-  for (const [{ state }, { bytes, offsetCount }] of results) {
+const countTraffic = ({ services: { traffic, clients }, context }: Fetching, { results }: FetchRead): void => {
+  const client = clients.rowOf(context)
+  for (const [{ state }, fetched] of results) {
+    const { bytes, offsetCount } = fetched
     if (bytes === 0) continue
     const topic = traffic.of(state.topic.name)
     topic.fetchBytes += bytes
     topic.fetchRecords += offsetCount
+    client?.noteFetched(state.topic.name, fetched)
   }
 }
 
@@ -343,7 +346,7 @@ const serveFetch = Effect.fnUntraced(function* (fetching: Fetching) {
   if (!isIncremental) services.fetchSessions.keep(session)
   if (read.bytes === 0) counters.fetchEmpty++
   counters.fetchBytes += read.bytes
-  countByTopic(services, read)
+  countTraffic(fetching, read)
   return { errorCode: errorCodes.NONE, sessionId: session.id, responses: group(responsesByPartition) }
 })
 

@@ -26,6 +26,7 @@ import { type MirrorReport } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { DirectLoads } from "../throughput/direct-loads.ts"
 import { MissedNotes } from "./missed-notes.ts"
 import {
   confirmStart,
@@ -50,6 +51,13 @@ export interface MirrorWorker {
   /** Runs forever, unless it hits a defect. */
   readonly run: Effect.Effect<never>
   readonly report: () => Pick<MirrorReport, "partitions" | "bytesCopied" | "problem">
+  readonly directLoads: () => CopiedLoads
+}
+
+/** The producers that write to this agent's partitions at the source. */
+export interface CopiedLoads extends ReturnType<DirectLoads["read"]> {
+  /** For each topic, the number of partitions that the loads cover. */
+  readonly watched: ReadonlyMap<string, number>
 }
 
 interface Worker extends Following {
@@ -94,6 +102,7 @@ export const makeWorker = Effect.fnUntraced(function* (
     followers,
     limit: yield* makeByteLimit(mirror, (effect) => bytesCopiedByOthers(worker, effect)),
     missed: new MissedNotes(log, document.name),
+    loads: new DirectLoads(log.state),
     bytesCopied: 0,
     assignedBy: ""
   }
@@ -108,9 +117,22 @@ export const makeWorker = Effect.fnUntraced(function* (
       partitions: Array.from(followers.values(), (follower) => reportOf(worker, follower)),
       bytesCopied: worker.bytesCopied,
       problem: retries.problem(monotonicMsOf(clock))
-    })
+    }),
+    directLoads: () => copiedLoadsOf(worker)
   }
 })
+
+const copiedLoadsOf = (worker: Worker): CopiedLoads => {
+  const { log, loads, followers } = worker
+  const nowMs = log.databaseMs()
+  const watched = new Map<string, number>()
+  for (const follower of followers.values()) {
+    const { topic, lag, backlog } = reportOf(worker, follower)
+    const isCaughtUp = backlog === 0 && lag !== undefined && lag.seconds * 1_000 <= mirrorLimits.mirrorMeteredLagMs
+    if (isCaughtUp && !loads.wasBehind(topic, nowMs)) watched.set(topic, (watched.get(topic) ?? 0) + 1)
+  }
+  return { ...loads.read(nowMs), watched }
+}
 
 const bytesCopiedByOthers = ({ log, document, followers }: Worker, effect: LogEffect): number =>
   (effect.kind === "segment-committed" ? effect.runs : []).reduce((sum, { copied, topicId, partition, byteLength }) => {

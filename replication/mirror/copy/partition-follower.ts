@@ -51,6 +51,7 @@ import { markIfTombstonesMissed, missedTombstonesText, unverifiedEndOf } from ".
 import { PartitionCopier } from "./partition-copier.ts"
 import { PartitionLag } from "../status/partition-lag.ts"
 import { DirectProducers } from "../plan/direct-producers.ts"
+import { type DirectLoads } from "../throughput/direct-loads.ts"
 import {
   type BatchMark,
   compareHistory,
@@ -67,6 +68,7 @@ export interface Following extends OpenMirror {
   readonly reader: Reader
   readonly limit: ByteLimit
   readonly missed: MissedNotes
+  readonly loads: DirectLoads
   bytesCopied: number
 }
 
@@ -114,7 +116,11 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     copier: new PartitionCopier(state, following, ({ batch: { batch, summary }, nextOffset }) => {
       const { offsetCount: offsets, maxTimestampMs: timestampMs } = summary
       follower.lag.copied({ nextOffset, offsets, bytes: batch.length, timestampMs })
-      follower.direct.add(batch, follower.lag.backlogEnd, following.log.databaseMs())
+      const nowMs = following.log.databaseMs()
+      follower.direct.add(batch, follower.lag.backlogEnd, nowMs)
+      if (follower.lag.waitedMs(nowMs) > mirrorLimits.mirrorMeteredLagMs)
+        following.loads.noteBehind(state.topic.name, nowMs)
+      else if (nextOffset > follower.lag.backlogEnd) following.loads.add(state, batch, nowMs)
       follower.repeated.trim()
       follower.failures = 0
       if (follower.isReading) follower.problem = undefined

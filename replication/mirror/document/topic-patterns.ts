@@ -5,6 +5,8 @@
  * Names that start with two underscores are internal to a cluster. Only a pattern that also starts with two underscores
  * matches them.
  */
+import { matchesGlob } from "#core/model/text/glob.ts"
+
 export interface Patterns {
   /** By default, all names are included. */
   readonly include?: ReadonlyArray<string>
@@ -83,23 +85,6 @@ export const unmatchedPatterns = (
     .map((pattern) => ({ pattern, hint: hintOf(pattern, names) }))
 
 const INTERNAL_PREFIX = "__"
-
-/**
- * Matches a glob by backtracking only to the last star. A regular expression would take time exponential in the number
- * of stars.
- */
-const matchesGlob = (pattern: string, name: string): boolean => {
-  let [inPattern, inName, afterStar, starEnd] = [0, 0, -1, 0]
-  while (inName < name.length) {
-    const sign = pattern[inPattern++]
-    if (sign === "*") [afterStar, starEnd] = [inPattern, inName]
-    else if (sign === "?" || sign === name[inName]) inName++
-    else if (afterStar < 0) return false
-    else [inPattern, inName] = [afterStar, ++starEnd]
-  }
-  while (pattern[inPattern] === "*") inPattern++
-  return inPattern === pattern.length
-}
 
 const hintOf = (pattern: string, names: ReadonlyArray<string>): string => {
   const plain = pattern

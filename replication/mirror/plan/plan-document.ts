@@ -4,6 +4,7 @@
  * that a value is unknown, and times are in UTC.
  */
 import { type Shortened } from "#regions/status/overview.ts"
+import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
 export interface MirrorPlan {
   readonly name: string
@@ -19,6 +20,8 @@ export interface MirrorPlan {
   readonly warnings?: ReadonlyArray<string>
   /** The topics that need attention come first. */
   readonly topics: Shortened<TopicPlan>
+  /** The cluster status and older agents omit this field. */
+  readonly throughput?: ThroughputForecast
 }
 
 /**

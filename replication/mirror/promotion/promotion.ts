@@ -33,6 +33,7 @@ import { recordPromotions, recordRefusals } from "../ownership/promotion-records
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
 import { changeOwnership } from "../ownership/topic-changes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
+import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
 export interface PromotionOptions extends Omit<DrainOptions, "since"> {
   /**
@@ -58,6 +59,8 @@ export interface Promotion
   readonly promoted: ReadonlyArray<PromotedTopic>
   /** In a dry run with `reverse`, whether the source will get each topic's new records at the same offsets. */
   readonly forecasts?: ReadonlyArray<OffsetForecast>
+  /** In the last response of a dry run, whether each producer will keep up. It never causes a refusal. */
+  readonly throughput?: ThroughputForecast
 }
 
 type Mirror = Omit<OpenMirror, "source">

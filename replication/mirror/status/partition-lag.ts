@@ -33,6 +33,11 @@ export class PartitionLag {
     return this.#backlogEnd
   }
 
+  /** Returns how long the mirror has known of the oldest record that it has not copied. */
+  waitedMs(nowMs: number): number {
+    return nowMs - (this.#ends[0]?.atMs ?? nowMs)
+  }
+
   sourceEnded(offset: number, nowMs: number): void {
     const isNew = offset > this.#sourceEnd
     this.#sourceEnd = offset

@@ -68,6 +68,8 @@ const python = (
   command: async () => ({ program: "python3", args: [join(folder, script)], env: { PYTHONPATH: await install() } })
 })
 
+export const installAiokafka = (): Promise<string> => installPythonPackages("aiokafka", ["aiokafka==0.15.0"])
+
 const kafkaPython = (version: string, timeoutsWhenFrozen: number): NumberedClient => {
   const install = (): Promise<string> => installPythonPackages("kafka-python", [`kafka-python==${version}`])
   return python(`kafka-python ${version}`, "with_kafka_python.py", install, timeoutsWhenFrozen)
@@ -157,7 +159,7 @@ export const all: readonly NumberedClient[] = [
   // This version requires a request timeout above the minimum session timeout.
   { ...kafkaPython("2.2.1", 2), advisedTimeoutMs: 6_500 },
   kafkaPython("3.0.13", 2),
-  python("aiokafka 0.15.0", "with_aiokafka.py", () => installPythonPackages("aiokafka", ["aiokafka==0.15.0"]), 6),
+  python("aiokafka 0.15.0", "with_aiokafka.py", installAiokafka, 6),
   kafkajs,
   sarama
 ]

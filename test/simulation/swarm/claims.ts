@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { placementOf, placementText } from "#core/model/topic-placement.ts"
+import { type ClientList } from "#replication/clients/client-list.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type MirrorStatus } from "#replication/mirror/status/mirror-status.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
@@ -60,11 +61,20 @@ export const testClaims = Effect.fnUntraced(function* (user: SwarmUser) {
   }
   if (swarm.has("snapshot")) yield* testSnapshots(user)
   const written = yield* testWrites(user)
+  yield* challenge(user, "", "the list of clients lacks an agent, or a writer", refuteClients(user, written))
   for (const topic of swarm.has("move") ? swarm.topics : [])
     yield* challenge(user, topic, "the description of a topic is wrong", refuteDescription(user, topic))
   if (swarm.has("shadow-acls")) yield* testDenials(user, written)
   if (swarm.has("scrub")) yield* testScrub(user)
   yield* challenge(user, "", "the status of the database differs from the cluster", refuteMetadataStatus(user))
+})
+
+/** `meridian clients` must get the part of every agent, and list a client of the topic that was written last. */
+const refuteClients = Effect.fnUntraced(function* (user: SwarmUser, written: ReadonlyArray<string>) {
+  const list = yield* send<ClientList>(user, "clients list", { topics: written.slice(-1) })
+  const isTrue = list?.gaps.length === 0 && (written.length === 0 || list.applications.total > 0)
+  if (isTrue) user.swarm.coverage.used.add("clients")
+  return isTrue ? undefined : { list }
 })
 
 /** The command must name the sequencer, the end of the log, and every running agent. */

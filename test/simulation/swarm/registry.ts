@@ -96,6 +96,7 @@ const NO_ACTOR = { notSimulated: "no actor uses them yet" }
 export const COMMANDS = {
   agent: "always",
   status: "always",
+  clients: "always",
   "storage status": "undelete",
   "storage undelete": "undelete",
   "snapshot create": "snapshot",

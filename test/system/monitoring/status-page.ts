@@ -42,6 +42,9 @@ export const statusPage: SystemTest = {
     assert.equal(await page.evaluate("document.querySelectorAll('img').length"), 0, "a name is no markup")
     await shows(page, "#topics tbody", "available quorum 7 days")
     await shows(page, "#recent-events", `topic ${topic} was created`)
+    // The playground's HTTP port has no token, so the page groups the clients by library, and hides their ids.
+    await shows(page, "#clients tbody", "us-west-2")
+    await shows(page, "#clients", "Client ids are hidden")
     await saved("serving", page)
 
     // The first tab stops are the buttons that preview the loss of each region.

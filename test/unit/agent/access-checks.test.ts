@@ -14,6 +14,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { aclKey } from "#core/security/acl-codes.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
+import { ClientsCommand } from "#replication/clients/client-requests.ts"
 import { StatusCommand } from "#replication/status/status-request.ts"
 import { RegionCommand } from "#replication/buckets/region-requests.ts"
 import { MirrorCommand } from "#replication/mirror/mirror-requests.ts"
@@ -24,7 +25,7 @@ const context = { apiVersion: 10, principal: "User:ann", peer: "10.0.0.1:1", cli
 
 /** Every declared request succeeds. */
 const findHandler = makeHandlerLookup(
-  [StatusCommand, MirrorCommand, SnapshotCommand, RegionCommand].flatMap((command) =>
+  [StatusCommand, ClientsCommand, MirrorCommand, SnapshotCommand, RegionCommand].flatMap((command) =>
     Object.keys(command.actions).map((action) => ({ ...requestOf(command, action), run: () => Effect.void }))
   )
 )
@@ -63,6 +64,9 @@ describe("an agent that is behind the log", () => {
 describe("a cluster command", () => {
   it.effect.each([
     ["status", undefined, "Describe,Alter"],
+    ["clients", "list", "Describe,Alter"],
+    ["clients", "list-own", "Describe,Alter"],
+    ["mirror", "observations", "Describe,Alter"],
     ["mirror", "list", "Describe,Alter"],
     ["mirror", "plan", "Describe,Alter"],
     ["mirror", "apply", "Alter"],

@@ -1,0 +1,85 @@
+/**
+ * `meridian clients`: lists the applications that use the cluster, and what their owners should change.
+ *
+ * Clients choose their ids and the names of their libraries, so every cell is escaped before it is measured.
+ */
+import { Effect } from "effect"
+import { firstItemsText } from "#core/model/text/formatting.ts"
+import {
+  type Application,
+  type ClientList,
+  findingsText,
+  libraryText,
+  type Names
+} from "#replication/clients/client-list.ts"
+import { type ClientFilter, ClientsCommand } from "#replication/clients/client-requests.ts"
+import { type Column, READ, WRITTEN } from "#replication/status/cell.ts"
+import { programLimits } from "../../limits.ts"
+import { invalid } from "../../process/command-failed.ts"
+import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { type Lines, linesText, listed, quietly, report, textTable } from "../shared/output.ts"
+import { textOf } from "../status/text.ts"
+
+interface Detail {
+  readonly verbose: boolean
+}
+
+export const run = Effect.fnUntraced(function* (flags: ClusterFlags & ClientFilter & Detail) {
+  const { bootstrapServer: _server, commandConfig: _config, verbose, ...filter } = flags
+  const bareName = filter.principals.find((principal) => !/[:*]/.test(principal))
+  if (bareName !== undefined) return yield* invalid(`--principal: write User:${bareName}`)
+  const send = yield* connectCommand(flags, ClientsCommand)
+  return yield* report(yield* send("list", filter), (list) => clientsText(list, { verbose }))
+}, quietly)
+
+export const clientsText = (list: ClientList, detail: Detail): string => {
+  const { shown, total } = list.applications
+  const columns = detail.verbose ? [...COLUMNS, ...VERBOSE_COLUMNS] : COLUMNS
+  const table = textTable(
+    columns.map(({ head }) => head),
+    shown.map((application) => columns.map(({ cell }) => textOf(cell(application))))
+  )
+  const omitted = total > shown.length ? [`and ${total - shown.length} more (a filter shows them)`] : []
+  return linesText(
+    total === 0 ? ["no clients were found"] : [...table, ...omitted],
+    listed("limited by their own settings", shown.flatMap(limitLines)),
+    listed("known bugs", defectLines(list, "defects")),
+    listed("known bugs that agents work around", detail.verbose ? defectLines(list, "avoidedDefects") : []),
+    listed("the list is incomplete", list.gaps)
+  )
+}
+
+const nameOf = ({ clientId }: Application): string => clientId || "(no client id)"
+
+const namesText = ({ shown, hasMore }: Names): string => [...shown, ...(hasMore ? ["…"] : [])].join(",") || "-"
+
+const COLUMNS: ReadonlyArray<Column<Application>> = [
+  { head: "client id", cell: nameOf },
+  { head: "principal", cell: ({ principal }) => principal },
+  { head: "library", cell: libraryText },
+  { head: "region", cell: ({ region }) => region },
+  { head: "connections", cell: ({ connections }) => String(connections) },
+  WRITTEN,
+  { head: "latency", cell: ({ produceLatencyMs: ms }) => (ms === null ? "-" : `${Math.round(ms)} ms`) },
+  READ,
+  { head: "findings", cell: (application) => findingsText(application) || "-" }
+]
+
+const VERBOSE_COLUMNS: ReadonlyArray<Column<Application>> = [
+  { head: "hosts", cell: ({ hosts }) => namesText(hosts) },
+  { head: "topics", cell: ({ topics }) => namesText(topics) }
+]
+
+const limitLines = (application: Application): Lines => {
+  const { limit, region, hosts } = application
+  if (limit === null) return []
+  return [`${nameOf(application)} (${region}, ${namesText(hosts)}): ${limit.why}`, `    ${limit.advice}`]
+}
+
+const defectLines = ({ applications, defects }: ClientList, field: "defects" | "avoidedDefects"): Lines =>
+  defects.flatMap(({ id, problem, advice }) => {
+    const names = [...new Set(applications.shown.filter((each) => each[field].includes(id)).map(nameOf))]
+    if (names.length === 0) return []
+    const affected = firstItemsText(names.slice(0, programLimits.clientsNamed), names.length)
+    return [`${id}: ${affected}`, `    ${problem}.`, `    ${advice}.`]
+  })

@@ -1,0 +1,191 @@
+/**
+ * Describes the connections of an agent's clients, for `meridian clients`, the status and the forecast of a promotion.
+ *
+ * A request only increments counters in its connection's row. Everything else happens when somebody reads the table.
+ * The table has at most `agentLimits.clientRowsMax` rows, and reports when it had no room for a connection. A closed
+ * connection counts for as long as its traffic is recent, because some programs connect again for each record.
+ */
+import { Schema } from "effect"
+import { type Client } from "#core/model/client-libraries.ts"
+import { hostOfPeer } from "#core/model/host.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { type Accepted } from "#core/produce/produce-response.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { type ConnectionHistory } from "#core/server/connection-history.ts"
+import { type RequestContext } from "#core/server/reply.ts"
+import { telemetryLimits } from "#core/telemetry/limits.ts"
+import { LoadMeter, ProduceLoad } from "#core/telemetry/produce-load.ts"
+import { type Counting, RecentCounts } from "#core/telemetry/recent-counts.ts"
+import { agentLimits } from "./limits.ts"
+
+/** What a connection shows about a producer. Agents exchange this as JSON. */
+export const ConnectedProducer = Schema.Struct({
+  load: ProduceLoad,
+  /** The id in the last batch. It is -1 if the producer is not idempotent. */
+  producerId: Schema.Finite,
+  /** The mean time from reading a request to responding, or null if no request has had its response. */
+  latencyMs: Schema.NullOr(Schema.Finite),
+  /** The most requests that the producer has had in flight. */
+  requestsInFlightMax: Schema.Finite,
+  /** Whether the producer is blocked on its window now (core/produce/producer-window.ts). */
+  isBlocked: Schema.Boolean
+})
+export type ConnectedProducer = typeof ConnectedProducer.Type
+
+export interface ClientConnection {
+  readonly clientId: string
+  readonly principal: string
+  readonly host: string
+  /** The region whose clients the listener serves. It differs from the agent's region for a guest. */
+  readonly region: string
+  readonly client: Client
+  readonly isOpen: boolean
+  /** Undefined unless the client has recently produced, or fetched. */
+  readonly producer: ConnectedProducer | undefined
+  readonly consumer: ConnectedConsumer | undefined
+}
+
+export interface ConnectedConsumer {
+  readonly recordsPerSecond: number
+  readonly bytesPerSecond: number
+  readonly topics: ReadonlyArray<string>
+}
+
+type Sender = Pick<RequestContext, "history" | "clientId" | "principal" | "peer" | "listener" | "client">
+
+export class ClientTable {
+  readonly #rows = new Map<ConnectionHistory, ClientRow>()
+  readonly #regionOf: (listener: string) => string
+  #sweptAtMs = -Infinity
+  #refusedAtMs = -Infinity
+
+  constructor(regionOf: (listener: string) => string) {
+    this.#regionOf = regionOf
+  }
+
+  /** Returns the connection's row, or undefined if the table is full. The client must have authenticated. */
+  rowOf(sender: Sender): ClientRow | undefined {
+    const row = this.#rows.get(sender.history) ?? this.#add(sender)
+    // Only some requests reveal a library that reports no name.
+    if (row?.client.library === "") row.client = sender.client
+    return row
+  }
+
+  read(nowMs: number): { readonly connections: ReadonlyArray<ClientConnection>; readonly isComplete: boolean } {
+    const connections: Array<ClientConnection> = []
+    for (const [history, row] of this.#rows) {
+      const connection = row.read(nowMs)
+      if (connection.isOpen || connection.producer || connection.consumer) connections.push(connection)
+      else this.#rows.delete(history)
+    }
+    return { connections, isComplete: nowMs - this.#refusedAtMs >= 2 * telemetryLimits.recentPeriodMs }
+  }
+
+  #add(sender: Sender): ClientRow | undefined {
+    const nowMs = sender.history.lastArrivalMs
+    if (this.#rows.size >= agentLimits.clientRowsMax) this.#removeClosed(nowMs)
+    if (this.#rows.size >= agentLimits.clientRowsMax) {
+      this.#refusedAtMs = nowMs
+      return undefined
+    }
+    const row = new ClientRow(sender, this.#regionOf(sender.listener))
+    this.#rows.set(sender.history, row)
+    return row
+  }
+
+  /** The search is rare, because every request of a connection without a row calls it. */
+  #removeClosed(nowMs: number): void {
+    if (nowMs - this.#sweptAtMs < agentLimits.clientRowsSweepMs) return
+    this.#sweptAtMs = nowMs
+    for (const history of this.#rows.keys()) {
+      if (!history.isClosed) continue
+      this.#rows.delete(history)
+      if (nowMs - history.lastArrivalMs < telemetryLimits.recentPeriodMs) this.#refusedAtMs = nowMs
+    }
+  }
+}
+
+/** Counters use the arrival of the connection's last request as the time, so that they need not read the clock. */
+export class ClientRow {
+  client: Client
+  readonly #history: ConnectionHistory
+  readonly #origin: Pick<ClientConnection, "clientId" | "principal" | "host" | "region">
+  #load: LoadMeter | undefined
+  #producerId = -1
+  #requestsInFlightMax = 0
+  #responses: RecentCounts<{ count: number; totalMs: number }> | undefined
+  #fetches: RecentCounts<{ records: number; bytes: number; readonly topics: Set<string> }> | undefined
+
+  constructor({ history, client, clientId, principal, peer }: Sender, region: string) {
+    this.client = client
+    this.#history = history
+    this.#origin = {
+      clientId: truncate(clientId ?? ""),
+      principal: truncate(principal),
+      host: hostOfPeer(peer),
+      region
+    }
+  }
+
+  /** Counts the batches of one request, before the request enters the producer's window. */
+  noteBatches(batches: ReadonlyArray<Accepted>, acks: number): void {
+    const { lastArrivalMs, producerWindow } = this.#history
+    const load = (this.#load ??= new LoadMeter(lastArrivalMs))
+    load.beginRequest(lastArrivalMs)
+    for (const { state, batch, summary } of batches) load.addBatch(state, batch.length, summary.offsetCount)
+    load.endRequest()
+    const { batch, summary } = batches[0]!
+    load.isCompressed ||= batchHeader.codec(batch, 0) !== 0
+    load.isTransactional ||= summary.transaction !== undefined
+    this.#producerId = summary.producerId
+    // Only the agent limits the requests of a producer that expects no responses.
+    const inFlight =
+      acks === 0 ? agentLimits.requestsInFlightPerConnection : (producerWindow?.requestsInFlight ?? 0) + 1
+    if (inFlight > this.#requestsInFlightMax) this.#requestsInFlightMax = inFlight
+  }
+
+  noteProduceResponse(tookMs: number): void {
+    const nowMs = this.#history.lastArrivalMs
+    const responses = (this.#responses ??= new RecentCounts(() => ({ count: 0, totalMs: 0 }), nowMs)).at(nowMs)
+    responses.count++
+    responses.totalMs += tookMs
+  }
+
+  noteFetched(topic: string, fetched: { readonly bytes: number; readonly offsetCount: number }): void {
+    const nowMs = this.#history.lastArrivalMs
+    this.#fetches ??= new RecentCounts(() => ({ records: 0, bytes: 0, topics: new Set() }), nowMs)
+    const fetches = this.#fetches.at(nowMs)
+    fetches.records += fetched.offsetCount
+    fetches.bytes += fetched.bytes
+    if (fetches.topics.size < telemetryLimits.meteredTopicsMax) fetches.topics.add(topic)
+  }
+
+  read(nowMs: number): ClientConnection {
+    const isOpen = !this.#history.isClosed
+    const counting = isOpen ? "continues" : "ended"
+    const [producer, consumer] = [this.#readProducer(nowMs, counting), this.#readConsumer(nowMs, counting)]
+    return { ...this.#origin, client: this.client, isOpen, producer, consumer }
+  }
+
+  #readProducer(nowMs: number, counting: Counting): ConnectedProducer | undefined {
+    const load = this.#load?.read(nowMs, counting)
+    if (load === undefined) return undefined
+    const responses = this.#responses?.read(nowMs)
+    const responsesPerSecond = responses?.rateOf(({ count }) => count) ?? 0
+    return {
+      load,
+      producerId: this.#producerId,
+      latencyMs: responsesPerSecond === 0 ? null : responses!.rateOf(({ totalMs }) => totalMs) / responsesPerSecond,
+      requestsInFlightMax: this.#requestsInFlightMax,
+      isBlocked: this.#history.producerWindow?.isBlocked(nowMs) === true
+    }
+  }
+
+  #readConsumer(nowMs: number, counting: Counting): ConnectedConsumer | undefined {
+    const fetches = this.#fetches?.read(nowMs, counting)
+    const topics = [...new Set(fetches?.periods.flatMap((period) => [...period.topics]))]
+    if (fetches === undefined || topics.length === 0) return undefined
+    const { rateOf } = fetches
+    return { recordsPerSecond: rateOf(({ records }) => records), bytesPerSecond: rateOf(({ bytes }) => bytes), topics }
+  }
+}

@@ -1,0 +1,12 @@
+/** Limits of the list of clients. */
+export const clientListLimits = {
+  /** The maximum number of applications in the result of `meridian clients`, and in each agent's part of it. */
+  applicationsListedMax: 1_000,
+  /** The same limit for the status, and how long an agent reuses its part of the status. */
+  applicationsInStatusMax: 100,
+  applicationsCacheMs: 2_000,
+  /** The number of hosts, and of topics, that are listed for an application. */
+  applicationNamesMax: 5,
+  /** A producer is judged only after it has been observed for this long. */
+  producerObservedSecondsMin: 5
+} as const
