@@ -15,7 +15,7 @@ import { type ConnectionHistory } from "#core/server/connection-history.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { telemetryLimits } from "#core/telemetry/limits.ts"
 import { LoadMeter, ProduceLoad } from "#core/telemetry/produce-load.ts"
-import { type Counting, RecentCounts } from "#core/telemetry/recent-counts.ts"
+import { type Counting, isRecent, RecentCounts } from "#core/telemetry/recent-counts.ts"
 import { agentLimits } from "./limits.ts"
 
 /** What a connection shows about a producer. Agents exchange this as JSON. */
@@ -78,7 +78,7 @@ export class ClientTable {
       if (connection.isOpen || connection.producer || connection.consumer) connections.push(connection)
       else this.#rows.delete(history)
     }
-    return { connections, isComplete: nowMs - this.#refusedAtMs >= 2 * telemetryLimits.recentPeriodMs }
+    return { connections, isComplete: !isRecent(this.#refusedAtMs, nowMs) }
   }
 
   #add(sender: Sender): ClientRow | undefined {
@@ -93,15 +93,14 @@ export class ClientTable {
     return row
   }
 
-  /** The search is rare, because every request of a connection without a row calls it. */
+  /** Every request of a connection without a row calls this method, so it searches only once in a while. */
   #removeClosed(nowMs: number): void {
     if (nowMs - this.#sweptAtMs < agentLimits.clientRowsSweepMs) return
     this.#sweptAtMs = nowMs
-    for (const history of this.#rows.keys()) {
-      if (!history.isClosed) continue
-      this.#rows.delete(history)
-      if (nowMs - history.lastArrivalMs < telemetryLimits.recentPeriodMs) this.#refusedAtMs = nowMs
-    }
+    const closed = [...this.#rows.keys()].filter(({ isClosed }) => isClosed)
+    const expired = closed.filter(({ lastArrivalMs }) => !isRecent(lastArrivalMs, nowMs))
+    for (const history of expired.length > 0 ? expired : closed) this.#rows.delete(history)
+    if (expired.length === 0) this.#refusedAtMs = nowMs
   }
 }
 

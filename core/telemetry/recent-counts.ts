@@ -6,6 +6,9 @@ import { telemetryLimits } from "./limits.ts"
 
 export type Counting = "continues" | "ended"
 
+/** Returns whether an event at this time may still affect the rates. */
+export const isRecent = (atMs: number, nowMs: number): boolean => nowMs - atMs < 2 * telemetryLimits.recentPeriodMs
+
 export class RecentCounts<Counts> {
   readonly #create: () => Counts
   readonly #createdAtMs: number

@@ -184,6 +184,8 @@ export const mirrorLimits = {
   mirrorPlanClientsMax: 500,
   /** The number of producers in a forecast of the throughput, and of each kind in one agent's part of it. */
   mirrorForecastProducersMax: 1_000,
+  /** The number of producers that one forecast judges, which it does in one turn of the event loop. */
+  mirrorJudgedProducersMax: 5_000,
   /** The number of direct producers whose load an agent measures for one mirror. */
   mirrorMeteredProducersMax: 5_000,
   /** A mirror that lags by more than this does not show the rates of the source's producers. */

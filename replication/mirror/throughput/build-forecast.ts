@@ -21,7 +21,11 @@ export interface Evidence {
 type Producer = ObservedProducer & Pick<ProducerForecast, "client" | "producerId">
 
 export const buildForecast = ({ forwarded, direct, gaps, paths, configsOf }: Evidence): ThroughputForecast => {
-  const producers = [...forwardedProducersOf(forwarded), ...directProducersOf(direct, forwarded)]
+  const all = [...forwardedProducersOf(forwarded), ...directProducersOf(direct, forwarded)]
+  const producers = all
+    .toSorted((left, right) => right.load.recordsPerSecond - left.load.recordsPerSecond)
+    .slice(0, mirrorLimits.mirrorJudgedProducersMax)
+  const unjudged = all.length > producers.length ? [`only the ${producers.length} busiest producers were judged`] : []
   const writers = producers.map(({ client, load }): Writer => {
     return { region: client?.region, topics: load.topics.map(configsOf), bytesPerSecond: load.bytesPerSecond }
   })
@@ -45,7 +49,7 @@ export const buildForecast = ({ forwarded, direct, gaps, paths, configsOf }: Evi
     producers: { total: forecasts.length, shown: forecasts.slice(0, mirrorLimits.mirrorForecastProducersMax) },
     verdicts: { "falls-behind": count("falls-behind"), unknown: count("unknown"), "keeps-up": count("keeps-up") },
     latencies: latencies.used,
-    gaps
+    gaps: [...gaps, ...unjudged]
   }
 }
 

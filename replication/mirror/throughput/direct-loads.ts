@@ -6,8 +6,8 @@ import { Schema } from "effect"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { telemetryLimits } from "#core/telemetry/limits.ts"
 import { LoadMeter, type MeteredPartition, ProduceLoad } from "#core/telemetry/produce-load.ts"
+import { isRecent } from "#core/telemetry/recent-counts.ts"
 import { mirrorLimits } from "../limits.ts"
 import { isForwardedBatch } from "../source/source-producer-ids.ts"
 
@@ -55,7 +55,7 @@ export class DirectLoads {
 
   /** Returns whether the recent rates of the topic's producers lack batches for that reason. */
   wasBehind(topic: string, nowMs: number): boolean {
-    return isInWindow(this.#behindAtMs.get(topic) ?? -Infinity, nowMs)
+    return isRecent(this.#behindAtMs.get(topic) ?? -Infinity, nowMs)
   }
 
   read(nowMs: number): { readonly loads: ReadonlyArray<DirectLoad>; readonly isComplete: boolean } {
@@ -63,8 +63,6 @@ export class DirectLoads {
       const load = meter.read(nowMs)
       return load === undefined ? [] : [{ producerId: typeof key === "number" ? key : -1, load }]
     })
-    return { loads, isComplete: !isInWindow(this.#evictedAtMs, nowMs) }
+    return { loads, isComplete: !isRecent(this.#evictedAtMs, nowMs) }
   }
 }
-
-const isInWindow = (atMs: number, nowMs: number): boolean => nowMs - atMs < 2 * telemetryLimits.recentPeriodMs
