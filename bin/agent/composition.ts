@@ -29,7 +29,7 @@ import { watchDistances } from "#regions/nearest-regions.ts"
 import * as Fencing from "#regions/fencing.ts"
 import * as Leaving from "#regions/leaving.ts"
 import { type DatabaseDurability, LOCAL_DATABASE } from "#core/ports/database-survival.ts"
-import { inlineCheckOf, inlineWarnings } from "#regions/inline-check.ts"
+import { hasInstantSegments, inlineCheckOf, inlineWarnings } from "#regions/inline-check.ts"
 import { placementCheckOf } from "#regions/placement-check.ts"
 import * as Membership from "#regions/membership.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
@@ -169,15 +169,17 @@ const withDerived = (parts: AgentParts) => {
   const checkPlacement = placementCheckOf(topology, bucketSets)
   const durability = parts.databaseDurability ?? (() => LOCAL_DATABASE)
   const checkInline = inlineCheckOf(topology, bucketSets, durability)
+  const inline = { ...settings, checkInline, hasInstantSegments: hasInstantSegments(topology, settings) }
   const warnings: typeof parts.process.warnings = (state) => [
     ...parts.process.warnings(state),
-    ...inlineWarnings(checkInline, state)
+    ...inlineWarnings(inline, state)
   ]
   return {
     ...parts,
     process: { ...parts.process, warnings },
     durability,
     checkInline,
+    hasInstantSegments: inline.hasInstantSegments,
     checkPlacement,
     topology,
     settings,

@@ -84,6 +84,8 @@ interface AgentOptions {
   readonly settings: Settings
   readonly checkPlacement: PlacementCheck
   readonly checkInline: InlineCheck
+  /** See `InlineOptions`. */
+  readonly hasInstantSegments?: boolean
   /** Returns the handlers of further cluster commands, or undefined while they are not running. */
   readonly commandHandlers?: () => ReadonlyArray<Handler> | undefined
   /** Undefined for a production agent. */
@@ -120,7 +122,11 @@ export const layer = (options: AgentOptions) =>
     Layer.provide(SegmentBuffer.layerForClients(bufferOptionsOf(options)))
   )
 
-const bufferOptionsOf = ({ settings, checkInline }: AgentOptions) => ({ ...settings, checkInline })
+const bufferOptionsOf = ({ settings, checkInline, hasInstantSegments }: AgentOptions) => ({
+  ...settings,
+  checkInline,
+  hasInstantSegments
+})
 
 const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const { settings } = options

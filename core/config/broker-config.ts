@@ -8,6 +8,7 @@
  */
 import { limits } from "#core/model/limits.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
+import { INLINE_CLUSTER_CONFIGS } from "./inline-config.ts"
 import { DEFAULT_PLACEMENT_DEFINITION } from "./placement-config.ts"
 import { TRANSACTION_CONFIGS } from "./transaction-configs.ts"
 import {
@@ -200,6 +201,7 @@ export const DYNAMIC_CONFIGS: ReadonlyArray<DynamicConfig> = [
   ...PRINCIPAL_CONFIGS,
   ...TRANSACTION_CONFIGS,
   DEFAULT_PLACEMENT_DEFINITION,
+  ...INLINE_CLUSTER_CONFIGS,
   {
     name: PRODUCER_ID_EXPIRATION,
     type: "int" as const,

@@ -42,20 +42,30 @@ const WRITE_SETTINGS = {
       "costs one PUT per bucket. 0 means no limit. The default is 4, or 40 if all buckets are S3 Express, or no " +
       "limit for directories. If only flush.interval.ms is set, the default is the rate that the interval allows."
   }),
+  flushEarlyPercent: integer({
+    name: "flush.early.percent",
+    unit: "count",
+    defaultValue: 10,
+    min: 0,
+    max: 1_000,
+    doc:
+      "How many segments an agent may close early for producers that are blocked on them, in percent of the rate " +
+      "that flush.interval.ms and put.budget.per.second allow. These segments cost additional PUTs."
+  }),
   inlineBytesPerSecond: integer({
     name: "inline.bytes.per.second",
     unit: "bytes",
-    defaultValue: 512 * KiB,
+    defaultValue: 8 * MiB,
     min: 0,
-    max: 8 * MiB,
+    max: 32 * MiB,
     doc:
-      "The most bytes per second that an agent writes inline, for all topics with meridian.inline=true. Above this " +
-      "rate it writes segments, until the load has fallen to half. 0 turns inline writes off."
+      "The most bytes per second that one agent writes inline, within the cluster's budget. Near this rate, its " +
+      "largest producers write a part of their load to segments. 0 turns inline writes off."
   }),
   inlineBatchesPerSecond: integer({
     name: "inline.batches.per.second",
     unit: "count",
-    defaultValue: 1_000,
+    defaultValue: 10_000,
     min: 1,
     max: 20_000,
     doc: "Like inline.bytes.per.second, for the number of batches. Each batch adds at most one run to every agent's memory."

@@ -333,6 +333,8 @@ export const logLimits = {
   checkpointEntries: 2_000,
   /** A checkpoint is also due after this many runs. An agent that starts needs about 3 s of CPU to apply them. */
   checkpointRuns: 2_000_000,
+  /** A checkpoint is also due after this many bytes of inline runs, which an agent that starts would have to read. */
+  checkpointInlineBytes: 256 * MiB,
   /** How many times an agent lists the checkpoints again if the checkpoint that it is reading is deleted. */
   checkpointListsMax: 5,
   /** How many of the newest log rows are never trimmed, so that lagging agents can catch up. */
@@ -415,15 +417,16 @@ export const logLimits = {
   idsScannedPerSlice: 5_000,
   /**
    * While this many bytes of inline runs are not in the buckets yet, no transaction with partitions can end. This many
-   * are about 200,000 markers, and accumulate only if no pack can be written.
+   * are about 400,000 markers, and accumulate only if no pack can be written.
    */
-  unpackedBytesMax: 16 * MiB,
+  unpackedBytesMax: 32 * MiB,
   /** Inline commits are declined beyond this many unpacked bytes, so that transactions can still end. */
-  unpackedRecordBytesMax: 8 * MiB,
+  unpackedRecordBytesMax: 16 * MiB,
+  unpackedRecordBytesMaxAtLevel5: 8 * MiB,
   /** The most bytes and batches in one inline commit, and in all inline commits of one entry. */
   inlineCommitBytesMax: 256 * KiB,
   inlineCommitBatchesMax: 1_024,
-  inlineBytesPerEntry: 1 * MiB,
+  inlineBytesPerEntry: 4 * MiB,
   inlineBatchesPerEntry: 4_096,
   /**
    * Inline commits are declined while the log has this many commits of this time span. Their ids count against
@@ -448,8 +451,10 @@ export const logLimits = {
    */
   packIntervalMs: 2_000,
   recordPackIntervalMs: 10_000,
-  /** Inline runs of this total size are packed without waiting. A pack ends with the entry that reaches this size. */
+  /** Inline runs of this total size are packed without waiting. */
   packBytes: 2 * MiB,
+  /** A pack ends with the entry that reaches this size. Packs are written one at a time, so they grow with the load. */
+  packBytesMax: 8 * MiB,
   /** A deferred pack ends with the entry that reaches this size, so that it fits into an entry itself. */
   deferredPackBytes: 256 * KiB,
   /** The pause after a pack could not be written or committed. */
@@ -549,7 +554,7 @@ assert(
 )
 assert(2 * logLimits.inlineCommitsMax <= logLimits.segmentsRemembered, "inline commits must leave room for segment ids")
 assert(
-  2 * logLimits.packBytes <= logLimits.unpackedBytesMax,
+  2 * logLimits.packBytesMax <= logLimits.unpackedBytesMax,
   "transactions must be able to end while a pack is written"
 )
 assert(logLimits.producerBatchesRemembered === 5, "Kafka clients rely on five remembered batches")

@@ -20,7 +20,8 @@
  *     core/fetch/cache/read-policy.ts                 the cache reads only the requested runs of a foreign set
  *     core/produce/placement-gate.ts                  a write waits for a barrier if the log state may lack a pin
  *     core/log/pin-delay.ts                           a pin waits until no agent can know only a deleted namesake
- *     core/produce/write-policy.ts                    a batch goes to its placement's set, and a pinned one never inline
+ *     core/produce/write-policy.ts                    a batch goes to its placement's set
+ *     core/log/features/inline/inline-mode.ts         a pinned topic is never inline
  *     replication/rewrite/work-division.ts            the region's agents plan and execute rewrites
  *     replication/rewrite/input-reader.ts             only a move reads a foreign set, and only the runs that it moves
  *     replication/repair/repairer.ts                  the region's agents repair copies
@@ -119,7 +120,7 @@ export const bucketSetOf = (placement: TopicPlacement): string =>
 /** Returns whether this value of `meridian.inline` turns inline writes on. */
 export const isInlineValue = (text: string | undefined): boolean => text?.trim().toLowerCase() === "true"
 
-/** Returns whether the topic's small batches travel in the commit log. The log is in all regions, so `local` forbids it. */
+/** Returns whether the topic asks for inline writes by all producers (core/log/features/inline/inline-mode.ts). */
 export const isInline = (topicConfigs: Configs): boolean =>
   isInlineValue(topicConfigs.get(INLINE_CONFIG)) && pinnedRegionOf(topicConfigs) === undefined
 

@@ -1,4 +1,4 @@
-/** The two rules that delay a segment which is not full [pure] (docs/internals/decisions/0006). */
+/** The rules that delay or hasten a segment which is not full [pure] (docs/internals/decisions/0006). */
 import { assert } from "#core/model/assert.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { produceLimits } from "./limits.ts"
@@ -36,6 +36,45 @@ export class PutBudget {
   /** Takes a token. It must be called for each segment, whether or not the segment is full. */
   take(nowMs: number): void {
     this.#bucket?.take(Math.min(1, this.#bucket.available(nowMs)), nowMs)
+  }
+}
+
+export interface FlushRates {
+  readonly flushIntervalMs: number
+  /** How many segments per second may be written before they are full. 0 means no limit. */
+  readonly putBudgetPerSecond: number
+  /** The rate of early segments, in percent of the regular rate. The default is none. */
+  readonly flushEarlyPercent?: number
+}
+
+/** Returns the highest rate of segments that are neither full nor early. It is Infinity if nothing delays a segment. */
+export const regularSegmentsPerSecond = ({ flushIntervalMs, putBudgetPerSecond }: FlushRates): number =>
+  Math.min(1_000 / flushIntervalMs, putBudgetPerSecond === 0 ? Infinity : putBudgetPerSecond)
+
+/**
+ * The budget for segments that close early, because a producer can send nothing more until they are committed.
+ *
+ * Its rate is a fraction of the regular one, so a long flush interval still limits the cost. It starts empty, so that
+ * restarts add nothing to that rate.
+ */
+export class EarlyFlushBudget {
+  readonly #bucket: TokenBucket | undefined
+  readonly #gainMinMs: number
+
+  constructor(rates: FlushRates, nowMs: number) {
+    const regular = regularSegmentsPerSecond(rates)
+    const perSecond = (regular * (rates.flushEarlyPercent ?? 0)) / 100
+    const capacity = Math.max(1, (perSecond * produceLimits.earlyBudgetSavedMs) / 1_000)
+    this.#bucket = perSecond > 0 && Number.isFinite(perSecond) ? new TokenBucket(perSecond, capacity) : undefined
+    this.#bucket?.take(capacity, nowMs)
+    this.#gainMinMs = (produceLimits.earlyGainMin * 1_000) / regular
+  }
+
+  /** Returns whether a segment that is due at `dueMs` may close now. If so, it takes a token. */
+  admit({ dueMs, nowMs }: { readonly dueMs: number; readonly nowMs: number }): boolean {
+    if (this.#bucket === undefined || dueMs - nowMs < this.#gainMinMs || this.#bucket.waitMs(1, nowMs) > 0) return false
+    this.#bucket.take(1, nowMs)
+    return true
   }
 }
 

@@ -3,11 +3,12 @@
  *
  * A lane is one way to make batches durable and commit them, such as segments in one bucket set. Each lane commits its
  * own batches in order, and knows nothing of the others, so a slow or failed lane delays no other lane. The router keeps
- * what all lanes need: the order of each partition, the references to pooled buffers, and the lost batches.
+ * what all lanes need: the order of each producer, the references to pooled buffers, and the lost batches.
  *
- * Invariant: all unresolved batches of a partition that have entered a lane are in the same lane. A batch for another
- * lane is held until those batches are resolved, and every later batch of the partition is held behind it. Held
- * batches count against the budget of the request that brought them.
+ * Invariant: all unresolved batches of one producer for one partition that have entered a lane are in the same lane. A
+ * batch for another lane is held until those batches are resolved, and every later one is held behind it. Held batches
+ * count against the budget of the request that brought them. Different producers have no order among each other, so
+ * they can write to a partition through different lanes without waiting for each other.
  *
  * A lane may resolve batches as `declined`, if it does so in order and also declines all later batches that it has.
  * The router then chooses their lane again, and holds them in the order in which they arrived.
@@ -23,8 +24,14 @@ import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type BatchOutcome, behindLost, DECLINED, type ProducedBatch } from "./produced-batch.ts"
+import {
+  type BatchOutcome,
+  behindLost,
+  type ClientBatch,
+  DECLINED,
+  type ProducedBatch,
+  senderOf
+} from "./produced-batch.ts"
 import { LostBatches } from "./retries/lost-batches.ts"
 
 export interface Lane {
@@ -36,7 +43,7 @@ export interface Lane {
 
 /** A batch as a lane sees it. Its bytes are valid until the lane calls `noteCopied` or resolves it. */
 export interface PendingBatch {
-  readonly batch: SegmentBatch
+  readonly batch: ClientBatch
   /** Returns whether the batch must be refused. A lane checks this when it fixes the batch's place in its order. */
   isBehindLost(nowMs: number): boolean
   /** Records that the batch will not be committed, so that its producer's later batches wait for its retry. */
@@ -67,7 +74,7 @@ interface RouterOptions {
   readonly nowMs: () => number
   readonly gate: Gate
   /** Called when a batch has passed the gate, and again if it is declined or deferred. */
-  readonly laneOf: (batch: SegmentBatch) => Lane
+  readonly laneOf: (batch: ClientBatch) => Lane
 }
 
 /** What the router shares with its batches. */
@@ -91,10 +98,10 @@ interface LaneAppend {
   unresolved: number
 }
 
-/** The unresolved batches of one partition. */
+/** The unresolved batches of one producer for one partition. */
 interface Flight {
   readonly key: string
-  /** The lane that the partition is in, and the number of its batches there. */
+  /** The lane that the flight is in, and the number of its batches there. */
   lane: Lane
   inLane: number
   /** The batches that the lane has declined and those that have not entered a lane yet, sorted by arrival. */
@@ -115,7 +122,7 @@ export class LaneRouter {
   }
 
   /** Adds the batches, in order and synchronously. The caller may release their pooled buffers at once. */
-  readonly append = (batches: ReadonlyArray<SegmentBatch>, onResolved: Append["onResolved"]): void => {
+  readonly append = (batches: ReadonlyArray<ClientBatch>, onResolved: Append["onResolved"]): void => {
     assert(batches.length > 0, "an append must contain batches")
     const append: Append = { batches: [], onResolved, unresolved: batches.length }
     for (const batch of batches) append.batches.push(new Routed(this.#shared, append, batch, this.#arrivals++))
@@ -147,8 +154,8 @@ export class LaneRouter {
     this.#enter(entering)
   }
 
-  #flightOf(batch: SegmentBatch, lane: Lane): Flight {
-    const key = partitionKeyOf(batch)
+  #flightOf(batch: ClientBatch, lane: Lane): Flight {
+    const key = `${partitionKeyOf(batch)}/${senderOf(batch)}`
     let flight = this.#flights.get(key)
     if (flight === undefined) this.#flights.set(key, (flight = { key, lane, inLane: 0, held: [], acceptedArrival: -1 }))
     return flight
@@ -196,7 +203,7 @@ export class LaneRouter {
     flight.held.splice(at, 0, routed)
   }
 
-  /** Moves a partition whose lane is empty to the lane of its first held batch. Returns the batches that may enter. */
+  /** Moves a flight whose lane is empty to the lane of its first held batch. Returns the batches that may enter. */
   #changeLane(flight: Flight): ReadonlyArray<Routed> {
     const { held } = flight
     if (held.length === 0) {
@@ -212,7 +219,7 @@ export class LaneRouter {
 
 /** The one object that the router allocates for each batch. */
 class Routed implements PendingBatch {
-  readonly batch: SegmentBatch
+  readonly batch: ClientBatch
   /** The number of batches that reached the router before this one. */
   readonly arrival: number
   /** These two are set once the batch has passed the gate. */
@@ -226,7 +233,7 @@ class Routed implements PendingBatch {
   readonly #append: Append
   #isRetained = true
 
-  constructor(router: RouterState, append: Append, batch: SegmentBatch, arrival: number) {
+  constructor(router: RouterState, append: Append, batch: ClientBatch, arrival: number) {
     bufferPool.retain(batch.batch)
     this.batch = batch
     this.arrival = arrival

@@ -38,15 +38,33 @@ export const produceLimits = {
   inlineContendedUsage: 0.75,
   /** The allowance of automatic inline writes does not apply to a producer with at most this many bytes per second. */
   smallProducerRate: 32 * KiB,
-  /** A larger batch of an inline topic is written to a segment. */
-  inlineBatchBytesMax: 64 * KiB,
+  /** A larger batch is written to a segment. It must fit into one inline commit. */
+  inlineBatchBytesMax: 256 * KiB,
+  /** The inline budget counts this many bytes for each batch, because every agent has to apply it. */
+  inlineBatchOverheadBytes: 256,
   /** How many inline commits of one agent may wait for their results. Further batches wait, and share a command. */
   inlineCommitsInFlight: 128,
-  /** The shortest and the longest period for which the load must be low before inline writes resume. */
-  inlinePauseMs: 5_000,
-  inlinePauseMaxMs: 60_000,
-  /** The maximum number of partitions for which the agent remembers a batch that was too large to be inline. */
-  largeBatchPartitionsRemembered: 10_000,
+  /** An agent admits no further inline batches while this many bytes are waiting for their results. */
+  inlineBytesInFlightMax: 3 * MiB,
+  /** The horizons of the moving averages that are compared with the inline budget, and with the allowance. */
+  inlineRateHorizonMs: 2_000,
+  inlineAllowanceHorizonMs: 3_600_000,
+  /** The minimum time for which a producer writes segments after it has exceeded its share, and after a large load. */
+  excessDivertedMs: 1_000,
+  largeLoadDivertedMs: 5_000,
+  /** The agent logs that inline writes have resumed when no producer has been diverted for this long. */
+  inlineResumedAfterMs: 10_000,
+  /** The database is slow in a period whose commits all take this much longer than 1.5 times the baseline. */
+  capacityPeriodMs: 250,
+  capacitySlackMs: 50,
+  /** A latency counts for the baseline for one to two times this long. */
+  capacityBaselineMs: 300_000,
+  /** The time in which the inline budget grows from nothing to the ceiling. */
+  capacityRecoveryMs: 15_000,
+  /** A lane saves up at most this much time's worth of its budget for early segments. */
+  earlyBudgetSavedMs: 60_000,
+  /** A segment is closed early only if that saves this fraction of the time between two regular segments. */
+  earlyGainMin: 0.2,
   /** The number of times of each step that an agent keeps (write-times.ts). */
   writeTimesKept: 32,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */

@@ -6,9 +6,8 @@ import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type BatchRefused } from "#core/records/validate-batch.ts"
-import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { NO_RESPONSE, type Reply } from "#core/server/reply.ts"
-import { type BatchOutcome, ForwardError } from "./produced-batch.ts"
+import { type BatchOutcome, type ClientBatch, ForwardError } from "./produced-batch.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 
 type Response = ResponseInput<typeof Produce>
@@ -19,7 +18,7 @@ export type PartitionResponse = TopicResponses[number]["partitionResponses"][num
 const ABORTABLE_SINCE = 11
 
 /** A batch that may join the segment, and the place of its result in the response. */
-export interface Accepted extends SegmentBatch {
+export interface Accepted extends ClientBatch {
   readonly state: PartitionState
   readonly partitionResponses: Array<PartitionResponse>
   readonly slot: number

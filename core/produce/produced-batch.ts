@@ -4,6 +4,19 @@ import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { type ProducerWindow } from "./producer-window.ts"
+
+export interface ClientBatch extends SegmentBatch {
+  /** The window of the connection that brought the batch. It is undefined if the client does not await a response. */
+  readonly window?: ProducerWindow | undefined
+}
+
+/**
+ * Identifies the writer whose batches must stay in order: a producer id, or the connection of a producer without one. A
+ * mirror is a single writer, whichever producers it copies.
+ */
+export const senderOf = ({ sender, summary }: SegmentBatch): number | string =>
+  sender === undefined ? "" : summary.producerId < 0 ? sender.peer : summary.producerId
 
 export type ProducedBatch = Pick<SegmentBatch, "topicId" | "partition" | "summary">
 

@@ -34,10 +34,11 @@ export class ProducerWindow {
   bytesInFlight = 0
   /** The number of requests that were in flight when the producer last stalled. It is 0 until then. */
   width = 0
+  /** The arrival of the last request. */
+  arrivedAtMs = Number.NEGATIVE_INFINITY
   /** The window of all connections of the same client, if this is the window of one connection. */
   readonly #client: ProducerWindow | undefined
   #evidence = 0
-  #arrivedAtMs = Number.NEGATIVE_INFINITY
   #inFlightAtArrival = 0
   /** The time and the latency of the last response, unless a request has arrived since. */
   #respondedAtMs: number | undefined
@@ -75,12 +76,12 @@ export class ProducerWindow {
     const { arrivedAtMs: nowMs, bytes, isTransactional } = request
     this.#presumedUntilMs ??= nowMs + produceLimits.waitingPresumedMs
     if (this.#respondedAtMs !== undefined) this.#weighReaction(this.#respondedAtMs, nowMs)
-    const staysBusy = nowMs < this.#waitingUntilMs && nowMs - this.#arrivedAtMs < produceLimits.busyRequestGapMs
+    const staysBusy = nowMs < this.#waitingUntilMs && nowMs - this.arrivedAtMs < produceLimits.busyRequestGapMs
     if (isTransactional || staysBusy || this.isBlocked(nowMs)) {
       this.#waitingUntilMs = nowMs + produceLimits.waitingRememberedMs
     }
     this.#respondedAtMs = undefined
-    this.#arrivedAtMs = nowMs
+    this.arrivedAtMs = nowMs
     this.#inFlightAtArrival = ++this.requestsInFlight
     this.bytesInFlight += bytes
     this.#client?.requestArrived(request)
@@ -96,7 +97,7 @@ export class ProducerWindow {
   }
 
   #weighReaction(respondedAtMs: number, nowMs: number): void {
-    const silenceMs = respondedAtMs - this.#arrivedAtMs
+    const silenceMs = respondedAtMs - this.arrivedAtMs
     const reactionMs = nowMs - respondedAtMs
     // In a dense stream of requests, some request follows every response closely.
     if (8 * silenceMs <= this.#latencyMs) return

@@ -2,7 +2,7 @@
  * The entrance to an agent's write path. It assembles the steps that a batch passes after its admission:
  *
  *                                                         ┌─▶ segment-lane.ts, one for each placement ─▶ commit-path.ts
- *     lanes.ts ─▶ placement-gate.ts ─▶ write-policy.ts ───┼─▶ inline-lane.ts
+ *     lanes.ts ─▶ placement-gate.ts ─▶ write-policy.ts ───┼─▶ inline/inline-lane.ts
  *                                                         └─▶ the forwarding lane (write-forwarding.ts)
  *
  * All lanes draw on one request budget, and a connection's responses are sent in order. A lane whose buckets hang would
@@ -16,7 +16,7 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { AsyncPath } from "./async-path.ts"
 import { type CommitPath, directPathOf, QuorumLanePath } from "./commit-path.ts"
 import { type InlineOptions } from "./inline/inline-forecast.ts"
-import { InlineLane } from "./inline-lane.ts"
+import { InlineLane } from "./inline/inline-lane.ts"
 import { makeLaneServices } from "./lane-services.ts"
 import { LaneRouter } from "./lanes.ts"
 import { PlacementGate } from "./placement-gate.ts"
@@ -74,7 +74,7 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
       writerOf: forClients === undefined ? () => "mirror" : clientWriterOf,
       isForwarded,
       forwarding: forwarding?.lane,
-      inlineFor: (batch) => (inline?.admits(batch) === true ? inline : undefined),
+      inlineFor: (batch, topic) => (inline?.admits(batch, topic) === true ? inline : undefined),
       segmentsOf
     })
   })

@@ -4,7 +4,8 @@
  * - Batches are added without copying. A segment closes when it is full, or when the flush policy allows a write. An
  *   idle agent writes immediately, so sparse traffic has no added delay. A busy agent writes at most once per
  *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/internals/decisions/0006).
- *   If the interval is 0, a segment waits only for the requests that are about to arrive (flush-policy.ts).
+ *   If the interval is 0, a segment waits only for the requests that are about to arrive (flush-policy.ts). A
+ *   producer that can send nothing more until its batches are committed may close the segment early.
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
  *   batches therefore reach the log in arrival order, whichever PUT finishes first.
  * - No batch is acknowledged before its entry is confirmed (invariant 5). The placement's commit path decides which
@@ -18,22 +19,19 @@ import { assert } from "#core/model/assert.ts"
 import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type CommitPath, type ReadyToCommit } from "./commit-path.ts"
-import { type BatchFailure, behindLost, keyOf, notCommitted } from "./produced-batch.ts"
+import { type BatchFailure, behindLost, type ClientBatch, keyOf, notCommitted } from "./produced-batch.ts"
 import { produceLimits } from "./limits.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
 import { COMMIT_STEP } from "./write-times.ts"
-import { GroupFlush, PutBudget } from "./flush-policy.ts"
+import { EarlyFlushBudget, type FlushRates, GroupFlush, PutBudget } from "./flush-policy.ts"
 import { type SealedSegment, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type EventName } from "#core/telemetry/log-events.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
-export interface SegmentLaneOptions {
+export interface SegmentLaneOptions extends FlushRates {
   readonly segmentBytes: number
-  readonly flushIntervalMs: number
-  /** How many segments per second may be written before they are full. 0 means no limit. */
-  readonly putBudgetPerSecond: number
   /** How many segments may be in the process of being written or committed at once. */
   readonly segmentsInFlight: number
 }
@@ -88,6 +86,8 @@ export class SegmentLane implements Lane {
   readonly notEmpty = Latch.makeUnsafe(false)
   /** A latch that is open while a segment is full, because a full segment does not wait for the flush interval. */
   readonly full = Latch.makeUnsafe(false)
+  /** A latch that is open while a producer is stalled until the open segment is committed. */
+  readonly awaited = Latch.makeUnsafe(false)
   readonly group = new GroupFlush()
   readonly noteAnswered = (): void => this.group.requestAnswered(monotonicMsOf(this.services.clock))
   /** A latch that opens when the open segment is full, or has all the requests that `group` expects. */
@@ -98,7 +98,7 @@ export class SegmentLane implements Lane {
   /** The segments that are being written or committed, in order. */
   readonly unconfirmed = new Set<OpenSegment>()
   /** Segments that were closed before the current one, because they were full or a topic's timestamp type changed. */
-  readonly closedEarly: Array<OpenSegment> = []
+  readonly closedBefore: Array<OpenSegment> = []
   current = open()
   /** The start times of the writes that are waiting for the buckets, oldest first. */
   readonly writing = new Map<OpenSegment, number>()
@@ -125,10 +125,10 @@ const append = (lane: SegmentLane, batches: ReadonlyArray<PendingBatch>): void =
     }
     joined = pending
     if (lane.current.builder.byteLength >= lane.options.segmentBytes || lane.current.failure !== undefined) {
-      closeEarly(lane)
+      closeCurrent(lane)
     }
     if (lane.current.builder.add(batch) < 0) {
-      closeEarly(lane)
+      closeCurrent(lane)
       assert(lane.current.builder.add(batch) >= 0, "an empty builder must accept any batch")
     }
     lane.current.waiting.push(pending)
@@ -136,12 +136,16 @@ const append = (lane: SegmentLane, batches: ReadonlyArray<PendingBatch>): void =
   if (joined === undefined) return
   joined.onAllResolved(lane.noteAnswered)
   lane.group.requestArrived()
-  if (lane.closedEarly.length > 0 || lane.current.builder.byteLength >= lane.options.segmentBytes) {
+  if (lane.closedBefore.length > 0 || lane.current.builder.byteLength >= lane.options.segmentBytes) {
     lane.full.openUnsafe()
   }
   if (lane.group.isComplete || lane.full.isOpen()) lane.grouped.openUnsafe()
+  if (stallsProducer(joined.batch, nowMs)) lane.awaited.openUnsafe()
   lane.notEmpty.openUnsafe()
 }
+
+const stallsProducer = ({ window, summary }: ClientBatch, nowMs: number): boolean =>
+  window !== undefined && (summary.transaction !== undefined || window.isFull(nowMs))
 
 /** Returns whether the buckets are failing. While no write is waiting, the next batches find out if they still are. */
 const isStalled = ({ writing, hasLastWriteFailed }: SegmentLane, nowMs: number): boolean =>
@@ -152,17 +156,20 @@ const releaseBody = (segment: OpenSegment): void => {
   segment.body = undefined
 }
 
-const closeEarly = (lane: SegmentLane): void => {
-  lane.closedEarly.push(lane.current)
+const closeCurrent = (lane: SegmentLane): void => {
+  lane.closedBefore.push(lane.current)
   lane.current = open()
 }
 
 /** Removes and returns the next segment to flush. New batches go into a different segment. */
 const take = (lane: SegmentLane): OpenSegment => {
-  const early = lane.closedEarly.shift()
-  const taken = early ?? lane.current
-  if (early === undefined) lane.current = open()
-  if (lane.closedEarly.length === 0) {
+  const closed = lane.closedBefore.shift()
+  const taken = closed ?? lane.current
+  if (closed === undefined) {
+    lane.current = open()
+    lane.awaited.closeUnsafe()
+  }
+  if (lane.closedBefore.length === 0) {
     if (lane.current.builder.byteLength < lane.options.segmentBytes) lane.full.closeUnsafe()
     if (lane.current.builder.isEmpty) lane.notEmpty.closeUnsafe()
   }
@@ -170,8 +177,9 @@ const take = (lane: SegmentLane): OpenSegment => {
 }
 
 const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
-  const { options, notEmpty, slotFree, full } = lane
+  const { options, notEmpty, slotFree } = lane
   const budget = new PutBudget(options.putBudgetPerSecond)
+  const earlyBudget = new EarlyFlushBudget(options, yield* monotonicMs)
   let flushedAtMs = Number.NEGATIVE_INFINITY
   let previous: Turn = Deferred.makeUnsafe()
   Deferred.doneUnsafe(previous, Effect.void)
@@ -182,13 +190,14 @@ const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
     const intervalLeftMs = flushedAtMs + options.flushIntervalMs - nowMs
     const budgetWaitMs = budget.waitMs(nowMs)
     const waitMs = Math.max(intervalLeftMs, budgetWaitMs)
-    if (waitMs > 0) yield* Effect.raceFirst(Effect.sleep(waitMs), full.await)
-    else if (options.flushIntervalMs === 0) yield* awaitGroup(lane, nowMs)
+    const closing = waitMs > 0 ? yield* awaitClosing(lane, earlyBudget, { waitMs, nowMs }) : "regular"
+    if (waitMs <= 0 && options.flushIntervalMs === 0) yield* awaitGroup(lane, nowMs)
     if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) lane.services.metrics.counters.putBudgetWaits++
     // Requests that arrive in the same turn of the event loop join the same segment.
     yield* Effect.yieldNow
     flushedAtMs = yield* monotonicMs
-    budget.take(flushedAtMs)
+    if (closing === "regular") budget.take(flushedAtMs)
+    else lane.services.metrics.counters.segmentsClosedEarly++
     lane.inFlight++
     if (lane.inFlight >= options.segmentsInFlight) slotFree.closeUnsafe()
     const segment = take(lane)
@@ -198,6 +207,21 @@ const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
     previous = segment.submitted
   }
 })
+
+/** Waits until the segment is due or full, or until it may close early for a stalled producer. */
+const awaitClosing = (
+  { full, awaited }: SegmentLane,
+  budget: EarlyFlushBudget,
+  { waitMs, nowMs }: { readonly waitMs: number; readonly nowMs: number }
+): Effect.Effect<"regular" | "early"> => {
+  const early = Effect.gen(function* () {
+    yield* awaited.await
+    // A transaction sends the batches of its other partitions within this time.
+    yield* Effect.sleep(produceLimits.groupFlushMs)
+    return budget.admit({ dueMs: nowMs + waitMs, nowMs: yield* monotonicMs }) ? ("early" as const) : yield* Effect.never
+  })
+  return Effect.raceFirst(Effect.as(Effect.raceFirst(Effect.sleep(waitMs), full.await), "regular" as const), early)
+}
 
 const awaitGroup = ({ group, grouped, full }: SegmentLane, nowMs: number): Effect.Effect<void> => {
   const waitMs = full.isOpen() ? 0 : group.waitMs(nowMs)
@@ -351,7 +375,7 @@ const failFollowers = (lane: SegmentLane, lost: OpenSegment): void => {
   }
   lose(lost)
   if (producers.size === 0) return
-  const uncommitted = [...lane.unconfirmed, ...lane.closedEarly, lane.current]
+  const uncommitted = [...lane.unconfirmed, ...lane.closedBefore, lane.current]
   for (const segment of uncommitted.slice(uncommitted.indexOf(lost) + 1)) {
     if (segment.failure !== undefined || !segment.waiting.some(({ batch }) => producers.has(keyOf(batch)))) continue
     segment.failure = behindLost()

@@ -5,7 +5,7 @@
  *     refuse    gets an error, because this cluster does not own the topic, or does not know whether it does
  *     hold      waits in the forwarding lane until a promotion or a rollback has settled the topic's owner
  *     forward   is sent to the mirror's source (replication/mirror/forward)
- *     inline    is committed inside a log entry, unless that lane has no room for it (inline-lane.ts)
+ *     fastest   is committed inside a log entry if that lane admits it (inline/inline-lane.ts), and else like `segment`
  *     segment   joins the open segment of the topic's placement (segment-lane.ts)
  *
  * The topic can change while a batch waits, so the policy is evaluated at each step: at the admission, whenever the
@@ -22,15 +22,15 @@ import {
   unconfirmedProblem
 } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isInline, placementOf, type TopicPlacement } from "#core/model/topic-placement.ts"
+import { placementOf, type TopicPlacement } from "#core/model/topic-placement.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type Certainty } from "#core/server/topic-lookup.ts"
 import { type Lane } from "./lanes.ts"
-import { UNKNOWN_TOPIC } from "./produced-batch.ts"
+import { type ClientBatch, UNKNOWN_TOPIC } from "./produced-batch.ts"
 import { type IsForwarded } from "./write-forwarding.ts"
 
-export type WritePolicy = "refuse" | "hold" | "forward" | "inline" | "segment"
+export type WritePolicy = "refuse" | "hold" | "forward" | "fastest" | "segment"
 
 /** A client's producer outside or inside a transaction, or a mirror that copies records into this cluster. */
 export type Writer = "producer" | "transaction" | "mirror"
@@ -52,7 +52,7 @@ export const writePolicyOf = (topic: TopicState | undefined, writer: Writer, isF
     case "local":
       // An open transaction may finish during a rollback's hold, so only the sequencer holds transactional batches.
       if (kind === "returning" && writer === "producer") return "hold"
-      return isInline(topic.configs) ? "inline" : "segment"
+      return "fastest"
   }
 }
 
@@ -65,12 +65,12 @@ export interface Lanes {
   readonly isForwarded: IsForwarded
   readonly forwarding: Lane | undefined
   /** Returns undefined if the inline lane does not admit the batch. */
-  readonly inlineFor: (batch: SegmentBatch) => Lane | undefined
+  readonly inlineFor: (batch: ClientBatch, topic: TopicState) => Lane | undefined
   readonly segmentsOf: (placement: TopicPlacement) => Lane
 }
 
 /** Returns the function that gives each batch the lane for its policy. */
-export const makeLaneChoice = (state: LogState, lanes: Lanes): ((batch: SegmentBatch) => Lane) => {
+export const makeLaneChoice = (state: LogState, lanes: Lanes): ((batch: ClientBatch) => Lane) => {
   const deferring = new Map<Lane, Lane>()
   const segmentLaneOf = ({ topicId }: SegmentBatch, topic = state.storedTopicById(topicId)): Lane =>
     topic === undefined ? PURGED_LANE : lanes.segmentsOf(placementOf(topic.configs))
@@ -90,8 +90,8 @@ export const makeLaneChoice = (state: LogState, lanes: Lanes): ((batch: SegmentB
       case "hold":
       case "forward":
         return lanes.forwarding ?? segmentLaneOf(batch)
-      case "inline":
-        return deferIfHeld(lanes.inlineFor(batch) ?? segmentLaneOf(batch, topic), topic!, writer)
+      case "fastest":
+        return deferIfHeld(lanes.inlineFor(batch, topic!) ?? segmentLaneOf(batch, topic), topic!, writer)
       case "segment":
         return deferIfHeld(segmentLaneOf(batch, topic), topic!, writer)
     }

@@ -116,6 +116,16 @@ export const COUNTERS = {
     "By",
     "Bytes of batches of topics with `meridian.inline=true` that this agent sent to segments instead."
   ),
+  inlineExcessBytes: spec(
+    "meridian_inline_excess_bytes",
+    "By",
+    "Bytes of batches that this agent sent to segments because their producer exceeded its share of the inline budget, or because the sequencer declined them."
+  ),
+  segmentsClosedEarly: spec(
+    "meridian_segments_closed_early",
+    "{segment}",
+    "Segments that were closed early for a blocked producer (`flush.early.percent`)."
+  ),
   putBudgetWaits: spec(
     "meridian_put_budget_waits",
     "{segment}",

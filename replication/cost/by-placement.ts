@@ -12,6 +12,9 @@ import {
   QUORUM_SET,
   type TopicPlacement
 } from "#core/model/topic-placement.ts"
+import { DEFAULT_INLINE_RATES, INLINE_CEILING_CONFIG } from "#core/config/inline-config.ts"
+import { regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
@@ -37,18 +40,21 @@ export interface PlacedReport extends CostReport {
    * of writing and storing each placement's share of it.
    */
   readonly placements: ReadonlyArray<PlacementCost>
+  /** For a load that is planned as segments, the most that blocked producers can add to its cost. */
+  readonly blockedPerHour?: number | undefined
 }
 
 const INLINE = "inline"
 const INLINE_NOTE =
   "health probes and other background requests add about $1 a month for each agent, and the database is not included"
+const CEILING_NOTE = `this load needs a higher ${INLINE_CEILING_CONFIG} than the default, or a part of it goes to segments`
 const LOCAL_NOTE = "all agents and consumers of a local topic are in its region: clients elsewhere add transfer"
 
 export const planByPlacement = ({ options, topology, prices }: Basis): OrProblem<PlacedReport> => {
   const chosen = chosenPlacement(topology, options.placement)
   if (typeof chosen === "string") return chosen
   const plan = (placement: TopicPlacement) =>
-    estimatePlanned(options, topologyOfPlacement(topology, placement)!, prices)
+    estimatePlanned({ ...options, inline: false }, topologyOfPlacement(topology, placement)!, prices)
   const report = options.inline === true ? planInline({ options, topology, prices }, chosen) : plan(chosen)
   if (typeof report === "string") return report
   const placements = possiblePlacements(topology).flatMap((placement): ReadonlyArray<PlacementCost> => {
@@ -61,7 +67,9 @@ export const planByPlacement = ({ options, topology, prices }: Basis): OrProblem
     ...report,
     warnings,
     placement: options.inline === true ? INLINE : placementText(chosen),
-    placements: [...placements, ...inline]
+    placements: [...placements, ...inline],
+    blockedPerHour:
+      options.inline === true ? undefined : blockedDollarsPerHour({ options, topology, prices }, chosen, report)
   }
 }
 
@@ -81,10 +89,29 @@ const planInline = ({ options, topology, prices }: Basis, placement: TopicPlacem
   }
   const packs = { ...options, agents: 1, consumersFanout: 0, flushIntervalMs: logLimits.recordPackIntervalMs }
   const settings = { ...topology.settings, segmentBytes: logLimits.packBytes }
+  const isAboveBudget =
+    options.produceMibPerSecond! * MiB > produceLimits.inlineContendedUsage * DEFAULT_INLINE_RATES.ceiling
+  const notes = isAboveBudget ? [INLINE_NOTE, CEILING_NOTE] : [INLINE_NOTE]
   const report = estimatePlanned(packs, { ...topology, settings }, prices)
   return typeof report === "string"
     ? report
-    : { ...report, agents, basis: "planned, with inline writes", warnings: [...report.warnings, INLINE_NOTE] }
+    : { ...report, agents, basis: "planned, with inline writes", warnings: [...report.warnings, ...notes] }
+}
+
+/**
+ * Returns the most that blocked producers add to a planned load: they use the whole default allowance of automatic
+ * inline writes, and close as many segments early as they may.
+ */
+const blockedDollarsPerHour = (basis: Basis, placement: TopicPlacement, report: CostReport): number => {
+  const earlyShare = basis.topology.settings.flushEarlyPercent / 100
+  const early = Math.min(report.segmentsPerSecond, report.agents * regularSegmentsPerSecond(report.flush)) * earlyShare
+  const bytes = placement.kind === "local" ? 0 : Math.min(report.producedBytesPerSecond, DEFAULT_INLINE_RATES.allowance)
+  const packs = bytes === 0 ? 0 : Math.max(bytes / logLimits.packBytes, 1_000 / logLimits.recordPackIntervalMs)
+  const topology = topologyOfPlacement(basis.topology, placement)!
+  const region = agentRegions(topology.regions)[0]!
+  const load = loadOfWrites(topology, [{ placement, region, segments: early + packs, bytes: 0 }])
+  const options = { ...basis.options, betweenRegions: "direct" } as const
+  return priceLoad({ ...basis, options, topology }, { ...load, inline: [{ region, bytes }] }, 0).totalPerHour
 }
 
 export const measureByPlacement = (measured: Measured, basis: Basis): OrProblem<PlacedReport> => {

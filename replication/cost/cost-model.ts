@@ -46,6 +46,8 @@ export interface Load {
   readonly segmentBytes: number
   /** The bytes of blocks that agents send to each other across the zones of a region. */
   readonly betweenZones: ReadonlyArray<{ readonly region: string; readonly bytes: number }>
+  /** The bytes that the agents of each region commit inline. Their packs are in `buckets`. */
+  readonly inline?: ReadonlyArray<{ readonly region: string; readonly bytes: number }>
 }
 
 /** How agents reach the buckets of other regions. */
@@ -96,6 +98,8 @@ export interface Cost {
    * The cost of gateways or endpoints to other regions, with their traffic. It is also included in `perHour.transfer`.
    */
   readonly betweenRegionsPerHour: number
+  /** The transfer of inline bytes through the commit log. It is included in `perHour`. */
+  readonly inlinePerHour: number
   readonly perHour: Dollars
   readonly totalPerHour: number
   /** Undefined if nothing is produced. */
@@ -127,7 +131,8 @@ export const computeCost = (load: Load, basis: CostBasis): Cost => {
     0
   )
   const betweenRegionsPerHour = wayDollarsPerHour(load, basis)
-  const network = { ...NOTHING, transfer: betweenZonesPerHour + betweenRegionsPerHour }
+  const inlinePerHour = inlineDollarsPerHour(load.inline ?? [], basis)
+  const network = { ...NOTHING, transfer: betweenZonesPerHour + betweenRegionsPerHour + inlinePerHour }
   const perHour = buckets.reduce<Dollars>((sum, bucket) => plus(sum, bucket.perHour), network)
   const totalPerHour = total(perHour)
   const producedGib = (load.producedBytes / GiB) * SECONDS_PER_HOUR
@@ -135,10 +140,29 @@ export const computeCost = (load: Load, basis: CostBasis): Cost => {
     buckets,
     betweenZonesPerHour,
     betweenRegionsPerHour,
+    inlinePerHour,
     perHour,
     totalPerHour,
     perGibProduced: producedGib > 0 ? totalPerHour / producedGib : undefined
   }
+}
+
+/** The database is assumed to have a replica in at most this many other regions. */
+const REMOTE_REPLICAS_MAX = 2
+
+/**
+ * Before its pack, an inline byte travels to the sequencer, to the database's replicas, and to each other region that
+ * has agents. The sequencer is equally likely to be in each of those regions.
+ */
+const inlineDollarsPerHour = (inline: NonNullable<Load["inline"]>, basis: CostBasis): number => {
+  const regions = basis.betweenRegions?.regions ?? []
+  const others = Math.max(0, regions.filter(({ hasAgents }) => hasAgents).length - 1)
+  const crossings = others / (others + 1) + Math.min(REMOTE_REPLICAS_MAX, Math.max(0, regions.length - 1)) + others
+  return inline.reduce(
+    (sum, { region, bytes }) =>
+      sum + (bytes / GiB) * SECONDS_PER_HOUR * crossings * pricesOfRegion(region, basis).otherRegion,
+    0
+  )
 }
 
 export const total = (dollars: Dollars): number => COST_KINDS.reduce((sum, kind) => sum + dollars[kind], 0)

@@ -169,7 +169,8 @@ export const estimatePlanned = (
     { options, topology, prices },
     {
       basis: `planned, with flush.interval.ms ${policy.flushIntervalMs}`,
-      load,
+      load:
+        options.inline === true ? { ...load, inline: [{ region: regions[0]!, bytes: producedBytesPerSecond }] } : load,
       agents: Array.from({ length: agentCount }, () => agent),
       merges: merging === undefined ? 0 : merging.bytes / producedBytesPerSecond,
       warnings: notes

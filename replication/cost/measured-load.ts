@@ -50,6 +50,7 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
   const buckets: Array<BucketLoad> = []
   const agents: Array<Measured["agents"][number]> = []
   const betweenZones: Array<Load["betweenZones"][number]> = []
+  const inline: Array<Load["betweenZones"][number]> = []
   const placements: Array<PlacedWrites> = []
   const alive = new Map<string, number>()
   let producedBytes = 0
@@ -66,6 +67,7 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
       region,
       bytes: difference.sum("meridian_block_bytes_read_total", { from: "agent_other_zone" })
     })
+    inline.push({ region, bytes: difference.sum("meridian_inline_bytes_total") })
     agents.push({
       name,
       region,
@@ -80,8 +82,9 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
     const queried = agents.filter((agent) => agent.region === region).length
     return count > queried ? [{ region, alive: count, queried }] : []
   })
-  const segmentBytes = agents.reduce((sum, { bytes }) => sum + bytes, 0)
-  return { load: { buckets, producedBytes, segmentBytes, betweenZones }, agents, placements, unseen }
+  // Inline bytes are stored in packs, like those of any other segment.
+  const segmentBytes = [...agents, ...inline].reduce((sum, { bytes }) => sum + bytes, 0)
+  return { load: { buckets, producedBytes, segmentBytes, betweenZones, inline }, agents, placements, unseen }
 }
 
 /** An agent writes local segments only for its own region. Its remaining segments are those of `quorum`. */

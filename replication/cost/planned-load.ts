@@ -12,6 +12,7 @@
  * - Merging follows the merge planner's own rules for groups and plans. The partitions are equally busy. Outputs have
  *   the smallest size that a busy cluster writes, so the number of PUTs is an upper bound.
  */
+import { regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { limits } from "#core/model/limits.ts"
 import { isRetainedTooBriefly } from "../merge/merge-backlog.ts"
@@ -48,13 +49,7 @@ interface PlannedBucket {
 /** Returns the segments per second that one agent writes, or Infinity if the policy sets no limit. */
 export const segmentsPerSecond = (bytesPerSecond: number, policy: FlushPolicy): number => {
   if (bytesPerSecond === 0) return 0
-  return Math.max(timedPerSecond(policy), bytesPerSecond / policy.segmentBytes)
-}
-
-/** Returns the maximum number of segments per second that are closed by the timer. */
-const timedPerSecond = ({ flushIntervalMs, putBudgetPerSecond }: FlushPolicy): number => {
-  const byInterval = flushIntervalMs === 0 ? Number.POSITIVE_INFINITY : 1_000 / flushIntervalMs
-  return putBudgetPerSecond === 0 ? byInterval : Math.min(byInterval, putBudgetPerSecond)
+  return Math.max(regularSegmentsPerSecond(policy), bytesPerSecond / policy.segmentBytes)
 }
 
 export const plannedLoad = (plan: Plan): Load => {
@@ -165,7 +160,7 @@ export const putsLeft = (agents: ReadonlyArray<AgentWrites>, policy: FlushPolicy
   let then = 0
   for (const { segments, bytes } of agents) {
     now += segments
-    then += Math.min(segments, Math.max(timedPerSecond(other), bytes / policy.segmentBytes))
+    then += Math.min(segments, Math.max(regularSegmentsPerSecond(other), bytes / policy.segmentBytes))
   }
   return now === 0 ? 1 : then / now
 }

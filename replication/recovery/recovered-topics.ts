@@ -26,6 +26,7 @@ import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
 import {
   bucketSetOfTopic,
   INLINE_CONFIG,
+  isInlineValue,
   isLocalSet,
   pinnedRegionOf,
   PLACEMENT_CONFIG,
@@ -188,7 +189,8 @@ export const setPin = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Pinned, RecoveryFailed> {
   const placement = placementText(region === undefined ? { kind: "quorum" } : { kind: "local", region })
   const configs = new Map(topic.configs).set(PLACEMENT_CONFIG, placement)
-  configs.delete(INLINE_CONFIG)
+  // An opt-out must outlast the pin.
+  if (isInlineValue(configs.get(INLINE_CONFIG))) configs.delete(INLINE_CONFIG)
   yield* parts.recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.transactions })
   const pausedMirror = yield* pauseOpposingMirror(parts, topic, placement)
   yield* replaceTopicConfigs(parts, topic, configs)

@@ -214,7 +214,7 @@ groups:
         annotations:
           summary: "Transaction markers or inline records have not reached the buckets for {{ $value | humanizeDuration }}"
           description: >-
-            They are safe in the commit log, but transactions cannot end once meridian_unpacked_bytes reaches 16 MiB. Look for
+            They are safe in the commit log, but transactions cannot end once meridian_unpacked_bytes reaches 32 MiB. Look for
             the event pack.failed in the sequencer's log, and run `meridian buckets check` in its region.
 
   - name: meridian-buckets

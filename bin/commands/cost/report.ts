@@ -22,6 +22,7 @@ export const textReport = (report: PlacedReport): string => {
       ? "nothing is produced, so there is no price per GiB"
       : `${dollars(cost.perGibProduced)} per GiB produced, of which storage for ${report.retentionHours} h is ${dollars((cost.perHour.storage / cost.totalPerHour || 0) * cost.perGibProduced)}`,
     ...wayTexts(report),
+    ...inlineTexts(report),
     ...(report.placement === "inline" ? [] : [savingText(report)]),
     "",
     ...usedKinds.map((kind) => {
@@ -59,6 +60,8 @@ export const jsonReport = (report: PlacedReport) => {
     dollarsPerHourBetweenZones: cost.betweenZonesPerHour,
     betweenRegions: report.betweenRegions,
     dollarsPerHourBetweenRegions: cost.betweenRegionsPerHour,
+    dollarsPerHourInline: cost.inlinePerHour,
+    dollarsPerHourForBlockedProducers: report.blockedPerHour ?? null,
     flush: report.flush,
     longerFlushInterval: { ...report.longer, dollarsPerMonthSaved: savedPerMonth(report) },
     prices: Object.fromEntries(kindsOf(report).map((kind) => [kind, report.prices[kind]]))
@@ -120,6 +123,15 @@ const wayTexts = ({ betweenRegions: way, cost }: CostReport): ReadonlyArray<stri
   return [
     `${added} of the monthly transfer cost is for ${way === "nat" ? "NAT gateways" : "interface endpoints"}, one in each zone`
   ]
+}
+
+const inlineTexts = ({ cost, blockedPerHour = 0 }: PlacedReport): ReadonlyArray<string> => {
+  const monthly = (perHour: number): string => dollars(perHour * HOURS_PER_MONTH)
+  if (cost.inlinePerHour > 0)
+    return [`${monthly(cost.inlinePerHour)} of the monthly transfer cost is for inline writes`]
+  if (blockedPerHour === 0) return []
+  const added = `${monthly(blockedPerHour)} a month (${percentText(blockedPerHour / cost.totalPerHour)})`
+  return [`producers that wait for their responses can add ${added}, for inline writes and early segments`]
 }
 
 const savingText = (report: CostReport): string => {

@@ -33,7 +33,11 @@ const testedPlacements = ({ regions, region }: Options): ReadonlyArray<Tested> =
   const placements = ["async", ...pinned.flatMap((each) => (each === undefined ? [] : `local:${each.name}`))]
   return [
     { placement: "quorum, inline", configs: { [PLACEMENT_CONFIG]: "quorum", [INLINE_CONFIG]: "true" } },
-    ...placements.map((placement) => ({ placement, configs: { [PLACEMENT_CONFIG]: placement } }))
+    // An inline write would not depend on the placement's buckets.
+    ...placements.map((placement) => ({
+      placement,
+      configs: { [PLACEMENT_CONFIG]: placement, [INLINE_CONFIG]: "false" }
+    }))
   ]
 }
 

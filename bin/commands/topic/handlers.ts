@@ -4,6 +4,7 @@ import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
 import { bucketSetOfTopic, isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { sizeOfTopic } from "#replication/garbage-collection/storage-report.ts"
@@ -29,6 +30,7 @@ export const topicHandlers = Effect.gen(function* () {
         placement: placementText(placementOf(configs)),
         bucketSet: bucketSetOfTopic(configs),
         isInline: isInline(configs),
+        isAutoInline: inlineModeOf(log.state, configs) === "auto",
         state: stateIn(cluster, name, names),
         move: movesOf(log.state).find((move) => move.topicId === topicId) ?? null
       }

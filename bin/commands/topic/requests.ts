@@ -21,6 +21,8 @@ const TopicDescription = Schema.Struct({
   placement: Schema.String,
   bucketSet: Schema.String,
   isInline: Schema.Boolean,
+  /** Whether producers that wait for their responses may write inline, although the topic does not ask for it. */
+  isAutoInline: Schema.optionalKey(Schema.Boolean),
   /** The topic's state in the cluster status, or null if the status does not show it. */
   state: Schema.NullOr(Schema.String),
   move: Schema.NullOr(Move)

@@ -110,7 +110,7 @@ export const descriptionText = (topic: TopicDescription, configs: ReadonlyArray<
     ["partitions", String(topic.partitions)],
     ["size", bytesText(topic.bytes)],
     ["placement", topic.placement],
-    ["inline writes", topic.isInline ? "on" : "off"],
+    ["inline writes", topic.isInline ? "on" : topic.isAutoInline === true ? "automatic" : "off"],
     ["state", topic.state === "available" ? topic.state : `${topic.state ?? "not known yet"}: see \`meridian status\``],
     ...locationRows(topic)
   ]

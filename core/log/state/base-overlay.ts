@@ -192,6 +192,12 @@ export class BaseOverlay {
     return this.configured.get(keyOfResource(resource)) ?? sortedConfigs(this.applied.configsOf(resource))
   }
 
+  /** Works like `configsOf`, but copies nothing unless this entry has changed the configs. */
+  configMapOf(resource: ConfigResource): ReadonlyMap<string, string> {
+    const changed = this.configured.size === 0 ? undefined : this.configured.get(keyOfResource(resource))
+    return changed === undefined ? this.applied.configsOf(resource) : new Map(changed)
+  }
+
   topicConfig(topicId: Uuid, name: string): string | undefined {
     const changed = this.changedConfigsOf(topicId)
     if (changed !== undefined) return changed.find(([key]) => key === name)?.[1]

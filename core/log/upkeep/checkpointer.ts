@@ -3,7 +3,7 @@
  * longer needed.
  *
  * An agent that starts must apply all entries after the newest checkpoint. A checkpoint is therefore due after a number
- * of entries, or after a number of runs if the entries are large.
+ * of entries, or after a number of runs or inline bytes if the entries are large.
  *
  * Invariants:
  * - The database keeps the two newest valid checkpoints. The log may be trimmed only up to the older one, so that
@@ -34,7 +34,7 @@ export class Checkpointer {
   /** The seq of the newest valid checkpoint. It is 0 if there is none, and undefined until it is known. */
   private newestSeq: number | undefined
   /** The start of the last attempt, so that an invalid checkpoint is not followed by another one immediately. */
-  private attempt = { seq: 0, flushedRuns: 0 }
+  private attempt = { seq: 0, flushedRuns: 0, inlineBytes: 0 }
   /** The seqs of the checkpoints that have been read back successfully. */
   private readonly validSeqs = new Set<number>()
   /** True if old and incomplete checkpoints have been deleted. */
@@ -49,7 +49,7 @@ export class Checkpointer {
   reset(): void {
     this.writer.abandon()
     this.newestSeq = undefined
-    this.attempt = { seq: 0, flushedRuns: this.parts.flushedRuns() }
+    this.attempt = { ...this.progress(), seq: 0 }
     this.isTidy = false
   }
 
@@ -65,19 +65,25 @@ export class Checkpointer {
     Effect.tap(this.write, this.tidy)
   )
 
+  private progress(): Checkpointer["attempt"] {
+    const { seq, unpacked } = this.parts.state()
+    return { seq, flushedRuns: this.parts.flushedRuns(), inlineBytes: unpacked.appliedBytes }
+  }
+
   private readonly isDue: Effect.Effect<boolean, MetadataError> = Effect.gen({ self: this }, function* () {
     if (this.writer.unfinishedSeq !== undefined) return true
     const { state, flushedRuns, options } = this.parts
     const newestSeq = (this.newestSeq ??= yield* this.findNewestValidSeq)
+    if (state().unpacked.appliedBytes - this.attempt.inlineBytes >= logLimits.checkpointInlineBytes) return true
     if (state().indexedAtSeq <= newestSeq) return false
     if (flushedRuns() - this.attempt.flushedRuns >= logLimits.checkpointRuns) return true
     return state().seq - Math.max(newestSeq, this.attempt.seq) >= options.checkpointEntries
   })
 
   private readonly write: Effect.Effect<boolean, MetadataError> = Effect.gen({ self: this }, function* () {
-    const { state, flushedRuns, delegation } = this.parts
+    const { state, delegation } = this.parts
     const isNew = this.writer.unfinishedSeq === undefined
-    if (isNew) this.attempt = { seq: state().seq, flushedRuns: flushedRuns() }
+    if (isNew) this.attempt = this.progress()
     const isDelegated = isNew && delegation !== undefined && state().residentRuns >= logLimits.delegatedRunsMin
     const seq = yield* isDelegated ? delegation.perform({ kind: "checkpoint" }, this.writer.write) : this.writer.write
     // This agent may have started its own checkpoint while it was waiting for a slow agent.

@@ -17,6 +17,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type RaiseFormat, timeEffectOf } from "#core/log/features/control/feature.ts"
+import { NEW_CLUSTER_DEFAULTS } from "#core/log/features/inline/inline-mode.ts"
 import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 
 /** The part of a log that is needed to change credentials and ACLs. */
@@ -34,7 +35,7 @@ export const directLog: Effect.Effect<SecurityLog, CommitLogError, FollowedLog> 
 
 /**
  * Gives a new log the newest format level. An agent runs this before it joins the cluster and opens its ports, so a new
- * cluster has every feature from its first request on.
+ * cluster has every feature from its first request on. The same entry stores the defaults that only new clusters have.
  *
  * A log is new if it has never had a sequencer. It then has no records, and nothing to roll back to. Any other log is
  * left to format-raiser.ts. So is a log that already has members, because only older agents join without this step.
@@ -52,7 +53,7 @@ export const raiseFormatOfNewLog: Effect.Effect<void, CommitLogError, FollowedLo
       // The producer clock, which DescribeProducers reports, starts at the time that the log has when it leaves level 1.
       const entry = checkedEntry(
         state,
-        [timeEffectOf(logClock.nowMs()), { kind: "format-raised", level: FORMAT_LEVEL }],
+        [timeEffectOf(logClock.nowMs()), { kind: "format-raised", level: FORMAT_LEVEL }, NEW_CLUSTER_DEFAULTS],
         0
       )
       yield* writer.append(entry, { epoch: 0, isKept: true })

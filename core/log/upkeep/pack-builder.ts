@@ -39,7 +39,7 @@ interface InlineRun extends TopicPartition {
 export function* packSlices(
   state: LogState,
   address: SegmentAddress,
-  bytesMax: number = logLimits.packBytes
+  bytesMax: number = logLimits.packBytesMax
 ): Generator<void, BuiltPack> {
   const { firstSeq, entries } = state.unpacked
   // The next window ends at `indexedAtSeq`. The window after that ends at an entry that does not exist yet.

@@ -153,7 +153,7 @@ export const admitBatches = (
 }
 
 const admitTopic = (admission: Admission, data: TopicData): Array<PartitionResponse> => {
-  const { services, context, access, certainty, validator } = admission.pending
+  const { services, request, context, access, certainty, validator, window } = admission.pending
   const reference = referenceOf(data, context.apiVersion)
   if (!authorizeTopic(services.log.state, access, "Write", reference)) {
     return data.partitionData.map(({ index }) => refused(index, errorCodes.TOPIC_AUTHORIZATION_FAILED))
@@ -178,6 +178,7 @@ const admitTopic = (admission: Admission, data: TopicData): Array<PartitionRespo
       crc: deriveCrcOfBatches(verdict.batch),
       summary: summaryOf(verdict, rules, admission),
       sender: context,
+      window: request.acks === 0 ? undefined : window,
       state,
       partitionResponses,
       slot: partitionResponses.length

@@ -16,9 +16,9 @@ export const CLIENT_EVENTS = {
   "produce.segment_not_committed": warning("could not commit a segment: its producers receive an error"),
   "produce.inline_not_committed": warning("could not commit inline batches: their producers receive an error"),
   "produce.inline_paused": info(
-    "the agent writes the batches of inline topics to segments: they exceed its budget, or the sequencer declined them"
+    "some producers write segments instead of inline: they exceed their share of the budget or the allowance, or the sequencer declined their batches"
   ),
-  "produce.inline_resumed": info("the agent writes the batches of inline topics inline again"),
+  "produce.inline_resumed": info("no producer is diverted from inline writes to segments any more"),
   "produce.segment_too_old": error(
     "the sequencer refused a segment as too old: this agent was paused or has missed an evacuation, or the database's clock was set forward"
   ),

@@ -6,7 +6,12 @@ export const STORAGE_METRICS = {
   unpackedBytes: gauge(
     "meridian_unpacked_bytes",
     "By",
-    "Bytes of inline records and transaction markers that are stored only in the commit log, and not yet in a bucket. At 8 MiB, inline topics are written to segments. At 16 MiB, no more transactions can end."
+    "Bytes of inline records and transaction markers that are stored only in the commit log, and not yet in a bucket. At 16 MiB, all records are written to segments. At 32 MiB, no more transactions can end."
+  ),
+  inlineBudget: gauge(
+    "meridian_inline_budget_bytes_per_second",
+    "By/s",
+    "The rate that the whole cluster may write inline, as this agent estimates it. It is below `meridian.inline.max.bytes.per.second` while the database is slow."
   ),
   unpackedAge: gauge(
     "meridian_unpacked_age_seconds",

@@ -18,7 +18,10 @@ const spaceMs = 400
 
 const clusters = [
   { of: "playground", settings: undefined },
-  { of: "default flush settings", settings: { "flush.interval.ms": "250", "put.budget.per.second": "4" } }
+  {
+    of: "default flush settings",
+    settings: { "flush.interval.ms": "250", "put.budget.per.second": "4", "inline.bytes.per.second": "0" }
+  }
 ]
 
 export const latency: Benchmark = {

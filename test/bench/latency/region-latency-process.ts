@@ -186,7 +186,7 @@ async function main({ dir, openDir, quick }: ProgramOptions): Promise<Figures> {
     const regions = await startDistantRegions({
       dir: own,
       openDir,
-      settings: { ...settings, "put.forwarding.enable": false }
+      settings: { ...settings, "put.forwarding.enable": false, "inline.bytes.per.second": 0 }
     })
     await regions.createTopic(topic, 10)
     return regions

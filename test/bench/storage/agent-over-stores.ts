@@ -45,7 +45,14 @@ const agentOver = (
   Effect.gen(function* () {
     const metadata = yield* makeMemoryMetadata
     const bucketSet = { buckets: stores.map(({ name }) => name), writes, failureDomain: "zone" as const }
-    const own = { name: "one", region: REGION, settings: settingsOf(settings), metadata, stores, bucketSet }
+    const own = {
+      name: "one",
+      region: REGION,
+      settings: settingsOf({ ...settings, "inline.bytes.per.second": 0 }),
+      metadata,
+      stores,
+      bucketSet
+    }
     const agent = yield* startAgent(own)
     yield* Effect.promise(() => createTopic([agent], TOPIC))
     return agent

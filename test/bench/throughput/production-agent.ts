@@ -96,7 +96,7 @@ const topologyOf = (endpoint: string, port: number, tlsPort: number) => ({
     { name: "secure", port: tlsPort, protocol: "SSL" }
   ],
   security: { tls: { certificate: "agent.pem", key: "agent.pem" } },
-  settings: { "cache.bytes": CACHE_BYTES }
+  settings: { "cache.bytes": CACHE_BYTES, "inline.bytes.per.second": 0 }
 })
 
 /** Runs the build's own launcher as an installed package does, so that the agent gets that build's Node flags. */

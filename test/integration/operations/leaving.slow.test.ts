@@ -87,7 +87,7 @@ describe("an agent that is stopped", () => {
     Effect.gen(function* () {
       const nowMs = yield* steppedClock
       const { agents, metadata, stores } = yield* startCluster({ settings: SETTINGS })
-      const settings = settingsOf({ ...SETTINGS, "flush.interval.ms": 300 })
+      const settings = settingsOf({ ...SETTINGS, "flush.interval.ms": 300, "inline.bytes.per.second": 0 })
       const { agent, stop } = yield* startStoppable({ name: "alone", region: "far", settings, metadata, stores })
       assert.isNotEmpty(agents)
       const client = yield* connected(agent.port)

@@ -24,7 +24,7 @@ it("traces of flushes, reads and the database arrive, and a collector that hangs
     regions: REGIONS.map((name) => ({ name })),
     buckets: REGIONS.map((name) => ({ name, region: name, url: `file:${name}?fsync=false` })),
     metadata: { url: "memory:" },
-    settings: { "cache.bytes": CACHE_BYTES }
+    settings: { "cache.bytes": CACHE_BYTES, "inline.bytes.per.second": 0 }
   }
   writeFileSync(join(dir, "topology.json"), JSON.stringify(topology))
   const collector = await startCollector()

@@ -170,7 +170,7 @@ export const SCENARIOS = {
     agentsPerRegion: [1, 1, 1],
     awaitsAllAgents: true,
     pace: 0.5,
-    settings: { flushIntervalMs: 5, putBudgetPerSecond: 0, putTimeoutMs: 1_000 },
+    settings: { flushIntervalMs: 5, putBudgetPerSecond: 0, putTimeoutMs: 1_000, inlineBytesPerSecond: 0 },
     // Relaying starts at once, and resumes soon after each failure.
     knobs: {
       formatUpgradeDelayMs: 0,

@@ -93,9 +93,7 @@ const INLINE: ReadonlyArray<Mutation> = [
   {
     name: "inline-by-the-agents-state",
     doc: "the sequencer accepts inline records for a topic that is no longer inline",
-    edits: [
-      { file: INLINE_RULES, find: "isInlineValue(overlay.topicConfig(topicId, INLINE_CONFIG))", replace: "true" }
-    ],
+    edits: [{ file: INLINE_RULES, find: "allowsInline(context, topicId))", replace: "true)" }],
     scenario: "placements",
     caughtBy: ["placed"]
   },

@@ -49,8 +49,8 @@ export const placementKnobsOf = (random: Prng): Knobs => ({
   inlineBatchesPerEntry: random.pick([2, 4_096]),
   inlineCommitsInFlight: random.pick([2, 128]),
   unpackedRecordBytesMax: random.pick([10_000, 2 ** 23]),
-  inlinePauseMs: 200,
-  inlinePauseMaxMs: 1_000,
+  excessDivertedMs: 200,
+  largeLoadDivertedMs: 200,
   ...(random.chance(0.2) ? { segmentsAtRiskMax: 3 } : {})
 })
 

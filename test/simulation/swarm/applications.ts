@@ -62,6 +62,8 @@ const produceInMeridian = Effect.fnUntraced(function* (user: SwarmUser, topic: s
   const { swarm, random } = user
   const isIdempotent = switched !== undefined || random.chance(0.8)
   const [pauseMs, timeoutMs] = [random.magnitude(100, 1_200), random.pick(DELIVERY_TIMEOUTS_MS)]
+  // A blocked producer sends its next records as soon as it has its responses. It pauses now and then, to save CPU time.
+  const isBlocked = swarm.has("auto-inline") && random.chance(0.6)
   for (let session = switched; !swarm.isOver;) {
     if (isIdempotent) session ??= yield* startSession(user)
     const kind = session === undefined ? "plain" : session === switched ? "switched" : "idempotent"
@@ -71,7 +73,8 @@ const produceInMeridian = Effect.fnUntraced(function* (user: SwarmUser, topic: s
       producer: session?.next(place)
     }))
     if (!(yield* within(user, timeoutMs, writePipelined(user, batches)))) session = undefined
-    yield* Effect.sleep(random.between(0, pauseMs) * length * swarm.pace)
+    const isAtOnce = isBlocked && swarm.pace === 1 && random.chance(0.85)
+    yield* Effect.sleep(isAtOnce ? 1 : random.between(0, pauseMs) * length * swarm.pace)
   }
 })
 

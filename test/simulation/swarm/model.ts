@@ -10,6 +10,7 @@
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { endsWithRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"
@@ -242,7 +243,23 @@ export class Model {
     if (row.seq > this.rows.length) this.rows.push(row)
     const effects = this.timeline.append(row)
     for (const effect of effects) this.#applied(effect)
+    this.#checkInline(effects)
     return effects
+  }
+
+  /** Restates the manual's rule. A recovery restores records whatever the configs are, and so does not count. */
+  #checkInline(effects: ReadonlyArray<LogEffect>): void {
+    if (endsWithRecovery(this.state) || effects.some(({ kind }) => kind === "configured")) return
+    const byDefault = this.state.configsOf(ALL_BROKERS).get("meridian.inline.auto.enable")
+    for (const run of effects.flatMap((effect) => (effect.kind === "inline-committed" ? effect.runs : []))) {
+      const topic = this.state.topicById(run.topicId)
+      if (topic === undefined || run.baseOffset < 0) continue
+      const isAllowed = (topic.configs.get("meridian.inline") ?? byDefault) === "true"
+      if (isAllowed && pinnedRegionOf(topic.configs) === undefined) continue
+      this.violate("placed", "the log has records of a topic that must not be inline", topic.name, {
+        seq: this.state.seq
+      })
+    }
   }
 
   #applied(effect: LogEffect): void {

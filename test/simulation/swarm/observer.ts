@@ -1,7 +1,7 @@
 /** Derives from the log's effects which features have really affected a topic. */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Feature } from "./registry.ts"
 import type { Swarm } from "./swarm.ts"
 
@@ -31,10 +31,11 @@ export const makeObserver = ({ coverage, model, plan }: Swarm): ((effect: LogEff
       case "segment-at-risk":
         return observe("async", runsOf.get(effect.segment.segmentId) ?? [])
       case "inline-committed":
-        return observe(
-          "inline",
-          effect.runs.filter(({ baseOffset }) => baseOffset >= 0)
-        )
+        for (const run of effect.runs.filter(({ baseOffset }) => baseOffset >= 0)) {
+          const isAskedFor = model.state.topicById(run.topicId)?.configs.get(INLINE_CONFIG) === "true"
+          observe(isAskedFor ? "inline" : "auto-inline", [run])
+        }
+        return
       case "runs-inlined":
         return observe("transactions", effect.runs)
       case "offsets-committed":

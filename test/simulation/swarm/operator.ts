@@ -67,6 +67,14 @@ export const setPlacement = (
 export const setDefaultPlacement = (user: SwarmUser, placement: string): Effect.Effect<boolean> =>
   alterDefaults(user, { "meridian.default.placement": placement })
 
+/** The low rates are within the reach of the applications, so that producers change their lanes. */
+export const configureInline = (user: SwarmUser, isEnabled: boolean): Effect.Effect<boolean> =>
+  alterDefaults(user, {
+    "meridian.inline.auto.enable": String(isEnabled),
+    "meridian.inline.max.bytes.per.second": String(user.random.pick([4_000, 15_000, 2 ** 23])),
+    "meridian.inline.auto.bytes.per.second": String(user.random.pick([0, 2 ** 20]))
+  })
+
 /** Creates those topics of the plan that do not exist. */
 export const createTopics = ({ client, swarm: { plan } }: SwarmUser): Effect.Effect<void> =>
   Effect.ignore(client.ask(CreateTopics, 7, createTopicsRequest(plan.topics)))
@@ -118,6 +126,7 @@ const ACTIONS: Partial<Record<Feature, Action>> = {
     for (const topic of random.sample(swarm.topics, random.whole(1, swarm.topics.length)))
       yield* setPlacement(user, topic, configs)
   }),
+  "auto-inline": (user) => Effect.asVoid(configureInline(user, user.random.chance(0.7))),
   "changed-default": Effect.fnUntraced(function* (user) {
     const { plan, coverage } = user.swarm
     const placement = user.random.pick(plan.placements)

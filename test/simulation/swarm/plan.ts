@@ -138,7 +138,8 @@ export const drawPlacementConfigs = (
 ): Readonly<Record<string, string>> => {
   const placement = random.pick(placements)
   const isInline = features.has("inline") && !placement.startsWith("local:") && random.chance(0.6)
-  return { [PLACEMENT_CONFIG]: placement, [INLINE_CONFIG]: String(isInline) }
+  const isLeftUnset = features.has("auto-inline") && !isInline && random.chance(0.8)
+  return { [PLACEMENT_CONFIG]: placement, ...(!isLeftUnset && { [INLINE_CONFIG]: String(isInline) }) }
 }
 
 const drawCleanup = (random: Prng, features: ReadonlySet<Feature>): Readonly<Record<string, string>> => {
@@ -159,6 +160,7 @@ const settingsOf = (features: ReadonlySet<Feature>): ClusterPlan["settings"] => 
   // Frequent polls of the database would take most of the CPU time.
   logPollIntervalMs: 250,
   flushIntervalMs: 25,
+  flushEarlyPercent: 100,
   compactionKeysMax: 1_000,
   autoCreateTopics: features.has("auto-create"),
   ...(features.has("shadow-acls") && { aclMode: "shadow" }),
@@ -176,5 +178,8 @@ const KNOBS: Knobs = {
   moveSharedAfterMs: 2_000,
   moveSharedAgainMs: 10_000,
   packIntervalMs: 1_000,
-  recordPackIntervalMs: 2_000
+  recordPackIntervalMs: 2_000,
+  waitingPresumedMs: 500,
+  waitingRememberedMs: 2_000,
+  excessDivertedMs: 200
 }

@@ -22,6 +22,7 @@ export const FEATURES = {
   local: ofTopic(0.75),
   async: ofTopic(0.4),
   inline: ofTopic(0.4),
+  "auto-inline": ofTopic(0.5),
   transactions: ofTopic(0.5),
   pipelining: ofTopic(0.4),
   groups: ofTopic(0.5),
@@ -149,6 +150,9 @@ export const COMMANDS = {
 export const CONFIGS: Readonly<Record<string, Use>> = {
   "meridian.placement": "move",
   "meridian.inline": "inline",
+  "meridian.inline.auto.enable": "auto-inline",
+  "meridian.inline.max.bytes.per.second": "auto-inline",
+  "meridian.inline.auto.bytes.per.second": "auto-inline",
   "meridian.default.placement": "changed-default",
   "meridian.delete.grace.ms": NO_ACTOR,
   "meridian.record.validation.enable": NO_ACTOR

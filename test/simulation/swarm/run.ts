@@ -13,7 +13,7 @@ import { startApplications, TRANSACTIONAL_ID } from "./applications.ts"
 import { audit } from "./audit.ts"
 import { testClaims } from "./claims.ts"
 import { applyFile, createSourceTopic, followAdvice, MIRROR_ACTIONS } from "./mirror-actions.ts"
-import { createTopics, setDefaultPlacement, startOperators } from "./operator.ts"
+import { configureInline, createTopics, setDefaultPlacement, startOperators } from "./operator.ts"
 import { makeSwarmPlan } from "./plan.ts"
 import { insist, sendMirror } from "./requests.ts"
 import {
@@ -84,6 +84,7 @@ const setUp = (swarm: Swarm): void => {
     "the setup",
     Effect.fnUntraced(function* (user) {
       if (plan.defaultPlacement !== undefined) yield* insist(setDefaultPlacement(user, plan.defaultPlacement))
+      if (swarm.has("auto-inline")) yield* insist(configureInline(user, true))
       yield* insist(Effect.map(createTopics(user), () => plan.topics.every(({ name }) => exists(name))))
       if (swarm.has("mirror")) yield* insist(applyFile(user))
     })

@@ -96,7 +96,7 @@ function writeTopology(dir: string, port: number): string {
     ],
     security: { tls: { certificate: "cert.pem", key: "key.pem" } },
     metadata: { url: "sqlite:metadata.db" },
-    settings: { "worker.threads": 2 }
+    settings: { "worker.threads": 2, "inline.bytes.per.second": 0 }
   }
   const file = join(dir, "topology.yaml")
   writeFileSync(file, JSON.stringify(topology))

@@ -35,7 +35,7 @@ export const nearestRegion: SystemTest = {
 
 if (import.meta.main) {
   const [dir = "", openDir = ""] = process.argv.slice(2)
-  const regions = await startDistantRegions({ dir, openDir })
+  const regions = await startDistantRegions({ dir, openDir, settings: { "inline.bytes.per.second": 0 } })
   await regions.createTopic("orders", 1)
   await regions.distancesMeasured()
   regions.agents.home.signal("SIGKILL")

@@ -55,12 +55,19 @@ interface Stream extends StreamPlan {
   readonly producer: NumberedProducer
 }
 
+const SEGMENTS = { "meridian.inline": "false" }
+
 const localTo = (region: number) => ({ "meridian.placement": `local:${PLAYGROUND_REGIONS[region]}` })
 
 const plans: readonly StreamPlan[] = [
-  { topic: "quorum", configs: {}, kind: "confluent-kafka", startsIn: 1 },
+  { topic: "quorum", configs: SEGMENTS, kind: "confluent-kafka", startsIn: 1 },
   { topic: "inline", configs: { "meridian.inline": "true" }, kind: "confluent-kafka", startsIn: 0 },
-  { topic: "async", configs: { "meridian.placement": "async" }, kind: "confluent-kafka", startsIn: doomed },
+  {
+    topic: "async",
+    configs: { ...SEGMENTS, "meridian.placement": "async" },
+    kind: "confluent-kafka",
+    startsIn: doomed
+  },
   // Each producer starts in another region, which must send it to the topic's region.
   ...regions.map((region): StreamPlan => {
     const kind = region === 0 ? "java" : "confluent-kafka"

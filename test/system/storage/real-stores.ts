@@ -115,7 +115,11 @@ async function begin(
   settings: Readonly<Record<string, number>> = {}
 ): Promise<Run> {
   // Merging is off. In a slow run, scrub would count merged segments, but countCopies counts only producers' segments.
-  const cluster = await startStoreCluster(context, places, { ...settings, "merge.delay.ms": 0 })
+  const cluster = await startStoreCluster(context, places, {
+    ...settings,
+    "merge.delay.ms": 0,
+    "inline.bytes.per.second": 0
+  })
   const streams = await startStreams(context, cluster, { plans, recordsPerSecond, enough })
   const tailing = startTailing(context, cluster.bootstrap[2] ?? "", streams[0]?.topic ?? "")
   return { context, cluster, places, streams, tailing }

@@ -12,6 +12,8 @@ import {
   dynamicConfigByName,
   withoutSecrets
 } from "#core/config/broker-config.ts"
+import { INLINE_CLUSTER_CONFIGS } from "#core/config/inline-config.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { PRINCIPAL_CONFIGS } from "#core/config/principal-limits.ts"
 import { TRANSACTION_CONFIGS } from "#core/config/transaction-configs.ts"
 import { connectionLimitsOf } from "#core/config/connection-limits.ts"
@@ -49,7 +51,7 @@ const KAFKA_DYNAMIC = `
   .trim()
   .split(/\s+/)
 
-const problem = (name: string, value: string, scope: "cluster" | "broker" = "broker", formatLevel = 5) =>
+const problem = (name: string, value: string, scope: "cluster" | "broker" = "broker", formatLevel = FORMAT_LEVEL) =>
   brokerConfigsProblem(new Map([[name, value]]), { scope, formatLevel })
 
 describe("what can be changed of a broker while it runs", () => {
@@ -62,7 +64,8 @@ describe("what can be changed of a broker while it runs", () => {
     const own = new Set([
       ...[...PRINCIPAL_CONFIGS, ...TRANSACTION_CONFIGS].map(({ name }) => name),
       "meridian.default.placement",
-      "meridian.delete.grace.ms"
+      "meridian.delete.grace.ms",
+      ...INLINE_CLUSTER_CONFIGS.map(({ name }) => name)
     ])
     assert.isUndefined([...dynamicConfigByName.keys()].find((name) => !own.has(name) && !KAFKA_DYNAMIC.includes(name)))
     assert.strictEqual(problem("node.id", "5"), "Cannot update these configs dynamically: [node.id]")

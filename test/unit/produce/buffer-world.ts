@@ -53,10 +53,11 @@ export interface SetUp extends Partial<typeof DEFAULTS> {
   readonly topic?: object
 }
 
-const DEFAULTS = {
+export const DEFAULTS = {
   segmentBytes: 1_000_000,
   flushIntervalMs: 250,
   putBudgetPerSecond: 0,
+  flushEarlyPercent: 0,
   segmentsInFlight: 4,
   inlineBytesPerSecond: 1_000_000,
   inlineBatchesPerSecond: 1_000,
@@ -90,6 +91,7 @@ export const setUp = (options: SetUp) =>
         }),
       read: () => Effect.die("not read")
     })
+    const state = Object.assign(createLogState(0), { storedTopicById, topicById, formatLevel: 5 })
     const log = Layer.succeed(CommitLog, {
       submit: ((command: CommitSegment) =>
         Effect.suspend(() => {
@@ -105,7 +107,7 @@ export const setUp = (options: SetUp) =>
             )
           })
         })) as never,
-      state: Object.assign(createLogState(0), { storedTopicById, topicById, formatLevel: 5 }),
+      state,
       nowMs: () => LOG_TIME_MS,
       databaseMs: () => LOG_TIME_MS,
       steadyMs: () => LOG_TIME_MS,
@@ -143,7 +145,7 @@ export const setUp = (options: SetUp) =>
       commit: step((index) => Deferred.succeed(commits[index]!.done, undefined))
     }
     const committedIds = () => commits.map(({ command }) => command.segmentId)
-    const seen = { writes, kept, commits, committedIds }
+    const seen = { state, configs, writes, kept, commits, committedIds }
     return { ...seen, ...steps, append, place, makeInline, buffer, settle, settleNow, written }
   })
 

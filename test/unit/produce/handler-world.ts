@@ -62,6 +62,8 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
     const context = {
       apiVersion: 9,
       order,
+      peer: "10.0.0.1:1",
+      history: {},
       countWork,
       park: () => {},
       client: UNKNOWN_CLIENT,

@@ -15,14 +15,12 @@ const FIELDS = {
 const INLINE = { "meridian.inline": "true" }
 
 it.each([
-  { kind: "local", policies: "segment segment" },
-  { kind: "local", configs: INLINE, policies: "inline inline" },
-  { kind: "local", configs: { ...INLINE, "meridian.placement": "local:eu" }, policies: "segment segment" },
+  { kind: "local", policies: "fastest fastest" },
   { kind: "mirrored", policies: "refuse refuse" },
   { kind: "mirrored", isForwarded: true, configs: INLINE, policies: "forward refuse" },
   { kind: "promoting", isForwarded: true, policies: "hold refuse" },
   { kind: "sealed", isForwarded: true, policies: "hold refuse" },
-  { kind: "returning", policies: "hold segment" },
+  { kind: "returning", policies: "hold fastest" },
   { kind: "unconfirmed", policies: "refuse refuse" }
 ])("a $kind topic gives a producer and a transaction the policies $policies", (row) => {
   const { kind, configs = {}, isForwarded = false, policies } = row

@@ -22,12 +22,27 @@ it.each([
   else assert.include(problem, expected)
 })
 
-it("status has a note only if an inline topic is affected", () => {
-  const stateOf = (value) => ({ topics: () => [{ configs: new Map([["meridian.inline", value]]) }] })
-  assert.deepEqual(
-    inlineWarnings(() => "of the database", stateOf("true")),
-    ["topics with meridian.inline=true are written to segments, because of the database"]
-  )
-  assert.isEmpty(inlineWarnings(() => "of the database", stateOf("false")))
-  assert.isEmpty(inlineWarnings(() => undefined, stateOf("true")))
+const notesOf = ({ problem, topic = "false", cluster = {}, formatLevel = 6, ...options }: Record<string, any>) => {
+  const state = {
+    formatLevel,
+    topics: () => [{ configs: new Map([["meridian.inline", topic]]) }],
+    configsOf: () => new Map(Object.entries(cluster))
+  }
+  return inlineWarnings({ checkInline: () => problem, ...options } as never, state as never)
+}
+
+it("status reports the database's problem only if an inline topic is affected", () => {
+  const problem = "of the database"
+  assert.deepEqual(notesOf({ problem, topic: "true" }), [
+    "topics with meridian.inline=true are written to segments, because of the database"
+  ])
+  assert.isEmpty(notesOf({ problem }))
+})
+
+it("status recommends automatic inline writes only where they would help, and until the operator has chosen", () => {
+  assert.include(notesOf({})[0], "--add-config meridian.inline.auto.enable=true")
+  const chosen = { cluster: { "meridian.inline.auto.enable": "false" } }
+  for (const each of [chosen, { formatLevel: 5 }, { hasInstantSegments: true }, { inlineBytesPerSecond: 0 }]) {
+    assert.isEmpty(notesOf(each))
+  }
 })

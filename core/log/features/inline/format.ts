@@ -1,7 +1,7 @@
 /**
  * Inline runs [pure]: small runs whose bytes are stored in the log entry that commits them, so that they need no PUT
  * before the commit and no GET before a read. Transaction markers are written in this way, and so are the small batches
- * of topics with `meridian.inline=true`. Requires format level 5.
+ * of the producers that inline-mode.ts allows. Requires format level 5.
  *
  * A few seconds later, the sequencer's agent writes the inline runs of many entries to one ordinary segment, which is
  * called a "pack". The `runs-packed` effect then points the runs at the pack, and agents release the bytes.

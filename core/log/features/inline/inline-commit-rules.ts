@@ -10,12 +10,13 @@
  *   repeat the records that the agent has written to a segment in the meantime.
  * - A commit is declined unless the commit before it is in the log, so no batch overtakes a declined or lost batch.
  */
-import { INLINE_CONFIG, isInlineValue } from "#core/model/topic-placement.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { setTimestamps } from "#core/records/stamp-batch.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { declinedIdOf, inlineIdOf, writeInlineId } from "./inline-id.ts"
+import { inlineModeOf } from "./inline-mode.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type CommitInline, type InlineCommitted, type InlineDeclined } from "./format.ts"
 import {
   decideRuns,
@@ -31,7 +32,7 @@ import { batchCountOf, type CommitSegmentResult } from "../segments/format.ts"
 import { assertRuns } from "../segments/segment-check.ts"
 import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
-import { isUuid } from "#core/model/uuid.ts"
+import { isUuid, type Uuid } from "#core/model/uuid.ts"
 
 export const assertInline = (command: CommitInline): void => {
   const { segmentId, createdAtMs, previousId, bytes, runs } = command
@@ -107,17 +108,30 @@ const isAdmitted = (context: DecideContext, command: CommitInline): boolean => {
   const { overlay, isRecovery } = context
   if (isRecovery) return true
   if (command.previousId !== undefined && !overlay.commits.has(command.previousId)) return false
-  return (
-    hasRoom(context, command) &&
-    command.runs.every(({ topicId }) => isInlineValue(overlay.topicConfig(topicId, INLINE_CONFIG)))
-  )
+  return hasRoom(context, command) && command.runs.every(({ topicId }) => allowsInline(context, topicId))
 }
 
-const hasRoom = ({ overlay: { inline, commits }, nowMs }: DecideContext, command: CommitInline): boolean => {
+/** Only the agent knows whether a producer waits for its responses, so the sequencer accepts both modes. */
+const allowsInline = ({ overlay }: DecideContext, topicId: Uuid): boolean => {
+  if (overlay.topic(topicId) === undefined) return false
+  const configsOf = (resource: ConfigResource): ReadonlyMap<string, string> => overlay.configMapOf(resource)
+  const cluster = { formatLevel: overlay.formatLevel, configsOf }
+  return inlineModeOf(cluster, configsOf({ type: "topic", name: topicId })) !== "never"
+}
+
+/** Before format level 6, the next sequencer may be one that lets no transaction end at the higher limit. */
+export const unpackedRecordBytesMaxOf = (state: { readonly formatLevel: number }): number =>
+  Math.min(
+    logLimits.unpackedRecordBytesMax,
+    hasFeature(state, "autoInline") ? Infinity : logLimits.unpackedRecordBytesMaxAtLevel5
+  )
+
+const hasRoom = ({ overlay, nowMs }: DecideContext, command: CommitInline): boolean => {
+  const { inline, commits } = overlay
   return (
     inline.commitBytes + command.bytes.length <= logLimits.inlineBytesPerEntry &&
     inline.commitBatches + batchCountOf(command) <= logLimits.inlineBatchesPerEntry &&
-    inline.unwrittenBytes + command.bytes.length <= logLimits.unpackedRecordBytesMax &&
+    inline.unwrittenBytes + command.bytes.length <= unpackedRecordBytesMaxOf(overlay) &&
     commits.countSince(nowMs - logLimits.inlineCommitsSpanMs) < logLimits.inlineCommitsMax
   )
 }

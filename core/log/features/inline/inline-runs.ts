@@ -31,6 +31,12 @@ export class UnpackedEntries {
   /** No later entry contains a producer's records. It is 0 if no entry ever did. */
   lastRecordsSeq = 0
   private list: Array<InlineEntry> = []
+  #appliedBytes = 0
+
+  /** The total size of the inline runs that this process has applied. It is not a part of the replicated state. */
+  get appliedBytes(): number {
+    return this.#appliedBytes
+  }
 
   /** The entries, oldest first. The array is valid until the next entry is applied. */
   get entries(): ReadonlyArray<InlineEntry> {
@@ -43,7 +49,7 @@ export class UnpackedEntries {
   }
 
   get deferredBytes(): number {
-    return this.deferred.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
+    return this.deferred.size === 0 ? 0 : this.deferred.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
   }
 
   /** The time since which the oldest inline run or deferred pack has been waiting for the buckets, if there is one. */
@@ -57,6 +63,7 @@ export class UnpackedEntries {
     const before = this.list.at(-1)?.seq === seq ? this.list.pop()!.byteLength : 0
     this.list.push({ seq, appendTimeMs, byteLength: before + byteLength })
     this.byteLength += byteLength
+    this.#appliedBytes += byteLength
   }
 
   defer(seq: number, { segmentId, createdAtMs, bucketSet, bytes }: DeferredPack): void {

@@ -11,6 +11,8 @@ import { checkedEntry, createLogState } from "#core/log/state/log-state.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
+import { autoInlineChoiceOf } from "#core/log/features/inline/inline-mode.ts"
+import { restored } from "../checkpoint/checkpoint-builders.ts"
 import { directLog, raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataError, MetadataStore } from "#core/ports/metadata-store.ts"
@@ -158,6 +160,15 @@ describe("a new log", () => {
       yield* setClock
       const check = Effect.map(FollowedLog.FollowedLog, ({ tail }) =>
         assert.closeTo(tail.state.producerTimeMs, NOW_MS, 1_000)
+      )
+      yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog, check), (yield* makeWorld).store))
+    })
+  )
+
+  it.effect("has automatic inline writes, also after a restart from a checkpoint", () =>
+    Effect.gen(function* () {
+      const check = Effect.map(FollowedLog.FollowedLog, ({ tail: { state } }) =>
+        assert.deepEqual([state, restored(encodeCheckpoint(state))].map(autoInlineChoiceOf), [true, true])
       )
       yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog, check), (yield* makeWorld).store))
     })

@@ -9,6 +9,7 @@ import { type Command } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
+import { withLimits } from "../../../support/limits.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { appendDecided, appendEffects, catchUp } from "./index-flusher-harness.ts"
 import { inlineCommitOf, nextPack, setInlineOf } from "../features/inline/inline-builders.ts"
@@ -69,6 +70,19 @@ it.effect("an idle cluster removes an inline record after the time limit, and th
     const { seq } = state
     for (let round = 0; round < 3; round++) yield* wait(logLimits.inlineRowsKeptMs)
     assert.equal(state.seq, seq)
+  })
+)
+
+it.effect("a checkpoint is due after enough inline bytes, however few entries they took", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ checkpointInlineBytes: 1_000 })
+    const { store, state, submit, wait, pack } = yield* start
+    yield* Effect.andThen(pack(), submit({ kind: "indexed", throughSeq: 1 }))
+    const isCheckpointedAfter = Effect.fnUntraced(function* (number: number) {
+      yield* Effect.andThen(submit(inlineCommitOf(number, [{ value: "x".repeat(600) }])), wait(1))
+      return (yield* store.checkpoints(0))[0]!.seq === state.seq
+    })
+    assert.deepEqual(yield* Effect.forEach([2, 3, 4], isCheckpointedAfter), [false, true, false])
   })
 )
 

@@ -143,7 +143,7 @@ describe("the packer", () => {
   it.effect("does not wait for the interval when a pack is full", () =>
     Effect.gen(function* () {
       const { buckets, first } = yield* startCluster()
-      yield* withLimits({ packIntervalMs: 60_000, packBytes: 4 * MARKER_BYTES })
+      yield* withLimits({ packIntervalMs: 60_000, packBytes: 4 * MARKER_BYTES, packBytesMax: 4 * MARKER_BYTES })
       for (const puts of [1, 1, 2]) {
         yield* transact(first)
         yield* wait(20)

@@ -514,8 +514,28 @@ describe("the cost by placement", () => {
     const inline = plan({ inline: true, produceMibPerSecond: 0.003, retentionHours: 0.01 })
     assert.closeTo(inline.cost.buckets[0].requests.puts, 0.1, 1e-9)
     assert.match(textReport(inline), /inline \(above\) +\d\.\d\d +(99|100) %/)
-    assert.include(plan({ inline: true }), "6 agents write at most 3 MiB/s inline")
+    assert.include(plan({ inline: true }), "6 agents write at most 48 MiB/s inline")
     assert.include(plan({ inline: true, placement: "local:west" }), "cannot be combined")
+  })
+
+  it("charges an inline byte for its ways to the sequencer, the database's replicas and the other regions", () => {
+    const { cost } = plan({ inline: true, produceMibPerSecond: 1 })
+    // 1 MiB/s to another region costs $0.0703 an hour.
+    assert.closeTo(cost.inlinePerHour, (1 / 2 + 1 + 1) * 0.0703, 1e-3)
+  })
+
+  it("adds at most 5 % to the cost of 50 MiB/s for blocked producers", () => {
+    const regions = ["east", "west", "north"]
+    const document = {
+      cluster: "three",
+      regions: regions.map((name) => ({ name })),
+      buckets: regions.map((name) => ({ name, region: name, url: `s3://${name}-bucket/` })),
+      metadata: { url: "memory:" }
+    }
+    const topology = Result.getOrThrow(parseTopology(JSON.stringify(document), "t.yaml"))
+    const report = planOf({ ...FLAGS, produceMibPerSecond: 50, agents: 6, retentionHours: 24 }, topology, LIST_PRICES)
+    assert.closeTo(report.blockedPerHour / report.cost.totalPerHour, 0.04, 0.01)
+    assert.include(textReport(report), "producers that wait for their responses can add $")
   })
 
   it("divides a measured load", () => {

@@ -11,6 +11,7 @@ import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { readInlineId } from "#core/log/features/inline/inline-id.ts"
 import { decide, entriesNeeded } from "#core/log/sequencer/decide.ts"
 import { SegmentBackPressure } from "#core/log/sequencer/command-queue.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { limits } from "#core/model/limits.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { recordsOf } from "../../../../integration/connected-clients.ts"
@@ -135,6 +136,22 @@ describe("a declined inline commit", () => {
       }
     })
   )
+
+  it("is any commit to a topic without the config, unless the cluster writes inline automatically at that moment", () => {
+    const state = stateWithProducer()
+    const auto = (value: string) => [["meridian.inline.auto.enable", value]]
+    const configure = (before, after) => ({ kind: "configure", resource: ALL_BROKERS, before, after })
+    const commands = [
+      { kind: "raise-format", level: 6 },
+      one(1),
+      configure([], auto("true")),
+      one(2),
+      configure(auto("true"), auto("false")),
+      one(3)
+    ]
+    const results = settle(state, commands).flatMap(({ runs }) => runs?.[0][0].result ?? [])
+    assert.deepEqual(results, ["declined", "accepted", "declined"])
+  })
 
   it("is any commit to a topic that is no longer inline, whose bytes then never reach the database", () => {
     const state = inlineState()

@@ -101,7 +101,7 @@ describe("a pack", () => {
     assert.notInclude(formatReport(records), "pack")
   })
 
-  it.effect.each([{ packBytes: 3 * MARKER_BYTES }, { segmentBatchesMax: 5 }])(
+  it.effect.each([{ packBytesMax: 3 * MARKER_BYTES }, { segmentBatchesMax: 5 }])(
     "ends between two entries at %o",
     (small) =>
       Effect.gen(function* () {

@@ -6,12 +6,15 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
+import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
+import { NEW_CLUSTER_DEFAULTS } from "#core/log/features/inline/inline-mode.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { unavailable } from "#core/log/commit-log.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { InlineBudget } from "#core/produce/inline-lane.ts"
+import { forecastInline } from "#core/produce/inline/inline-forecast.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { withLimits } from "../../support/limits.ts"
-import { BATCH, pending, type SetUp, setUp, TOPIC } from "./buffer-world.ts"
+import { withLimits } from "../../../support/limits.ts"
+import { BATCH, DEFAULTS, pending, type SetUp, setUp, TOPIC } from "../buffer-world.ts"
 
 const started = Effect.fnUntraced(function* (options: SetUp = {}) {
   const world = yield* setUp(options)
@@ -23,6 +26,11 @@ const started = Effect.fnUntraced(function* (options: SetUp = {}) {
 })
 
 const sequenced = (sequence: number) => pending(0, "create", 7, sequence)
+const fromConnection = (peer: string, { isWaiting = false, isFull = false } = {}) => ({
+  ...pending(0),
+  sender: { principal: "", clientId: null, peer },
+  window: { isWaiting: () => isWaiting, isFull: () => isFull, bytesInFlight: 0 }
+})
 const resultOf = ({ value }) => value?.[0].result ?? value?.[0].outcome
 
 describe("the inline lane", () => {
@@ -70,15 +78,16 @@ describe("the inline lane", () => {
   it.effect("holds a batch above the budget until the inline batches before it are resolved, and returns later", () =>
     Effect.gen(function* () {
       const { send, commit, writes, write, kinds } = yield* started({ inlineBatchesPerSecond: 1 })
-      yield* send(pending(0), pending(0))
-      assert.isEmpty(writes)
+      yield* send(pending(0), pending(0), pending(0))
       yield* commit(0)
+      assert.isEmpty(writes)
+      yield* commit(1)
       yield* TestClock.adjust(5_000)
       yield* send(pending(0))
-      assert.deepEqual(kinds(), ["commit-inline"])
+      assert.deepEqual(kinds(), ["commit-inline", "commit-inline"])
       yield* write(0)
-      yield* commit(1)
-      assert.deepEqual(kinds(), ["commit-inline", "commit-segment", "commit-inline"])
+      yield* commit(2)
+      assert.deepEqual(kinds().slice(2), ["commit-segment", "commit-inline"])
     })
   )
 
@@ -117,45 +126,65 @@ describe("the inline lane", () => {
   )
 })
 
-describe("the inline budget", () => {
-  /** Offers a steady load from one second to another, and returns the seconds in which the budget changed its mode. */
-  const makeLoad = () => {
-    const changes: Array<string> = []
-    let nowMs = 0
-    const rates = { inlineBytesPerSecond: 100 * BATCH.length, inlineBatchesPerSecond: 1_000 }
-    const budget = new InlineBudget(rates, (reason) =>
-      changes.push(`${Math.floor(nowMs / 1_000)} ${reason ?? "resumed"}`)
-    )
-    const offer = (perSecond: number, untilSecond: number) => {
-      for (; nowMs < untilSecond * 1_000; nowMs += 1_000 / perSecond) budget.admit(pending(0), nowMs)
-    }
-    return { budget, changes, offer }
-  }
+describe("automatic inline writes", () => {
+  it.effect.each([
+    { name: "a waiting producer", lane: "inline" },
+    { name: "a producer that does not wait", isWaiting: false, lane: "segment" },
+    { name: "an upgraded cluster", isNew: false, lane: "segment" },
+    { name: "a cluster that has opted out", cluster: "false", lane: "segment" },
+    { name: "an upgraded cluster that has opted in", isNew: false, cluster: "true", lane: "inline" },
+    { name: "format level 5", formatLevel: 5, lane: "segment" },
+    { name: "a topic that has opted out", topic: { "meridian.inline": "false" }, lane: "segment" },
+    { name: "a pinned topic", topic: { "meridian.placement": "local:eu" }, lane: "segment" },
+    { name: "an async topic", topic: { "meridian.placement": "async" }, lane: "inline" },
+    { name: "a database without a standby", options: { checkInline: () => "no standby" }, lane: "segment" },
+    { name: "instant segments", options: { hasInstantSegments: true }, lane: "segment" }
+  ])("$name gets the lane $lane, as the forecast says", (row) =>
+    Effect.gen(function* () {
+      const { isWaiting = true, isNew = true, formatLevel = 6, cluster, topic = {}, options = {}, lane } = row
+      const { state, configs, send, commits } = yield* setUp(options)
+      state.formatLevel = formatLevel
+      if (isNew) state.configs.set(NEW_CLUSTER_DEFAULTS.resource, new Map(NEW_CLUSTER_DEFAULTS.configs))
+      if (cluster !== undefined) state.configs.set(ALL_BROKERS, new Map([[AUTO_INLINE_CONFIG, cluster]]))
+      const topicConfigs = new Map<string, string>(Object.entries(topic))
+      configs.set(TOPIC, topicConfigs)
+      yield* send(fromConnection("a:1", { isWaiting }))
+      assert.equal(commits.length > 0 ? "inline" : "segment", lane)
+      const load = { topicConfigs, batchBytes: 1, windowBytes: 1 }
+      if (isWaiting) assert.equal(forecastInline(state, { ...DEFAULTS, ...options }, load).lane, lane)
+    })
+  )
 
-  it("pauses above the budget, and resumes only below half of it", () => {
-    const { changes, offer } = makeLoad()
-    offer(100, 10)
-    offer(250, 20)
-    offer(80, 60)
-    assert.deepEqual(changes, ["10 budget"])
-    offer(40, 80)
-    assert.deepEqual(changes, ["10 budget", "65 resumed"])
-  })
+  it.effect("a producer does not wait for another producer's segment in the same partition", () =>
+    Effect.gen(function* () {
+      const { send, kinds, writes } = yield* started()
+      yield* send({ ...fromConnection("a:1"), batch: Buffer.alloc(300_000) }, fromConnection("a:1"))
+      assert.deepEqual([kinds(), writes.length], [[], 1])
+      yield* send(fromConnection("a:2"))
+      assert.deepEqual(kinds(), ["commit-inline"])
+    })
+  )
 
-  it("pauses for longer each time that the sequencer declines soon after a pause", () => {
-    const { budget, changes, offer } = makeLoad()
-    for (const second of [0, 6, 17, 100]) {
-      offer(1, second)
-      budget.noteDeclined(second * 1_000)
-    }
-    offer(1, 110)
-    assert.deepEqual(changes.filter((text) => text.endsWith("resumed")).map(Number.parseFloat), [5, 16, 37, 105])
-  })
-
-  it("keeps only the partition of a large batch in segments, for five seconds", () => {
-    const { budget } = makeLoad()
-    assert.isFalse(budget.admit({ ...pending(0), batch: Buffer.alloc(65_537) }, 0))
-    const admitted = [budget.admit(pending(1), 1), budget.admit(pending(0), 4_999), budget.admit(pending(0), 5_000)]
-    assert.deepEqual(admitted, [true, false, true])
-  })
+  it.effect("a declined commit diverts only the producers that were in the lane", () =>
+    Effect.gen(function* () {
+      const { send, commit, kinds } = yield* started({ results: ["declined"] })
+      yield* send(fromConnection("a:1"))
+      yield* commit(0)
+      yield* send(fromConnection("a:2"))
+      assert.deepEqual(kinds(), ["commit-inline", "commit-inline"])
+    })
+  )
 })
+
+it.effect("a blocked producer closes segments early, at a tenth of the regular rate", () =>
+  Effect.gen(function* () {
+    const { send, writes } = yield* setUp({ flushEarlyPercent: 10, segmentsInFlight: 100 })
+    const writesAfter = (isFull: boolean) =>
+      Effect.map(Effect.andThen(send(fromConnection("a:1", { isFull })), TestClock.adjust(10)), () => writes.length)
+    assert.equal(yield* writesAfter(true), 1)
+    yield* TestClock.adjust(5_000)
+    assert.deepEqual(yield* Effect.forEach([false, false, true, true, true], writesAfter), [2, 2, 3, 4, 4])
+    yield* TestClock.adjust(250)
+    assert.lengthOf(writes, 5)
+  })
+)
