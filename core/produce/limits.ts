@@ -28,10 +28,21 @@ export const produceLimits = {
   /** A producer that was blocked keeps its lane until no two requests have been this close together for this long. */
   busyRequestGapMs: 1_000,
   waitingRememberedMs: 60_000,
-  /** The maximum number of clients with a common window, and of producers with a share of the inline budget. */
+  /** The maximum number of clients with a common window, and of producers with a share of the inline budget or with aliases. */
   producersRemembered: 10_000,
   /** Clients whose ids differ only after this many characters have a common window. */
   clientIdLengthCompared: 128,
+  /**
+   * A producer is busy enough for broker aliases if, within `spreadWithinMs`, it fills its window this often or changes
+   * between its connections this often (producer-spreading.ts). A lower rate would leave its connections idle.
+   */
+  spreadFullWindows: 4,
+  spreadConnectionChanges: 64,
+  spreadWithinMs: 5_000,
+  /** An agent spreads one producer in this time, which limits its new connections. */
+  spreadPaceMs: 100,
+  /** The pauses between the attempts to spread a producer that gets no aliases, for example from an older agent. */
+  spreadBackoff: { firstMs: 1_000, maxMs: 60_000 },
   /** A connection with more bytes in flight does not write inline automatically. */
   inlineWindowBytesMax: 512 * KiB,
   /** Above this fraction of an inline budget, the largest producers have to write a part of their load to segments. */

@@ -1,37 +1,25 @@
 /**
- * Decides which producers are spread over several broker ids of each agent (docs/internals/decisions/0060).
+ * Decides which producers are spread over several broker ids of each agent [pure] (docs/internals/decisions/0060).
  *
- *     the producer fills its window     the agent refuses one batch with NOT_LEADER_OR_FOLLOWER
- *     it requests metadata              the response has aliases, because this connection's producer is blocked
- *     it connects to the aliases        later responses keep them, for as long as it keeps these connections busy
+ *     the producer keeps filling its window    the agent refuses one batch with NOT_LEADER_OR_FOLLOWER
+ *     it requests metadata                     the response has aliases, because this connection's producer is busy
+ *     it connects to the aliases               later responses keep them, for as long as it stays busy
  *
  * Aliases cost threads and connections, make a client list each group once for each alias, and slow its failover if their
  * connections are idle. So only a connection that has delivered the batches of a busy idempotent producer sees them.
  *
  * Agents exchange nothing about this, because each one sees the same behaviour of the producer. If two disagree, the
- * producer loses its aliases, is blocked again, and gets them back. Correctness never depends on this state.
+ * producer loses its aliases, fills its window again, and gets them back. Correctness never depends on this state.
  */
-import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
+import { pauseAfter } from "#core/model/backoff.ts"
 import { brokerIdsFor } from "#core/model/client-libraries.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type ClusterView, type RoutedClient } from "#core/ports/cluster-view.ts"
+import { produceLimits } from "./limits.ts"
 import { type ProducerWindow } from "./producer-window.ts"
 
-export const spreadingLimits = {
-  /** librdkafka's window for each broker id. A producer that stalls earlier waits by choice, and aliases cannot help. */
-  fullWindow: 5,
-  /** A spread producer is busy if it changes between its connections this often within `busyWithinMs`. */
-  busyChanges: 50,
-  busyWithinMs: 5_000,
-  /** How long a producer is offered aliases after it was last blocked or busy. */
-  offeredMs: 10_000,
-  /** The pause between two checks of one producer, and between two refusals of the agent, which start new connections. */
-  paceMs: 100,
-  /** The pauses between the refusals of a producer that gets no aliases, for example because it asks an older agent. */
-  refusalBackoff: { firstMs: 1_000, maxMs: 60_000 } satisfies Backoff,
-  /** The number of producers that an agent remembers, at about 300 bytes each. */
-  producersMax: 10_000
-} as const
+/** librdkafka's window for each broker id. It is known, so a full window needs no guess from the timing of requests. */
+const WINDOW = 5
 
 /** The facts about a request that the decisions need. */
 export interface SpreadRequest extends RoutedClient {
@@ -57,14 +45,15 @@ export interface SpreadingOptions {
 /** What an agent has seen of one producer id, on all of its connections. */
 export class SpreadProducer {
   readonly producerId: number
-  offeredUntilMs = Number.NEGATIVE_INFINITY
+  busyUntilMs = Number.NEGATIVE_INFINITY
   /** The connection and the partition of the last batch. */
   peer = ""
   topicId = ""
   partition = 0
-  /** The changes of the connection since `countedFromMs`. */
-  changes = 0
+  /** The evidence since `countedFromMs` that the producer is busy. At 1 it is sufficient. */
+  evidence = 0
   countedFromMs = Number.NEGATIVE_INFINITY
+  fullAtMs = Number.NEGATIVE_INFINITY
   checksFromMs = Number.NEGATIVE_INFINITY
   refusals = 0
   refusedAtMs = Number.NEGATIVE_INFINITY
@@ -76,7 +65,7 @@ export class SpreadProducer {
 
 export class ProducerSpreading {
   readonly #options: SpreadingOptions
-  readonly #producers = new BoundedMap<number, SpreadProducer>(spreadingLimits.producersMax)
+  readonly #producers = new BoundedMap<number, SpreadProducer>(produceLimits.producersRemembered)
   #refusesFromMs = Number.NEGATIVE_INFINITY
 
   constructor(options: SpreadingOptions) {
@@ -87,30 +76,30 @@ export class ProducerSpreading {
   brokerIdsOf(request: SpreadRequest): number {
     const { settings, hasRoom, nowMs } = this.#options
     const producer = request.history.spreadProducer
-    if (producer === undefined || nowMs() >= producer.offeredUntilMs) return 1
+    if (producer === undefined || nowMs() >= producer.busyUntilMs) return 1
     const brokerIds = brokerIdsFor(request.client, settings)
     return hasRoom(request, brokerIds) ? brokerIds : 1
   }
 
   /**
-   * Observes a batch that the agent could append. A refusal is the only way to make a client request metadata without
-   * closing its connection.
+   * Observes a batch that the agent could append, before its request enters the window. A refusal is the only way to make
+   * a client request metadata without closing its connection.
    */
   observe(
     request: SpreadRequest,
-    window: Pick<ProducerWindow, "isBlocked" | "width">,
+    window: Pick<ProducerWindow, "requestsInFlight">,
     batch: SpreadBatch
   ): "append" | "refuse" {
     const { producerId, baseSequence } = batch.summary
     if (producerId < 0 || brokerIdsFor(request.client, this.#options.settings) === 1) return "append"
     const [producer, nowMs] = [this.#producerOf(request, producerId), this.#options.nowMs()]
-    const isBlocked = window.isBlocked(nowMs) && window.width >= spreadingLimits.fullWindow
+    const isFull = window.requestsInFlight + 1 >= WINDOW
     const isSameConnection = producer.peer === request.peer
-    if (!isSameConnection) countChange(producer, nowMs)
-    if (isBlocked) producer.offeredUntilMs = nowMs + spreadingLimits.offeredMs
-    // A partition accepts any sequence from an unknown producer, so its first batch is the easiest to overtake.
-    const isRefused =
-      isBlocked && isSameConnection && baseSequence > 0 && this.#refuses(request, producer, batch, nowMs)
+    if (isFull) noteFullWindow(producer, nowMs)
+    // A spread producer rarely fills a window. It shows its load by changing between its connections.
+    if (!isSameConnection) addEvidence(producer, 1 / produceLimits.spreadConnectionChanges, nowMs)
+    // A partition accepts any sequence from an unknown producer, so another batch could overtake the first one.
+    const isRefused = isFull && isSameConnection && baseSequence > 0 && this.#refuses(request, producer, batch, nowMs)
     producer.peer = request.peer
     producer.topicId = batch.topicId
     producer.partition = batch.partition
@@ -127,14 +116,15 @@ export class ProducerSpreading {
 
   /** A batch is refused only if new metadata would move it and the previous batch to different connections. */
   #refuses(request: SpreadRequest, producer: SpreadProducer, batch: SpreadBatch, nowMs: number): boolean {
-    const { paceMs, refusalBackoff } = spreadingLimits
+    const { spreadPaceMs: paceMs, spreadBackoff: backoff } = produceLimits
     const isSamePartition = batch.partition === producer.partition && batch.topicId === producer.topicId
-    if (isSamePartition || nowMs < producer.checksFromMs || nowMs < this.#refusesFromMs) return false
+    if (isSamePartition || nowMs >= producer.busyUntilMs) return false
+    if (nowMs < producer.checksFromMs || nowMs < this.#refusesFromMs) return false
     producer.checksFromMs = nowMs + paceMs
     if (!this.#wouldSeparate(request, producer, batch)) return false
-    if (nowMs - producer.refusedAtMs > 2 * refusalBackoff.maxMs) producer.refusals = 0
+    if (nowMs - producer.refusedAtMs > 2 * backoff.maxMs) producer.refusals = 0
     producer.refusedAtMs = nowMs
-    producer.checksFromMs = nowMs + pauseAfter(++producer.refusals, refusalBackoff)
+    producer.checksFromMs = nowMs + pauseAfter(++producer.refusals, backoff)
     this.#refusesFromMs = nowMs + paceMs
     this.#options.counters.producersSpread++
     return true
@@ -148,12 +138,18 @@ export class ProducerSpreading {
   }
 }
 
-/** A producer that keeps changing between connections to one agent is already spread, and its window is rarely full. */
-const countChange = (producer: SpreadProducer, nowMs: number): void => {
-  const { busyChanges, busyWithinMs, offeredMs } = spreadingLimits
-  if (nowMs - producer.countedFromMs > busyWithinMs) {
-    producer.changes = 0
+/** One burst of records fills the window many times, so it counts only once in each short interval. */
+const noteFullWindow = (producer: SpreadProducer, nowMs: number): void => {
+  if (nowMs - producer.fullAtMs < produceLimits.spreadPaceMs) return
+  producer.fullAtMs = nowMs
+  addEvidence(producer, 1 / produceLimits.spreadFullWindows, nowMs)
+}
+
+const addEvidence = (producer: SpreadProducer, evidence: number, nowMs: number): void => {
+  if (nowMs - producer.countedFromMs > produceLimits.spreadWithinMs) {
+    producer.evidence = 0
     producer.countedFromMs = nowMs
   }
-  if (++producer.changes >= busyChanges) producer.offeredUntilMs = nowMs + offeredMs
+  producer.evidence += evidence
+  if (producer.evidence >= 1) producer.busyUntilMs = nowMs + 2 * produceLimits.spreadWithinMs
 }

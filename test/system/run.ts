@@ -48,6 +48,7 @@ import { image, imageForArm } from "./packaging/image.ts"
 import { installedPackage } from "./packaging/installed-package.ts"
 import { chartInKubernetes, chartValues } from "./packaging/helm-chart.ts"
 import { nodeVersions } from "./packaging/node-versions.ts"
+import { brokerAliases } from "./clients/broker-aliases.ts"
 import { leaders } from "./clients/leaders.ts"
 import { logState } from "./upgrade/log-state.ts"
 import { messageSchema } from "./clients/message-schema.ts"
@@ -141,6 +142,7 @@ const tests: readonly SystemTest[] = [
   schemaTopic,
   releasedDataRewritten,
   leaders,
+  brokerAliases,
   nodeVersions,
   installedPackage,
   image,

@@ -1,6 +1,6 @@
 /** Runs keyed_writer.py with a version of confluent-kafka from PyPI, and collects its reports. */
 import { join } from "node:path"
-import { start } from "../child-process.ts"
+import { start, stop } from "../child-process.ts"
 import { installPythonPackages } from "../python-packages.ts"
 
 export interface WriterReport {
@@ -19,6 +19,7 @@ export interface KeyedWriter {
   readonly reports: readonly WriterReport[]
   /** Waits for the records in flight, and returns the final report. */
   readonly finish: () => Promise<WriterReport | undefined>
+  readonly stop: () => Promise<void>
 }
 
 export async function startKeyedWriter(options: {
@@ -56,5 +57,5 @@ export async function startKeyedWriter(options: {
     await running.exited
     return reports.at(-1)
   }
-  return { reports, finish }
+  return { reports, finish, stop: async () => void (await stop(running)) }
 }

@@ -15,6 +15,8 @@ import { type ProducerIdentity } from "#core/log/format/run.ts"
 const REQUEST_TIMEOUT_MS = 3_000
 const DELIVERY_TIMEOUTS_MS = [5_000, 120_000, 120_000]
 const IN_FLIGHT_MAX = 5
+const BURST_GAP_MS_MAX = 2
+const LIBRDKAFKA = { clientSoftwareName: "librdkafka", clientSoftwareVersion: "2.15.0" }
 export const TRANSACTIONAL_ID = "payments"
 
 /** One lifetime of an idempotent producer. */
@@ -37,6 +39,7 @@ class Session {
 export const startApplications = (swarm: Swarm): void => {
   swarm.isOver = false
   for (const topic of swarm.topics) startApplicationsOf(swarm, topic)
+  if (swarm.has("broker-aliases")) swarm.start(swarm.newUser("producer", REQUEST_TIMEOUT_MS), produceLikeLibrdkafka)
   if (swarm.has("transactions"))
     swarm.start({ ...swarm.newUser("transactional", REQUEST_TIMEOUT_MS), name: TRANSACTIONAL_ID }, runTransactions)
 }
@@ -75,6 +78,29 @@ const produceInMeridian = Effect.fnUntraced(function* (user: SwarmUser, topic: s
     if (!(yield* within(user, timeoutMs, writePipelined(user, batches)))) session = undefined
     const isAtOnce = isBlocked && swarm.pace === 1 && random.chance(0.85)
     yield* Effect.sleep(isAtOnce ? 1 : random.between(0, pauseMs) * length * swarm.pace)
+  }
+})
+
+/**
+ * An idempotent producer that fills the windows of two connections, so that agents spread it over broker aliases. A
+ * partition can change its connection between two rounds, when none of its batches is in flight, as in librdkafka.
+ */
+const produceLikeLibrdkafka = Effect.fnUntraced(function* (user: SwarmUser) {
+  const { swarm, random } = user
+  const senders = [0, 1].map((): SwarmUser => ({ ...user, client: user.client.fork(LIBRDKAFKA) }))
+  const timeoutMs = random.pick(DELIVERY_TIMEOUTS_MS)
+  for (let session: Session | undefined; !swarm.isOver;) {
+    const current = (session ??= yield* startSession(user))
+    const round = Map.groupBy(swarm.topics, () => random.pick(senders))
+    const writes = Array.from(round, ([sender, topics]) => {
+      const batches = Array.from({ length: IN_FLIGHT_MAX }, () => {
+        const place = pickPartition(user, random.pick(topics))
+        return { record: swarm.model.newRecord(user, place, "idempotent"), producer: current.next(place) }
+      })
+      return within(sender, timeoutMs, writePipelined(sender, batches, BURST_GAP_MS_MAX))
+    })
+    if (!(yield* Effect.all(writes, { concurrency: "unbounded" })).every(Boolean)) session = undefined
+    yield* Effect.sleep(random.between(0, 1_500) * swarm.pace)
   }
 })
 

@@ -177,6 +177,7 @@ const KNOBS: Knobs = {
   mirrorQuietMs: 300,
   moveSharedAfterMs: 2_000,
   moveSharedAgainMs: 10_000,
+  spreadFullWindows: 1,
   packIntervalMs: 1_000,
   recordPackIntervalMs: 2_000,
   waitingPresumedMs: 500,

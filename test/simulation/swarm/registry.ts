@@ -25,6 +25,7 @@ export const FEATURES = {
   "auto-inline": ofTopic(0.5),
   transactions: ofTopic(0.5),
   pipelining: ofTopic(0.4),
+  "broker-aliases": ofCluster(0.25),
   groups: ofTopic(0.5),
   compaction: ofTopic(0.3),
   retention: ofTopic(0.2),

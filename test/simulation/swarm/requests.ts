@@ -1,6 +1,7 @@
 /** The requests of the users of `swarm`. Like real clients, they know only a topic's name, and find its leader with Metadata. */
 import { Effect, Fiber, Option, Result } from "effect"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
+import { withoutAlias } from "#core/model/broker-aliases.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -11,6 +12,7 @@ import { type ResponseOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { type MirrorResponses } from "#replication/mirror/mirror-requests.ts"
+import { CheckFailed } from "../engine/check-failed.ts"
 import { call } from "../migration/call.ts"
 import { MIRROR_NAME } from "../migration/operator.ts"
 import { READ_COMMITTED, walkFetched } from "../transactions/read-committed.ts"
@@ -46,6 +48,12 @@ const findLeader = Effect.fnUntraced(function* (
   if (wasAbsent && allowAutoTopicCreation && swarm.has("auto-create")) swarm.coverage.observe("auto-create", topic)
   const leaderId = topics[0]!.partitions.find(({ partitionIndex }) => partitionIndex === partition)?.leaderId
   const leader = brokers.find(({ nodeId }) => nodeId === leaderId)
+  if (leaderId !== undefined && withoutAlias(leaderId) !== leaderId) {
+    const own = brokers.find(({ nodeId }) => nodeId === withoutAlias(leaderId))
+    if (leader === undefined || leader.host !== own?.host || leader.port !== own.port)
+      throw new CheckFailed("claimed", "an alias lacks the address of its broker", { topic, partition, leaderId })
+    swarm.coverage.observe("broker-aliases")
+  }
   yield* client.leave(sent.success, leader)
   if (leader === undefined || leader.host === sent.success.agent) yield* Effect.sleep(NO_LEADER_MS)
 })
@@ -101,7 +109,11 @@ const noteRetry = (record: SentRecord): void => {
 }
 
 /** Sends the batches on one connection without waiting for responses, and then retries the failed ones in order. */
-export const writePipelined = Effect.fnUntraced(function* (user: SwarmUser, batches: ReadonlyArray<Batch>) {
+export const writePipelined = Effect.fnUntraced(function* (
+  user: SwarmUser,
+  batches: ReadonlyArray<Batch>,
+  gapMsMax = 100
+) {
   const { client, world, random, swarm } = user
   const session = yield* insist(Effect.orElseSucceed(client.session, () => undefined))
   const attempts: Array<Fiber.Fiber<unknown, unknown>> = []
@@ -115,7 +127,7 @@ export const writePipelined = Effect.fnUntraced(function* (user: SwarmUser, batc
       }
     )
     attempts.push(yield* Effect.forkChild(attempt))
-    yield* Effect.sleep(random.magnitude(1, 100))
+    yield* Effect.sleep(random.magnitude(1, gapMsMax))
   }
   yield* Fiber.awaitAll(attempts)
   for (const batch of batches.filter(({ record }) => record.acknowledgedBy === undefined)) {

@@ -10,6 +10,7 @@ import { type ClientError } from "#core/client/client-error.ts"
 import { connect, type Connection } from "#core/client/connection.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type Network } from "#core/ports/network.ts"
+import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { CLIENT_PORT } from "../cluster/agent.ts"
 import { type Process } from "../engine/process.ts"
@@ -20,6 +21,8 @@ export interface ClientOptions {
   /** The host names of the agents, in order of preference. */
   readonly agents: ReadonlyArray<string>
   readonly requestTimeoutMs: number
+  /** The library that the client reports on each connection, instead of Meridian's own. */
+  readonly software?: RequestInput<typeof ApiVersions> | undefined
 }
 
 /** A connection in use. */
@@ -51,6 +54,11 @@ export class SimClient {
     this.process = options.process
     this.network = options.network
     this.#options = options
+  }
+
+  /** Returns a further client in the same process, which reports this library. */
+  fork(software: ClientOptions["software"]): SimClient {
+    return new SimClient({ ...this.#options, software })
   }
 
   /** Returns the current connection, or opens one. After a failure, the new connection goes to the next agent. */
@@ -109,13 +117,14 @@ export class SimClient {
   }
 
   readonly #open: Effect.Effect<Session, ClientError> = Effect.suspend(() => {
-    const { agents, network, process, requestTimeoutMs } = this.#options
+    const { agents, network, process, requestTimeoutMs, software } = this.#options
     const { host: agent, port } = this.#leader ?? { host: agents[this.#agentIndex % agents.length]!, port: CLIENT_PORT }
     this.#leader = undefined
     const scope = Scope.makeUnsafe()
     return connect({ host: agent, port, clientId: process.name, requestTimeoutMs }).pipe(
       Effect.provide(network),
       Effect.provideService(Scope.Scope, scope),
+      Effect.tap((connection) => (software === undefined ? Effect.void : connection.request(ApiVersions, 3, software))),
       Effect.map((connection): Session => {
         this.#session = { agent, connection, scope }
         return this.#session

@@ -194,6 +194,15 @@ describe("connections of clients", () => {
     assert.isDefined(admission.admit("10.0.0.2:2"))
   })
 
+  it("leave room for optional connections only in the first half of each limit", () => {
+    const { admission } = admissionWith({ "max.connections": "10", "max.connections.per.ip": "6" })
+    assert.deepEqual([admission.hasRoom("10.0.0.1:1", 3), admission.hasRoom("10.0.0.1:1", 4)], [true, false])
+    for (const port of [1, 2, 3, 4]) admission.admit(`10.0.0.1:${port}`)
+    assert.deepEqual([admission.hasRoom("10.0.0.1:1", 1), admission.hasRoom("10.0.0.2:1", 1)], [false, true])
+    for (const port of [1, 2]) admission.admit(`10.0.0.3:${port}`)
+    assert.isFalse(admission.hasRoom("10.0.0.2:1", 1))
+  })
+
   it("of one address are bounded by max.connections.per.ip, of some by another number", () => {
     const { admission } = admissionWith({
       "max.connections": "100",

@@ -92,6 +92,42 @@ describe("a client that needs a single leader", () => {
   )
 })
 
+describe("a producer that is spread over broker ids", () => {
+  const spreadOf = (agent, brokerIds = 8) => routesOf(agent, clientOfSoftware("librdkafka", "2.15.0"), { brokerIds })
+  const replicasOf = (routes, topicId) => Array.from({ length: 256 }, (_, index) => routes.replicasOf(topicId, index))
+
+  it.effect("gets the same listed aliases from every agent, and each partition keeps its agent", () =>
+    Effect.gen(function* () {
+      const { a, c } = yield* start()
+      setTopics([[PINNED, "local:r2"]])
+      const [spread, plain] = [spreadOf(a), spreadOf(a, 1)]
+      const brokers = new Map(spread.brokers().map(({ nodeId, ...address }) => [nodeId, address]))
+      assert.deepEqual(spreadOf(c).brokers(), spread.brokers())
+      assert.notEqual(spread.key(), plain.key())
+      assert.lengthOf(brokers, 16)
+      for (const topicId of [TOPIC, PINNED]) {
+        const all = replicasOf(spread, topicId)
+        assert.deepEqual(replicasOf(spreadOf(c), topicId), all)
+        assert.lengthOf(new Set(all.map(({ leader }) => leader)), 8)
+        for (const [partition, { leader, nodeIds, inSync }] of all.entries()) {
+          const own = plain.replicasOf(topicId, partition).leader
+          assert.deepEqual(brokers.get(leader), brokers.get(own))
+          assert.deepEqual([nodeIds[0], inSync[0], a.view.isSelf(leader)], [leader, leader, own === idOf(a)])
+        }
+      }
+    })
+  )
+
+  it.effect("keeps its number of ids when an agent leaves, and gets no aliases of its fallback brokers", () =>
+    Effect.gen(function* () {
+      const { a, b } = yield* start()
+      yield* b.stop
+      yield* TestClock.adjust(2_000)
+      assert.deepEqual([leadersOf(spreadOf(a)).length, spreadOf(a).brokers().length], [8, 10])
+    })
+  )
+})
+
 describe("the rising epoch", () => {
   it.effect("lets any agent correct, within a second, a leader that only one agent reported", () =>
     Effect.gen(function* () {

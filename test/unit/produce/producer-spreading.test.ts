@@ -1,0 +1,92 @@
+/**
+ * Goal: exactly the producers that gain from broker aliases get them, at the cost of one refused batch.
+ * Method: scripted batches on connections of one agent, with a manual clock.
+ */
+import { assert, it } from "@effect/vitest"
+import { clientOfSoftware } from "#core/model/client-libraries.ts"
+import { ProducerSpreading } from "#core/produce/producer-spreading.ts"
+
+const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], hasRoom = true } = {}) => {
+  const clock = { nowMs: 0 }
+  const routesFor = ({ brokerIds }) => ({ replicasOf: (_topicId, partition) => ({ leader: partition % brokerIds }) })
+  const spreading = new ProducerSpreading({
+    settings: { producerBrokerIds },
+    cluster: { routesFor },
+    hasRoom: () => hasRoom,
+    counters: { producersSpread: 0 },
+    nowMs: () => clock.nowMs
+  })
+  let port = 0
+  const connect = () => ({ client: clientOfSoftware(...software), peer: `10.0.0.1:${++port}`, history: {} })
+  /** Sends batches on the connections in turn, and returns the times of the refused ones. */
+  const send = (connections, { forMs, gapMs = 50, inFlight = 4, partitionStep = 1, ...summary }) => {
+    const refusedAtMs = []
+    for (let index = 0; index < forMs / gapMs; index++, clock.nowMs += gapMs) {
+      const batch = {
+        topicId: "t",
+        partition: index * partitionStep,
+        summary: { producerId: 7, baseSequence: 1, ...summary }
+      }
+      const verdict = spreading.observe(connections[index % connections.length], { requestsInFlight: inFlight }, batch)
+      if (verdict === "refuse") refusedAtMs.push(clock.nowMs)
+    }
+    return refusedAtMs
+  }
+  return { clock, connect, send, idsOf: (connection) => spreading.brokerIdsOf(connection) }
+}
+
+it("a producer that keeps filling its window is refused once, and only its own connections get aliases", () => {
+  const { connect, send, idsOf } = setUp()
+  const [producer, admin, other] = [connect(), connect(), connect()]
+  assert.deepEqual(send([producer], { forMs: 1_000 }), [300])
+  send([other], { forMs: 1_000, inFlight: 0, producerId: 8 })
+  assert.deepEqual([producer, admin, other].map(idsOf), [16, 1, 1])
+})
+
+it("an agent that has never seen a full window keeps a spread producer's aliases until its rate falls", () => {
+  const { connect, send, idsOf } = setUp()
+  const connections = [connect(), connect(), connect()]
+  assert.isEmpty(send(connections, { forMs: 30_000, inFlight: 0 }))
+  assert.deepEqual(connections.map(idsOf), [16, 16, 16])
+  send(connections, { forMs: 20_000, inFlight: 0, gapMs: 200 })
+  assert.deepEqual(connections.map(idsOf), [1, 1, 1])
+})
+
+it("a producer that does not move is refused ever more rarely", () => {
+  const { connect, send } = setUp()
+  assert.deepEqual(send([connect()], { forMs: 20_000 }), [300, 1_300, 3_300, 7_300, 15_300])
+})
+
+it("an agent spreads its producers one after another", () => {
+  const { clock, connect, send } = setUp()
+  const refusals = [1, 2].map((producerId) => {
+    clock.nowMs = 0
+    return send([connect()], { forMs: 1_000, producerId })
+  })
+  assert.deepEqual(refusals, [[300], [400]])
+})
+
+it.each([
+  ["its library merges brokers with the same address", { software: ["librdkafka", "2.8.0"] }, {}],
+  ["its binding is newer than its library", { software: ["confluent-kafka-python", "2.10.0-rdkafka-2.8.0"] }, {}],
+  ["its library sends many batches in a request", { software: ["apache-kafka-java", "2.10.0"] }, {}],
+  ["the setting is 1", { producerBrokerIds: 1 }, {}],
+  ["a limit on connections is near", { hasRoom: false }, {}],
+  ["it is not idempotent", {}, { producerId: -1 }],
+  ["its window has room", {}, { inFlight: 3 }],
+  ["it sends one burst", {}, { forMs: 50, gapMs: 1 }]
+])("a producer gets no aliases if %s", (_why, options, batches) => {
+  const { connect, send, idsOf } = setUp(options)
+  const connection = connect()
+  assert.deepEqual([send([connection], { forMs: 2_000, ...batches }), idsOf(connection)], [[], 1])
+})
+
+it.each([
+  ["it is the first of its partition", { baseSequence: 0 }],
+  ["its connection carries one partition", { partitionStep: 0 }],
+  ["its connection carries the partitions of one alias", { partitionStep: 16 }]
+])("a batch in a full window is not refused if %s", (_why, batches) => {
+  const { connect, send, idsOf } = setUp()
+  const connection = connect()
+  assert.deepEqual([send([connection], { forMs: 2_000, ...batches }), idsOf(connection)], [[], 16])
+})
