@@ -2,7 +2,7 @@
  * Measures 200 small producers, first alone and then beside one that floods the same topic. They are spread over the
  * three regions, and each sends one record per second on average. The flood comes from the home region.
  */
-import { defaultSettings } from "#core/config/settings.ts"
+import { DEFAULT_INLINE_RATES } from "#core/config/inline-config.ts"
 import { KiB } from "#core/model/byte-units.ts"
 import { delay } from "../../peers/child-process.ts"
 import { kcatCount } from "../../peers/kcat.ts"
@@ -18,6 +18,8 @@ interface Crowd {
   readonly doc: string
   readonly configs: Readonly<Record<string, string>>
   readonly burstRecords: number
+  /** The requests that the flood has in flight. */
+  readonly floodWindow: number
 }
 
 export const CROWDS: readonly Crowd[] = [
@@ -25,24 +27,28 @@ export const CROWDS: readonly Crowd[] = [
     name: "crowd-default",
     doc: "200 producers that send and wait in bursts of 5 records, beside one that floods",
     configs: {},
-    burstRecords: 5
+    burstRecords: 5,
+    // An agent would not choose inline writes for a much wider window.
+    floodWindow: 24
   },
   {
     name: "crowd-inline",
     doc: "200 producers of single records to an inline topic, beside one that floods",
     configs: { "meridian.inline": "true" },
-    burstRecords: 1
+    burstRecords: 1,
+    // At one round trip for each request, this window allows about twice the budget.
+    floodWindow: 64
   }
 ]
 
 const PRODUCERS = 200
-/** The flood's batches are small enough to go inline, and it has 390 KB in flight. */
-const FLOOD = { batchRecords: 16, window: 24 }
+/** The flood's batches are small enough to go inline. */
+const FLOOD_BATCH_RECORDS = 16
 /** The first part of each phase is not measured. */
 const WARM_UP_SHARE = 1 / 4
 const READ_DEADLINE_MS = 120_000
 const SLOWDOWN_MAX = 1.3
-const BUDGET_KIB_PER_SECOND = (3 * defaultSettings.inlineBytesPerSecond) / KiB
+const BUDGET_KIB_PER_SECOND = DEFAULT_INLINE_RATES.ceiling / KiB
 
 type Producers = ReadonlyArray<SmallProducer & { readonly region: RegionName }>
 
@@ -69,7 +75,7 @@ async function measureCrowd(regions: Regions, crowd: Crowd, seconds: number): Pr
     })
   )
   const alone = await measurePhase(regions, producers, seconds)
-  const stopFlood = await startFlood(regions.bootstrap.home, topic)
+  const stopFlood = await startFlood(regions.bootstrap.home, topic, crowd.floodWindow)
   const flooded = await measurePhase(regions, producers, seconds)
   const floodRecords = await stopFlood()
   await Promise.all(producers.map(({ stop }) => stop()))
@@ -110,14 +116,14 @@ async function readLoad({ agents }: Regions) {
 }
 
 /** Returns a function that stops the flood, and returns the number of its acknowledged records. */
-async function startFlood(bootstrap: string, topic: string): Promise<() => Promise<number>> {
+async function startFlood(bootstrap: string, topic: string, window: number): Promise<() => Promise<number>> {
   const connection = await RawConnection.open(bootstrap)
-  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(FLOOD.batchRecords) }], "flood")
+  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(FLOOD_BATCH_RECORDS) }], "flood")
   const state = { isStopped: false, records: 0 }
   const keepSending = async (): Promise<void> => {
-    for (; !state.isStopped; state.records += FLOOD.batchRecords) checkProduced(await connection.request(frame))
+    for (; !state.isStopped; state.records += FLOOD_BATCH_RECORDS) checkProduced(await connection.request(frame))
   }
-  const sending = Promise.all(Array.from({ length: FLOOD.window }, keepSending))
+  const sending = Promise.all(Array.from({ length: window }, keepSending))
   // A failure is reported when the flood is stopped.
   sending.catch(() => {})
   return async () => {
