@@ -60,7 +60,7 @@ describe("the emulated database", () => {
       const first = yield* start(store.append(rowOf(1)))
       yield* TestClock.adjust(10)
       const second = yield* start(store.append(rowOf(2)))
-      const tails = []
+      const tails: Array<number> = []
       // The clock moves to 104, 105, 114 and 115 ms.
       for (const stepMs of [94, 1, 9, 1])
         tails.push((yield* Effect.andThen(TestClock.adjust(stepMs), server.tail(0))).seq)
