@@ -9,12 +9,12 @@ import { Schema } from "effect"
 import { type Client } from "#core/model/client-libraries.ts"
 import { hostOfPeer } from "#core/model/host.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { type Accepted } from "#core/produce/produce-response.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type ConnectionHistory } from "#core/server/connection-history.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { telemetryLimits } from "#core/telemetry/limits.ts"
-import { LoadMeter, ProduceLoad } from "#core/telemetry/produce-load.ts"
+import { LoadMeter, type MeteredPartition, ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { type Counting, isRecent, RecentCounts } from "#core/telemetry/recent-counts.ts"
 import { agentLimits } from "./limits.ts"
 
@@ -127,7 +127,7 @@ export class ClientRow {
   }
 
   /** Counts the batches of one request, before the request enters the producer's window. */
-  noteBatches(batches: ReadonlyArray<Accepted>, acks: number): void {
+  noteBatches(batches: ReadonlyArray<SegmentBatch & { readonly state: MeteredPartition }>, acks: number): void {
     const { lastArrivalMs, producerWindow } = this.#history
     const load = (this.#load ??= new LoadMeter(lastArrivalMs))
     load.beginRequest(lastArrivalMs)

@@ -3,7 +3,12 @@
  * docs/clients.md#raise-a-producers-throughput explains them to users.
  */
 import { type ClientConnection, type ConnectedProducer } from "#core/agent/client-table.ts"
-import { hasFixedRequests, meanBatchBytesOf, SMALL_BATCH_BYTES } from "#core/telemetry/produce-load.ts"
+import {
+  hasFixedRequests,
+  meanBatchBytesOf,
+  type ProduceLoad,
+  SMALL_BATCH_BYTES
+} from "#core/telemetry/produce-load.ts"
 import { bytesText, plural } from "#core/model/text/formatting.ts"
 import { type OwnLimit } from "./client-list.ts"
 import { clientListLimits } from "./limits.ts"
@@ -126,6 +131,9 @@ export const waitsForEachResponse = (producer: ConnectedProducer): boolean => {
   return requestsInFlightMax === 1 && hasFixedRequests(load) && (isBlocked || isMostlyWaiting)
 }
 
+export const waitingText = ({ requestRecordsMax: records }: ProduceLoad): string =>
+  `it waits for a response after ${records === 1 ? "each record" : `every ${records} records`}`
+
 /** Batches count as full if their mean size is this share of the limit. */
 const FULL_SHARE = 0.75
 
@@ -143,7 +151,7 @@ export const ownLimitOf = (connection: ClientConnection): OwnLimit | null => {
   if (waitsForEachResponse(producer)) {
     return load.isTransactional
       ? limit("transactions", `each transaction waits for a request of ${plural(load.requestRecordsMax, "record")}`)
-      : limit("waiting", `it waits for a response after every ${plural(load.requestRecordsMax, "record")}`)
+      : limit("waiting", waitingText(load))
   }
   if (!isBlocked) return null
   const window = `it has at most ${plural(requestsInFlightMax, "request")} in flight`

@@ -14,7 +14,7 @@
  * - Batches are resolved in the order of their arrival. After a declined command, all batches that are in the lane are
  *   resolved as `declined` too. The router then moves them to a segment lane in that order (lanes.ts).
  */
-import { Effect, Latch } from "effect"
+import { Duration, Effect, Latch } from "effect"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { inlineIdOf } from "#core/log/features/inline/inline-id.ts"
 import { type SealedInline, sealInline } from "#core/log/features/inline/inline-command.ts"
@@ -29,6 +29,7 @@ import { type LaneServices, makeFailureLog, reportDefect } from "../lane-service
 import { type Lane, type PendingBatch, refuse } from "../lanes.ts"
 import { produceLimits } from "../limits.ts"
 import { behindLost, type ClientBatch, DECLINED } from "../produced-batch.ts"
+import { COMMIT_STEP } from "../write-times.ts"
 import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { type Admission, InlineBudget } from "./inline-budget.ts"
 import { type InlineOptions, inlineProblemOf } from "./inline-forecast.ts"
@@ -158,7 +159,11 @@ export class InlineLane implements Lane {
   }
 
   readonly #submit = (commit: Commit): Effect.Effect<void> =>
-    this.#services.log.submit(commit.command).pipe(
+    Effect.timed(this.#services.log.submit(commit.command)).pipe(
+      Effect.map(([took, result]) => {
+        this.#services.writeTimes.add(COMMIT_STEP, Duration.toMillis(took))
+        return result
+      }),
       Effect.catch((error) => {
         const fields = { error: error.message, batches: commit.waiting.length }
         return Effect.as(this.#logFailure("produce.inline_not_committed", fields), error)

@@ -22,7 +22,13 @@ import { type TimeRange } from "#core/produce/write-times.ts"
 import { hasFixedRequests, meanBatchBytesOf, type ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { roundRate } from "#regions/status/words.ts"
 import { clientListLimits } from "../../clients/limits.ts"
-import { isKnownLibrary, LARGE_BATCH_BYTES, type LimitCause, settingsOf } from "../../clients/producer-settings.ts"
+import {
+  isKnownLibrary,
+  LARGE_BATCH_BYTES,
+  type LimitCause,
+  settingsOf,
+  waitingText
+} from "../../clients/producer-settings.ts"
 import { type Judgement, type Verdict } from "./forecast-document.ts"
 
 export interface ObservedProducer {
@@ -150,7 +156,7 @@ const waitingUsageOf = ({ load, connected }: ObservedProducer, latencyOf: Latenc
     return { cause, best: 0, worst, why: `it always sends ${records} at a time, and may wait for each response` }
   // The connections may belong to several instances, each of which waits on its own.
   const best = (load.requestsPerSecond * lowMs) / 1_000 / connected.connections
-  return { cause, best, worst, why: `it waits for a response after every ${records}` }
+  return { cause, best, worst, why: waitingText(load) }
 }
 
 /** A transaction has at least one batch. Whether it grows while the producer is behind depends on the application. */

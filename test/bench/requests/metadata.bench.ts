@@ -66,6 +66,7 @@ const makeAgent = ({ topics, partitions }: (typeof SHAPES)[number]) => {
     clock: { monotonicTimeNanosUnsafe: () => 0n },
     settings: defaultSettings,
     spreading: NO_SPREADING,
+    clients: { rowOf: () => undefined },
     metadataCache: new MetadataCache()
   } as unknown as AgentServices
   return { services, createOne: () => create(1, 1) }

@@ -27,6 +27,7 @@ const makeWorld = Effect.gen(function* () {
   const metrics = yield* Metrics
   const clock = yield* Clock.Clock
   const dispatcher = makeKafkaDispatcher({
+    clients: { rowOf: () => undefined },
     metrics,
     clock,
     log: { state: {} },

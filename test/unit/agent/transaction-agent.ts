@@ -76,6 +76,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     spreading: NO_SPREADING,
     metrics: { counters: {} },
     traffic: { of: () => ({}) },
+    clients: { rowOf: () => undefined },
     cluster: {
       selfNodeId: SELF.agentId,
       nodeIdAt: () => SELF.nodeId,

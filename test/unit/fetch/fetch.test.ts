@@ -108,6 +108,7 @@ const ask = (made: Made, { version, ...asked }: Asked) =>
       runs: yield* RunReader,
       metrics: yield* Metrics,
       traffic: new TopicTraffic(1, () => true),
+      clients: { rowOf: () => undefined },
       clock: yield* Clock.Clock,
       settings: defaultSettings,
       fetchBudget: new Budget(limits.fetchBytesInFlight),

@@ -34,6 +34,7 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
     producerWindows: new ProducerWindows(),
     spreading: NO_SPREADING,
     traffic: new TopicTraffic(1, () => true),
+    clients: { rowOf: () => undefined },
     buffer: {
       isForwarded: () => false,
       append: (batches: ReadonlyArray<SegmentBatch>, onResolved: (outcomes: unknown) => void) => {
