@@ -106,6 +106,43 @@ const INLINE: ReadonlyArray<Mutation> = [
   }
 ]
 
+const INLINE_MODE = "core/log/features/inline/inline-mode.ts"
+
+const AUTO_INLINE: ReadonlyArray<Mutation> = [
+  {
+    name: "pinned-topic-auto-inline",
+    doc: "a blocked producer writes inline to a pinned topic",
+    edits: [{ file: INLINE_MODE, find: "pinnedRegionOf(topicConfigs) !== undefined", replace: "false" }],
+    scenario: "swarm",
+    features: ["auto-inline", "local"],
+    firstSeed: 66,
+    caughtBy: ["resident", "placed"]
+  },
+  {
+    name: "inline-opt-out-ignored",
+    doc: "meridian.inline=false is treated like a topic without the config",
+    edits: [{ file: INLINE_MODE, find: "if (own !== undefined)", replace: "if (isInlineValue(own))" }],
+    scenario: "swarm",
+    features: ["auto-inline"],
+    firstSeed: 91,
+    caughtBy: ["placed"]
+  },
+  {
+    name: "upgrade-enables-inline",
+    doc: "an upgraded cluster writes inline although its operator has not chosen that",
+    edits: [{ file: INLINE_MODE, find: "(cluster) === true", replace: "(cluster) !== false" }],
+    scenario: "placements",
+    caughtBy: ["placed"]
+  },
+  {
+    name: "excess-overtakes-inline",
+    doc: "the batches of a producer that changes its lane do not wait for its earlier ones",
+    edits: [{ file: LANES, find: "const key = `${", replace: "const key = `${lane.constructor.name}/${" }],
+    scenario: "placements",
+    caughtBy: ["order", "fenced"]
+  }
+]
+
 const ASYNC: ReadonlyArray<Mutation> = [
   {
     name: "risk-not-recorded",
@@ -221,6 +258,7 @@ const REGION_LOSS: ReadonlyArray<Mutation> = [
 export const PLACEMENT_MUTATIONS: ReadonlyArray<Mutation> = [
   ...WRITE_PATH,
   ...INLINE,
+  ...AUTO_INLINE,
   ...ASYNC,
   ...RESIDENCY,
   ...MOVES,

@@ -45,8 +45,8 @@ for (const [name, model, target] of [
   test(`${name} reaches ${target} a second`, () => assert.isAtLeast(latenciesOf(model).length / SECONDS, target))
 }
 
-test("librdkafka's keyed records have a median latency of at most 150 ms over eight connections", () =>
-  assert.isAtMost(medianOf(latenciesOf(keyed(8))), 150))
+test("librdkafka's keyed records have a median latency of at most 150 ms over 16 connections", () =>
+  assert.isAtMost(medianOf(latenciesOf(keyed(16))), 150))
 
 test("a bulk producer and a slow trickle write nothing inline", () => {
   const bench = new Bench()
