@@ -41,8 +41,9 @@ export const produceLimits = {
   spreadWithinMs: 5_000,
   /** An agent spreads one producer in this time, which limits its new connections. */
   spreadPaceMs: 100,
-  /** The pauses between the attempts to spread a producer that gets no aliases, for example from an older agent. */
-  spreadBackoff: { firstMs: 1_000, maxMs: 60_000 },
+  /** The first and the longest pause between attempts to spread a producer that gets no aliases, as from an older agent. */
+  spreadPauseMs: 1_000,
+  spreadPauseMaxMs: 60_000,
   /** A connection with more bytes in flight does not write inline automatically. */
   inlineWindowBytesMax: 512 * KiB,
   /** Above this fraction of an inline budget, the largest producers have to write a part of their load to segments. */

@@ -116,15 +116,15 @@ export class ProducerSpreading {
 
   /** A batch is refused only if new metadata would move it and the previous batch to different connections. */
   #refuses(request: SpreadRequest, producer: SpreadProducer, batch: SpreadBatch, nowMs: number): boolean {
-    const { spreadPaceMs: paceMs, spreadBackoff: backoff } = produceLimits
+    const { spreadPaceMs: paceMs, spreadPauseMs: firstMs, spreadPauseMaxMs: maxMs } = produceLimits
     const isSamePartition = batch.partition === producer.partition && batch.topicId === producer.topicId
     if (isSamePartition || nowMs >= producer.busyUntilMs) return false
     if (nowMs < producer.checksFromMs || nowMs < this.#refusesFromMs) return false
     producer.checksFromMs = nowMs + paceMs
     if (!this.#wouldSeparate(request, producer, batch)) return false
-    if (nowMs - producer.refusedAtMs > 2 * backoff.maxMs) producer.refusals = 0
+    if (nowMs - producer.refusedAtMs > 2 * maxMs) producer.refusals = 0
     producer.refusedAtMs = nowMs
-    producer.checksFromMs = nowMs + pauseAfter(++producer.refusals, backoff)
+    producer.checksFromMs = nowMs + pauseAfter(++producer.refusals, { firstMs, maxMs })
     this.#refusesFromMs = nowMs + paceMs
     this.#options.counters.producersSpread++
     return true

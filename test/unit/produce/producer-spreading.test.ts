@@ -20,7 +20,7 @@ const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], ha
   const connect = () => ({ client: clientOfSoftware(...software), peer: `10.0.0.1:${++port}`, history: {} })
   /** Sends batches on the connections in turn, and returns the times of the refused ones. */
   const send = (connections, { forMs, gapMs = 50, inFlight = 4, partitionStep = 1, ...summary }) => {
-    const refusedAtMs = []
+    const refusedAtMs: Array<number> = []
     for (let index = 0; index < forMs / gapMs; index++, clock.nowMs += gapMs) {
       const batch = {
         topicId: "t",
