@@ -3,7 +3,7 @@
  *
  * The source is Apache Kafka, and the cluster is `playground --realistic`. Each producer has a topic of its own, so the
  * topic's end offsets show its rate. Six producers are forwarded. Four write to the source, and move to the home region
- * at the promotion. Each is far from its limit on one side or the other, so that a busy machine does not change the result.
+ * at the promotion. Each is far from its limit on one side or the other, if the machine lets it reach its pace.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -106,6 +106,10 @@ export const throughputForecast: SystemTest = {
       say(
         `${topic}: ${verdict}; ${before.get(topic)!.toFixed(1)} records/s before, ${after.get(topic)!.toFixed(1)} after`
       )
+    }
+    for (const { topic, pace } of PRODUCERS) {
+      if (pace !== "wait" && before.get(topic)! < KEPT_SHARE * pace)
+        say(`the machine is overloaded: ${topic} did not reach its ${pace} records/s before the promotion`)
     }
     assert.deepEqual([throughput!.producers.total, throughput!.gaps], [PRODUCERS.length, []])
     assert.deepEqual(topicsWith("falls-behind", throughput!), behind, "the plan names exactly those that fall behind")
