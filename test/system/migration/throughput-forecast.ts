@@ -145,7 +145,7 @@ async function startAll(
     const recordBytes = pace === "wait" ? 100 : RECORD_BYTES
     const own = [bootstrapOf(producer), topic, String(pace), String(recordBytes), ...settings]
     const running = start(program, [...args, ...own, ...(library === "aiokafka" ? [] : [`client.id=${topic}`])], {
-      env: { ...process.env, ...env },
+      env: { ...(process.env as Record<string, string>), ...env },
       logFile: join(dir, `${topic}-${performance.now().toFixed()}.log`)
     })
     onEnd(async () => await stop(running))
