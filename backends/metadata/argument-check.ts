@@ -14,18 +14,22 @@ import {
   type CheckpointChunk,
   type IndexPage,
   type IndexPageRange,
-  type LogRow,
   type MetadataCalls,
   type PartitionOffset,
+  type NewRow,
+  type RowSpan,
   type ProgressNote,
   type SegmentList,
   type ShardNote
 } from "#core/ports/metadata-store.ts"
+import { anchorOf } from "./row-anchor.ts"
 
 export const checkingArguments = (store: MetadataCalls): MetadataCalls => ({
   ...store,
   append: asserting(assertRow, store.append),
   read: asserting(({ limit }) => assertListLimit(limit, portLimits.logRowsPerRead), store.read),
+  confirm: asserting(assertSpan, store.confirm),
+  discard: asserting(({ rows }) => assertListLimit(rows.length, portLimits.logRowsAhead), store.discard),
   writeCheckpointChunk: asserting(assertChunk, store.writeCheckpointChunk),
   writeIndexPages: asserting(assertPages, store.writeIndexPages),
   readIndexPages: asserting(assertRanges, store.readIndexPages),
@@ -51,7 +55,7 @@ const asserting =
       return call(first, ...rest)
     })
 
-const assertRow = (row: LogRow): void => {
+const assertRow = (row: NewRow): void => {
   assertCount(row.shard, "shard")
   assertCount(row.epoch, "epoch")
   assert(Number.isSafeInteger(row.seq) && row.seq >= 1, `seq starts at 1, got ${row.seq}`)
@@ -61,6 +65,15 @@ const assertRow = (row: LogRow): void => {
     length > 0 && length <= portLimits.entryBytesMax,
     `an entry has 1 to ${portLimits.entryBytesMax} bytes, got ${length}`
   )
+  const anchor = anchorOf(row)
+  const ahead = row.seq - anchor.lastSeq
+  assert(ahead >= 1 && ahead <= portLimits.logRowsAhead, `a row must not be ${ahead} slots ahead of its anchor`)
+  if (row.seq > 1) assertSpan(anchor)
+}
+
+const assertSpan = ({ lastSeq, nonces }: RowSpan): void => {
+  assertListLimit(nonces.length, Math.min(lastSeq, portLimits.logRowsAhead))
+  assert(nonces.every(isUuid), "nonces must be UUIDs")
 }
 
 const assertListLimit = (limit: number, max: number): void =>

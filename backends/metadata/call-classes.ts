@@ -4,6 +4,7 @@
  * With PostgreSQL, each class has its own connection pool (postgres/connection-pool.ts). SQLite has only one
  * connection, and limits the calls of the bulk classes instead (sqlite/store.ts).
  */
+import { portLimits } from "#core/ports/limits.ts"
 import { type ReadPurpose } from "#core/ports/metadata-store.ts"
 import { type Operation } from "./store-calls.ts"
 
@@ -11,8 +12,8 @@ export type CallClass = "append" | "member" | "request" | "bulk-write" | "bulk-r
 
 /** The maximum number of connections of each class to one server. */
 export const POOL_SIZES: Readonly<Record<CallClass, number>> = {
-  /** The sequencer sends one append at a time. The other connections serve retries while an append hangs. */
-  append: 4,
+  /** Each entry in flight needs a connection. The other connections serve retries while appends hang. */
+  append: portLimits.logRowsAhead + 3,
   /** This is enough for two renewals and one listing of the agents. */
   member: 3,
   /** This class has the small calls that clients may be waiting for, such as barriers and the page reads of fetches. */
@@ -24,6 +25,7 @@ export const POOL_SIZES: Readonly<Record<CallClass, number>> = {
 
 const CALL_CLASSES: Partial<Record<Operation, CallClass>> = {
   append: "append",
+  discard: "append",
   register: "member",
   renew: "member",
   deregister: "member",

@@ -16,12 +16,15 @@ import {
   type LogTail,
   type MetadataCalls,
   type MetadataStore,
-  type MissingCopy
+  type MissingCopy,
+  type NewRow,
+  type StrayRows
 } from "#core/ports/metadata-store.ts"
 import { metadataStoreLimits } from "./limits.ts"
 import { MemoryHistory } from "./memory-history.ts"
 import { MemoryPages } from "./memory-pages.ts"
 import { checkingArguments } from "./argument-check.ts"
+import { anchorOf, firstSeqOf } from "./row-anchor.ts"
 import { withTimeouts } from "./timeouts.ts"
 
 interface Membership {
@@ -31,18 +34,8 @@ interface Membership {
   readonly expiresAtMs: number
 }
 
-/** The log rows of one shard. The rows with a seq up to `trimmed` have been trimmed. */
-interface Rows {
-  trimmed: number
-  /** The rows from seq `trimmed + 1` onward. */
-  readonly rows: Array<LogRow>
-  /**
-   * The remaining rows with a seq up to `trimmed`, keyed by seq. Each of these rows either has `isKept` set, which
-   * protects it from trimming, or was inserted at a seq that had already been trimmed. The SQL adapters allow such
-   * inserts too.
-   */
-  readonly early: Map<number, LogRow>
-}
+/** The log rows of one shard, sorted by seq. */
+type Rows = Array<LogRow>
 
 interface Tables {
   readonly commitLog: Map<number, Rows>
@@ -74,6 +67,7 @@ export const makeDatabase: Effect.Effect<MemoryDatabase> = Effect.sync(() => {
     append: (row) => Effect.sync(() => append(tables, row)),
     read: (options) => Effect.sync(() => read(tables, options)),
     confirm: () => Effect.void,
+    discard: (strays) => Effect.sync(() => discard(tables, strays)),
     verifyPrimary: Effect.undefined,
     now: Clock.currentTimeMillis,
     tail: (shard) => Effect.sync(() => tailOf(tables, shard)),
@@ -130,22 +124,35 @@ export const makeDatabase: Effect.Effect<MemoryDatabase> = Effect.sync(() => {
 const withNow = <A>(f: (nowMs: number) => A): Effect.Effect<A> => Effect.map(Clock.currentTimeMillis, f)
 
 const rowsOf = (tables: Tables, shard: number): Rows => {
-  const known = tables.commitLog.get(shard)
-  if (known !== undefined) return known
-  const none: Rows = { trimmed: 0, rows: [], early: new Map() }
-  tables.commitLog.set(shard, none)
-  return none
+  if (!tables.commitLog.has(shard)) tables.commitLog.set(shard, [])
+  return tables.commitLog.get(shard)!
 }
 
-/** The log has no gaps, so the row with a given seq is at index `seq - trimmed - 1`. */
-const append = (tables: Tables, row: LogRow): "appended" | "taken" => {
-  const { trimmed, rows, early } = rowsOf(tables, row.shard)
-  const rowAt = (seq: number): LogRow | undefined => (seq > trimmed ? rows[seq - trimmed - 1] : early.get(seq))
-  const isNext = row.seq === 1 || rowAt(row.seq - 1)?.nonce === row.prevNonce
-  if (!isNext || rowAt(row.seq) !== undefined) return "taken"
-  const own = { ...row, entry: Uint8Array.prototype.slice.call(row.entry) }
-  if (row.seq > trimmed) rows.push(own)
-  else early.set(row.seq, own)
+/** Returns the index at which the row with this seq is, or would be inserted. */
+const indexOf = (rows: Rows, seq: number): number => {
+  let [low, high] = [0, rows.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (rows[middle]!.seq < seq) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+const hasRow = (rows: Rows, { seq, nonce }: LogTail): boolean => {
+  const found = rows[indexOf(rows, seq)]
+  return found?.seq === seq && found.nonce === nonce
+}
+
+const append = (tables: Tables, row: NewRow): "appended" | "taken" => {
+  const { shard, seq, epoch, nonce, prevNonce, isKept } = row
+  const rows = rowsOf(tables, shard)
+  const anchor = anchorOf(row)
+  const isAnchored = anchor.nonces.every((each, at) => hasRow(rows, { seq: firstSeqOf(anchor) + at, nonce: each }))
+  const index = indexOf(rows, seq)
+  if (!isAnchored || rows[index]?.seq === seq) return "taken"
+  const entry = Uint8Array.prototype.slice.call(row.entry)
+  rows.splice(index, 0, { shard, seq, epoch, nonce, prevNonce, isKept, entry })
   return "appended"
 }
 
@@ -155,11 +162,9 @@ const read = (
 ): ReadonlyArray<LogRow> => {
   const found: Array<LogRow> = []
   let bytes = 0
-  const { trimmed, rows, early } = rowsOf(tables, options.shard)
-  const earlier = [...early.values()].filter(({ seq }) => seq > options.after).sort((a, b) => a.seq - b.seq)
-  const first = Math.max(0, options.after - trimmed) - earlier.length
-  for (let index = first; index < rows.length && found.length < options.limit; index += 1) {
-    const row = index - first < earlier.length ? earlier[index - first]! : rows[index]!
+  const rows = rowsOf(tables, options.shard)
+  const first = indexOf(rows, options.after + 1)
+  for (const row of rows.slice(first, first + options.limit)) {
     bytes += row.entry.length
     if (found.length > 0 && bytes > metadataStoreLimits.logBytesPerRead) break
     found.push({ ...row })
@@ -168,31 +173,30 @@ const read = (
 }
 
 const tailOf = (tables: Tables, shard: number): LogTail => {
-  const last = rowsOf(tables, shard).rows.at(-1)
+  const last = rowsOf(tables, shard).at(-1)
   return last === undefined ? { seq: 0, nonce: UUID_ZERO } : { seq: last.seq, nonce: last.nonce }
 }
 
-const cut = (tables: Tables, { shard, after }: { readonly shard: number; readonly after: number }): number => {
-  const { rows } = rowsOf(tables, shard)
-  const newer = rows.filter(({ seq }) => seq > after).length
-  return rows.splice(rows.length - Math.min(newer, portLimits.logRowsPerTrim)).length
+const discard = (tables: Tables, strays: StrayRows): void => {
+  const rows = rowsOf(tables, strays.shard)
+  if (!hasRow(rows, strays.after)) return
+  for (const stray of strays.rows) if (hasRow(rows, stray)) rows.splice(indexOf(rows, stray.seq), 1)
 }
 
-const trim = (tables: Tables, options: { readonly shard: number; readonly through: number }): number => {
-  const log = rowsOf(tables, options.shard)
-  let deleted = 0
-  for (const seq of [...log.early.keys()].sort((a, b) => a - b)) {
-    if (seq > options.through || deleted === portLimits.logRowsPerTrim || log.early.get(seq)!.isKept) continue
-    log.early.delete(seq)
-    deleted += 1
-  }
-  while (deleted < portLimits.logRowsPerTrim && log.rows.length > 1 && log.trimmed < options.through) {
-    const row = log.rows.shift()!
-    log.trimmed += 1
-    if (row.isKept) log.early.set(row.seq, row)
-    else deleted += 1
-  }
-  return deleted
+const cut = (tables: Tables, { shard, after }: { readonly shard: number; readonly after: number }): number => {
+  const rows = rowsOf(tables, shard)
+  return rows.splice(Math.max(indexOf(rows, after + 1), rows.length - portLimits.logRowsPerTrim)).length
+}
+
+const trim = (tables: Tables, { shard, through }: { readonly shard: number; readonly through: number }): number => {
+  const rows = rowsOf(tables, shard)
+  const due = rows.slice(0, Math.min(indexOf(rows, through + 1), rows.length - 1)).filter(({ isKept }) => !isKept)
+  const deleted = new Set(due.slice(0, portLimits.logRowsPerTrim))
+  tables.commitLog.set(
+    shard,
+    rows.filter((row) => !deleted.has(row))
+  )
+  return deleted.size
 }
 
 const isMember = (

@@ -47,6 +47,7 @@ export const makeStoreFromCalls = (
     append: through("append"),
     read: through("read"),
     confirm: through("confirm"),
+    discard: through("discard"),
     verifyPrimary: call("verifyPrimary", []),
     now: call("now", []),
     tail: through("tail"),

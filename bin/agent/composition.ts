@@ -244,11 +244,16 @@ const commitLog = ({ topology, settings, agent, peerHost, log, gate, durability,
         log: {
           ...log,
           retentionCheckMs: settings.retentionCheckMs,
-          formatUpgradeDelayMs: settings.formatUpgradeDelayMs
+          formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
+          pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth
         }
       })
     )
   )
+
+/** SQLite syncs one commit after the other, so concurrent entries would only wait for each other. */
+const commitsSerially = ({ metadata, emulation }: Parts["topology"]): boolean =>
+  metadata.kind === "sqlite" && emulation === undefined
 
 const backgroundWork = ({
   topology,

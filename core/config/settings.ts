@@ -8,6 +8,7 @@ import { BROKER_IDS_MAX } from "#core/model/broker-aliases.ts"
 import { GiB, KiB, MiB } from "#core/model/byte-units.ts"
 import { TRANSACTION_SETTINGS } from "./transaction-configs.ts"
 import { limits } from "#core/model/limits.ts"
+import { portLimits } from "#core/ports/limits.ts"
 import { type BucketClass, FLUSH_DEFAULTS } from "./bucket-class.ts"
 import { GROUP_SETTINGS } from "./group-settings.ts"
 import { configLimits } from "./limits.ts"
@@ -338,6 +339,16 @@ const MEMBERSHIP_SETTINGS = {
     min: 1,
     max: 10_000,
     doc: "How often an agent polls the commit log for entries that other agents have appended."
+  }),
+  pipelineDepth: integer({
+    name: "log.pipeline.depth",
+    unit: "count",
+    defaultValue: limits.pipelineDepth,
+    min: 1,
+    max: portLimits.logRowsAhead,
+    doc:
+      "The most log entries that the sequencer inserts concurrently, each on its own connection to the database. With 1, " +
+      "a write on a busy log waits for the previous insert. SQLite always gets one entry at a time."
   }),
   isStandbyRequired: boolean({
     name: "metadata.standby.required",

@@ -35,6 +35,21 @@ export const logLimits = {
   commandsPerEntry: 256,
   groupCommandsPerEntry: 2_048,
   /**
+   * The shortest time between the INSERTs of entries that are in flight together. A command waits half of it on average.
+   * It keeps the rate of entries below `remoteUpdatesPerSecond`.
+   */
+  pipelineIntervalMs: 12,
+  /** The pace of the INSERTs follows their latency up to this value. */
+  pipelineLatencyMaxMs: 500,
+  /** No further entry is sent while those in flight have this size. The network or the disk is then the limit. */
+  pipelineBytes: 4 * MiB,
+  /**
+   * The sequencer renews its overlay once this many of the overlay's entries, or entries of this size, have been applied
+   * (sequencer/lookahead.ts). A renewal decides the entries in flight again, which adds about a tenth to that work.
+   */
+  lookaheadEntries: 64,
+  lookaheadBytes: 16 * MiB,
+  /**
    * How many times one append is attempted, after conflicts or errors, before the outcome of its commands is reported
    * as unknown.
    */
@@ -178,8 +193,8 @@ export const logLimits = {
    * this time, the agent returns the result anyway.
    */
   resultApplyWaitMs: 1_000,
-  /** How many unacknowledged log updates may be in flight to one agent. */
-  updatesInFlight: 4,
+  /** How many unacknowledged log updates may be in flight to one agent. They must cover a round trip to any region. */
+  updatesInFlight: 16,
   /**
    * The rate of log updates to another region above which the sequencer combines entries, and the number of updates
    * that may exceed this rate in a burst. An entry waits for at most one interval of the rate, which is 10 ms.

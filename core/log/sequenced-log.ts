@@ -5,7 +5,8 @@
  * A command takes this path:
  *
  *     sequencer/submitter.ts      sends this agent's commands, in order, to the local or remote sequencer
- *     sequencer/command-queue.ts  queues commands at the sequencer while the previous entry is being appended
+ *     sequencer/command-queue.ts  queues commands at the sequencer until the next entry is due
+ *     sequencer/pipeline.ts       keeps several entries in flight, and returns their results in order
  *     sequencer/decide.ts         turns the queued commands into results, and into the effects of one entry
  *     tail/slot-writer.ts         inserts the entry into the next slot of the log, by compare-and-set in the database
  *     tail/log-tail.ts            applies the entry to the log state, after which the results are returned
@@ -127,6 +128,8 @@ export interface SequencedLogOptions {
   /** Each option overrides a limit in core/log/limits.ts. */
   readonly indexFlusher?: Partial<IndexFlusherOptions>
   readonly retentionCheckMs?: number
+  /** The most entries in flight. */
+  readonly pipelineDepth?: number
   /** See format-raiser.ts. */
   readonly formatUpgradeDelayMs?: number
 }
@@ -167,7 +170,17 @@ const make = Effect.fnUntraced(function* (
   const backPressure = new SegmentBackPressure(tail.state, () => residentLimits().refuseAbove)
   const queue = new CommandQueue(backPressure)
   const offsetsMax = (): number => offsetsMaxOf(stateMemoryOf(tail.state, peers.members()))
-  const sequencer = new Sequencer({ self: { name, session, region }, clock, logClock, tail, writer, queue, offsetsMax })
+  const depth = options.pipelineDepth ?? limits.pipelineDepth
+  const sequencer = new Sequencer({
+    self: { name, session, region },
+    clock,
+    logClock,
+    tail,
+    writer,
+    queue,
+    offsetsMax,
+    depth
+  })
   yield* trackStateLimits(tail.state, offsetsMax)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)
   const common = { tail, sequencer, peers, clock }

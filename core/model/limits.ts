@@ -227,6 +227,8 @@ export const limits = {
   retentionCheckMs: 300_000,
   /** New formats are written only after no older agent has been seen for this long. */
   formatUpgradeDelayMs: 600_000,
+  /** The most log entries in flight. This many cover a commit of about 100 ms at the fastest pace of entries. */
+  pipelineDepth: 8,
 
   // --- Metadata store ---
   /** The timeout that the database adapter applies to a call. */

@@ -9,6 +9,11 @@ export const portLimits = {
   deleteKeysMax: 1_000,
   /** The largest log entry. */
   entryBytesMax: 8 * MiB,
+  /**
+   * The most slots by which a row may be ahead of the last row that its writer has applied. Readers rely on it to tell
+   * a hole from trimmed rows. It is part of format level 6, and must not change.
+   */
+  logRowsAhead: 16,
   /** The most rows in one read of the log. */
   logRowsPerRead: 500,
   /** The most rows that one call deletes from the start of the log. */

@@ -6,7 +6,10 @@
  *   takes a slot. The result `taken` is definite: this call wrote nothing. The caller's own earlier attempt may have
  *   written the row, so the caller must compare the slot's nonce.
  * - The slot of a trimmed row may become free again. Rows with `isKept` are never trimmed, and
- *   core/log/sequencer/sequencer.ts explains why that is sufficient. The caller must append rows without gaps.
+ *   core/log/sequencer/sequencer.ts explains why that is sufficient.
+ * - Concurrent appends succeed or fail independently. The newest `portLimits.logRowsAhead` slots may therefore have
+ *   holes, and rows that do not follow their predecessor. The store returns such rows like any others, and the reader
+ *   finds the end of the log (core/log/tail/row-chain.ts).
  * - An error's `outcome` tells whether the call may have taken effect. After an indefinite append, the caller reads the
  *   slot's nonce back.
  * - Reads are linearizable: once a row is acknowledged, every later `read` and `tail` from any agent sees it.
@@ -51,7 +54,7 @@ export class MetadataError extends Schema.TaggedError<MetadataError>()("Metadata
 /** One row of the commit log. */
 export interface LogRow {
   readonly shard: number
-  /** The row's sequence number. The numbering starts at 1 and has no gaps. */
+  /** The row's sequence number. The numbering starts at 1. */
   readonly seq: number
   readonly epoch: number
   readonly nonce: Uuid
@@ -65,10 +68,33 @@ export interface LogRow {
   /** The encoded entry (core/log/format/entry.ts), at most portLimits.entryBytesMax bytes. */
   readonly entry: Uint8Array
   /**
-   * `read` sets this on its last row if a failover might still lose that row. The reader must not apply the row before
-   * `confirm` has succeeded. The earlier rows are confirmed, because a writer appends only after a row that it applied.
+   * `read` sets this on its last row if a failover might still lose that row, and the rows that were in flight with it.
+   * The reader must not apply them before `confirm` has succeeded. The rows up to its anchor are confirmed, because its
+   * writer had applied them.
    */
   readonly isUnconfirmed?: true
+}
+
+/** Consecutive rows of a shard, at most portLimits.logRowsAhead. */
+export interface RowSpan {
+  readonly lastSeq: number
+  /** The nonces of the rows, oldest first. */
+  readonly nonces: ReadonlyArray<Uuid>
+}
+
+export interface NewRow extends LogRow {
+  /**
+   * The newest rows that the writer has applied. They end at most portLimits.logRowsAhead slots before this row. The
+   * default is the row's predecessor. The anchor is not stored.
+   */
+  readonly anchor?: RowSpan
+}
+
+/** Rows that can never become part of a log that contains the row `after`. */
+export interface StrayRows {
+  readonly shard: number
+  readonly after: LogTail
+  readonly rows: ReadonlyArray<LogTail>
 }
 
 export interface LogTail {
@@ -280,11 +306,11 @@ export class MetadataStore extends Context.Service<MetadataStore, MetadataCalls 
 /** The calls that an adapter implements. */
 export interface MetadataCalls {
   /**
-   * Inserts one row, provided that the previous row exists and has the nonce `prevNonce`. `taken` means that this
-   * condition failed, or that a row with this seq already exists. The existing row may come from an earlier attempt to
-   * insert this same row, so the caller must read it to find out.
+   * Inserts one row, provided that all rows of its anchor exist. `taken` means that this condition failed, or that a
+   * row with this seq already exists. The existing row may come from an earlier attempt to insert this same row, so the
+   * caller must read it to find out. An append never waits for the append of another slot.
    */
-  readonly append: (row: LogRow) => Effect.Effect<"appended" | "taken", MetadataError>
+  readonly append: (row: NewRow) => Effect.Effect<"appended" | "taken", MetadataError>
   /**
    * Returns the rows with seq > after, in ascending order. It returns at most `limit` rows (<=
    * portLimits.logRowsPerRead) and about 16 MiB of entries, but at least one row if any exists.
@@ -294,8 +320,10 @@ export interface MetadataCalls {
     readonly after: number
     readonly limit: number
   }) => Effect.Effect<ReadonlyArray<LogRow>, MetadataError>
-  /** Waits until no failover can lose a row that `read` marked as unconfirmed. Fails if the row is gone. */
-  readonly confirm: (row: Pick<LogRow, "shard" | "seq" | "nonce">) => Effect.Effect<void, MetadataError>
+  /** Waits until no failover can lose these rows, which `read` marked as unconfirmed. Fails if any of them is gone. */
+  readonly confirm: (rows: RowSpan & { readonly shard: number }) => Effect.Effect<void, MetadataError>
+  /** Deletes those of the listed rows that exist, provided that the row `after` exists. It is idempotent. */
+  readonly discard: (strays: StrayRows) => Effect.Effect<void, MetadataError>
   /**
    * Makes sure that later calls do not reach a primary that has already been replaced. Such a server may respond to
    * reads until the adapter notices, and its log looks as if it had lost rows. The call can take seconds. If a
@@ -303,8 +331,8 @@ export interface MetadataCalls {
    */
   readonly verifyPrimary: Effect.Effect<string | undefined, MetadataError>
   /**
-   * Returns the seq and nonce of the newest row, which may be unconfirmed. The read is linearizable, and
-   * `CommitLog.barrier` relies on it.
+   * Returns the seq and nonce of the newest row, which may be unconfirmed or behind a hole. The read is linearizable,
+   * and `CommitLog.barrier` relies on it.
    */
   readonly tail: (shard: number) => Effect.Effect<LogTail, MetadataError>
   /** Reads the database's clock, in milliseconds since 1970. */

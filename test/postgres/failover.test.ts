@@ -8,7 +8,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect, Fiber, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
-import { rowOf } from "../contract/metadata-store/rows.ts"
+import { rowOf, seqsOf, spanOf } from "../contract/metadata-store/rows.ts"
 import { makeDatabase, type PostgresOptions, sql } from "../peers/postgres/postgres.ts"
 import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { untilEffect } from "../support/until.ts"
@@ -78,6 +78,39 @@ it.live.each(["running", "frozen"])("appends leave a replaced primary that is %s
     yield* untilStates(opened, "replaced,primary")
     assert.equal(yield* opened.store.append(rowOf(3)), "appended")
     assert.equal(opened.primaryRegion(), "west")
+  })
+)
+
+it.live("a failover in mid-flight leaves a hole, which no confirmation hides and a resent row fills", () =>
+  Effect.gen(function* () {
+    const { east, west, urls, opened } = yield* startPair
+    const { store } = opened
+    const ask = (statement: string) => Effect.promise(() => sql(urls[0], statement))
+    const appendAhead = (seq: number) => store.append(rowOf(seq, { anchor: spanOf(1) }))
+    assert.equal(yield* appendAhead(3), "appended")
+
+    // Both commits wait for the standby at the same time, and are invisible meanwhile.
+    yield* Effect.promise(() => west.kill("SIGINT"))
+    const inFlight = yield* Effect.forEach([2, 4], (seq) => Effect.forkChild(Effect.flip(appendAhead(seq))))
+    const waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND datname = current_database()"
+    yield* untilEffect(
+      "two waiting commits",
+      Effect.map(ask(`SELECT 1 ${waiting}`), ({ length }) => length === 2)
+    )
+    assert.deepEqual(yield* seqsOf(store), [1, 3])
+    yield* ask(`SELECT pg_cancel_backend(pid) ${waiting}`)
+    for (const append of inFlight) assert.equal((yield* Fiber.join(append)).outcome, "indefinite")
+    assert.deepEqual(yield* seqsOf(store), [1, 2, 3, 4])
+
+    yield* Effect.promise(() => east.kill("SIGQUIT"))
+    yield* Effect.promise(() => west.startAgain())
+    yield* Effect.promise(() => west.promote())
+    yield* untilStates(opened, "unreachable,primary")
+    assert.deepEqual(yield* seqsOf(store), [1, 3])
+    assert.match((yield* Effect.flip(store.confirm(spanOf(2, 3)))).message, /was gone/)
+    assert.equal(yield* store.append(rowOf(4, { anchor: spanOf(2, 3) })), "taken")
+    assert.equal(yield* appendAhead(2), "appended")
+    yield* store.confirm(spanOf(2, 3))
   })
 )
 

@@ -6,7 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { nonceOf, readAll, rowOf, type Store } from "../contract/metadata-store/rows.ts"
+import { nonceOf, rowOf, seqsOf, spanOf } from "../contract/metadata-store/rows.ts"
 import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { withLimits } from "../support/limits.ts"
 import { untilEffect } from "../support/until.ts"
@@ -57,8 +57,6 @@ const waitingForStandby = Effect.gen(function* () {
 const underWay = <A>(call: Effect.Effect<A, MetadataError>) =>
   Effect.forkChild(Effect.flip(call), { startImmediately: true })
 
-const seqsOf = (store: Store) => Effect.map(readAll(store), (rows) => rows.map(({ seq }) => seq))
-
 describe("a commit that no standby confirmed", () => {
   it.live(
     "is not known to be there, however the wait ended, and every reader must confirm it",
@@ -82,7 +80,7 @@ describe("a commit that no standby confirmed", () => {
           rows.map(({ isUnconfirmed }) => isUnconfirmed),
           [undefined, true]
         )
-        const read = yield* underWay(reader.confirm(rowOf(2)))
+        const read = yield* underWay(reader.confirm(spanOf(2)))
         yield* end("pg_cancel_backend")
         assert.equal(facts(yield* Fiber.join(read)), "Unavailable definite")
 
@@ -94,8 +92,8 @@ describe("a commit that no standby confirmed", () => {
         assert.deepEqual(yield* seqsOf(store), [1, 2, 3])
         assert.equal(yield* store.append(rowOf(2)), "taken")
         assert.equal((yield* store.tail(0)).nonce, nonceOf(3))
-        yield* reader.confirm(rowOf(3))
-        assert.match((yield* Effect.flip(reader.confirm({ ...rowOf(3), nonce: nonceOf(4) }))).message, /was gone/)
+        yield* reader.confirm(spanOf(3))
+        assert.match((yield* Effect.flip(reader.confirm({ ...spanOf(3), nonces: [nonceOf(4)] }))).message, /was gone/)
       }),
     60_000
   )
@@ -127,7 +125,7 @@ describe("a commit that no standby confirmed", () => {
         assert.match(error.message, /the wait for its synchronous standby was cancelled/)
       }
       const { reportStore } = yield* postgres.open(optionsOf(serverOf(database)))
-      yield* reportStore.confirm(rowOf(1))
+      yield* reportStore.confirm(spanOf(1))
       assert.lengthOf(yield* reportStore.checkpoints(0), 1)
     })
   )
@@ -135,7 +133,7 @@ describe("a commit that no standby confirmed", () => {
   it.live("keeps only one session of a process waiting for the standby, however often it is confirmed", () =>
     Effect.gen(function* () {
       const { store, ask } = yield* waitingForStandby
-      for (let call = 0; call < 3; call += 1) yield* underWay(store.confirm(rowOf(1)))
+      for (let call = 0; call < 3; call += 1) yield* underWay(store.confirm(spanOf(1)))
       const waits = ask(
         "SELECT wait_event FROM pg_stat_activity WHERE wait_event IN ('SyncRep', 'advisory') ORDER BY 1"
       )

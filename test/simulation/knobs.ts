@@ -6,13 +6,16 @@
  * respected.
  */
 import { type LimitName } from "../support/limits.ts"
-import { type Prng } from "./engine/prng.ts"
+import { type Prng, streamOf } from "./engine/prng.ts"
 
 export type Knobs = Partial<Readonly<Record<LimitName, number>>>
 
 /** The small values that each limit can get instead of its default. */
 const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   commandsQueued: [1, 3],
+  pipelineIntervalMs: [1, 4],
+  pipelineBytes: [500],
+  lookaheadEntries: [1, 3],
   updatesInFlight: [1],
   updateRowsQueued: [1, 5],
   resultApplyWaitMs: [1, 100],
@@ -152,3 +155,6 @@ export const mergeKnobsOf = (random: Prng): Knobs => ({
   longRunBytes: random.pick([3_000, 2 ** 21]),
   fetchBlockBytesMax: random.pick([12_000, 2 ** 24])
 })
+
+/** Draws the setting `log.pipeline.depth`. */
+export const drawPipelineDepth = (seed: number): number => streamOf(seed, "pipeline depth").pick([1, 2, 3, 8, 8, 16])

@@ -27,7 +27,16 @@ import {
   type FixedScenarioName,
   sometimesWithLocalZones
 } from "./faults/scenarios.ts"
-import { compactionKnobsOf, flushKnobsOf, jobKnobsOf, type Knobs, knobsOf, mergeKnobsOf, zoneKnobsOf } from "./knobs.ts"
+import {
+  drawPipelineDepth,
+  compactionKnobsOf,
+  flushKnobsOf,
+  jobKnobsOf,
+  type Knobs,
+  knobsOf,
+  mergeKnobsOf,
+  zoneKnobsOf
+} from "./knobs.ts"
 import { type MigrationPlan, migrationPlanOf, SOURCE_BROKERS, withMirrorPlacement } from "./migration/plan.ts"
 import {
   outageOf,
@@ -243,6 +252,7 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
     roles: scenario.hasPools && drawRoles(streamOf(seed, "plan/roles"), [...clocks.keys()]),
     settings: {
       ...settingsOf(random),
+      pipelineDepth: drawPipelineDepth(seed),
       ...scenario.settings,
       ...GROUP_SETTINGS,
       ...(scenario.frees === true

@@ -4,7 +4,7 @@
  * PostgreSQL hides a commit while it waits for the synchronous standby. But if the wait is cancelled, or the server
  * restarts, the commit becomes visible although a failover can still lose it. The WAL is replicated in order, so any
  * later commit on that server confirms it. A write that changes a row therefore needs nothing more. Three cases do:
- * - The newest row of the log. Its reader calls `confirm`, unless the sequencer sends it the row.
+ * - The newest rows of the log. Their reader calls `confirm`, unless the sequencer sends it the rows.
  * - A write that changes no row. It may have found the rows of an earlier attempt, and it does not wait by itself.
  * - A read whose rows permit a deletion: checkpoints, segment lists and progress notes.
  *
@@ -13,7 +13,8 @@
  */
 import { randomInt } from "node:crypto"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
-import { type LogRow } from "#core/ports/metadata-store.ts"
+import { firstSeqOf } from "#backends/metadata/row-anchor.ts"
+import { type RowSpan } from "#core/ports/metadata-store.ts"
 import { type AfterStatement, type Run } from "./database.ts"
 import { refusal } from "./failure.ts"
 import { confirmStatements, historyStatements, logStatements, readStandbyNames, type Statement } from "./statements.ts"
@@ -28,12 +29,18 @@ const CONFIRMED_READS: ReadonlySet<Statement> = new Set([
 ])
 
 /** If these writes change no row, their caller reads the log and relies on nothing else. */
-const CONDITIONAL_WRITES: ReadonlySet<Statement> = new Set([logStatements.append, ...Object.values(confirmStatements)])
+const CONDITIONAL_WRITES: ReadonlySet<Statement> = new Set([
+  logStatements.append,
+  logStatements.discard,
+  ...Object.values(confirmStatements)
+])
 
-/** The statement names the nonce, so it cannot succeed on a new primary that lacks the row. */
-export const confirmRow = async (run: Run, row: Pick<LogRow, "shard" | "seq" | "nonce">): Promise<void> => {
-  const { count } = await run(confirmStatements.row, LOCK_KEY, row.shard, row.seq, row.nonce)
-  if (count === 0) throw refusal("Unavailable", `row ${row.seq} was gone before a standby confirmed it`, "statement")
+/** The statement names every nonce, so it cannot succeed on a new primary that has only some of the rows. */
+export const confirmRows = async (run: Run, rows: RowSpan & { readonly shard: number }): Promise<void> => {
+  const { shard, lastSeq, nonces } = rows
+  const { count } = await run(confirmStatements.rows, LOCK_KEY, shard, firstSeqOf(rows), lastSeq, nonces)
+  if (count === nonces.length) return
+  throw refusal("Unavailable", `a row up to seq ${lastSeq} was gone before a standby confirmed it`, "statement")
 }
 
 /** Waits until the synchronous standby, if there is one, has all commits that are visible on the server. */

@@ -16,15 +16,17 @@ import {
   type LogRow,
   type LogTail,
   type MetadataStore,
-  type MissingCopy
+  type MissingCopy,
+  type NewRow
 } from "#core/ports/metadata-store.ts"
-import { confirmCommits, confirmRow, makeResultConfirmer } from "./confirmation.ts"
+import { confirmCommits, confirmRows, makeResultConfirmer } from "./confirmation.ts"
 import { type Operations, type PostgresDatabase, rowsOf, type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { historyOperations } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
 import { copyStatements, logStatements, memberStatements } from "./statements.ts"
 import { callClassOf } from "#backends/metadata/call-classes.ts"
+import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { READ_OPERATIONS, makeStoreFromCalls } from "#backends/metadata/store-calls.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
@@ -66,7 +68,11 @@ const logOperations = ({ servers }: PostgresDatabase) =>
         hasStandby === true && index === rows.length - 1 ? { ...row, isUnconfirmed: true } : row
       )
     },
-    confirm: confirmRow,
+    confirm: confirmRows,
+    discard: async (run, { shard, after, rows }) => {
+      const columns = [rows.map(({ seq }) => seq), rows.map(({ nonce }) => nonce)]
+      await run(logStatements.discard, shard, after.seq, after.nonce, ...columns)
+    },
     // The new primary may be unreachable. But it has taken the standbys with it, so the old one cannot commit.
     verifyPrimary: async (run) => {
       if (servers.facts?.dialect.name === "cockroachdb") return undefined
@@ -90,10 +96,12 @@ const logOperations = ({ servers }: PostgresDatabase) =>
     }
   }) satisfies Partial<Operations>
 
-const append = async (run: Run, row: LogRow): Promise<"appended" | "taken"> => {
+const append = async (run: Run, row: NewRow): Promise<"appended" | "taken"> => {
   const { shard, seq, epoch, nonce, prevNonce, isKept, entry } = row
+  const anchor = anchorOf(row)
+  const condition = [firstSeqOf(anchor), anchor.lastSeq, anchor.nonces]
   try {
-    const { count } = await run(logStatements.append, shard, seq, epoch, nonce, prevNonce, isKept, entry)
+    const { count } = await run(logStatements.append, shard, seq, epoch, nonce, prevNonce, isKept, entry, ...condition)
     return count === 0 ? "taken" : "appended"
   } catch (error) {
     // The table's only unique constraint is its primary key, so this error means that another row has this seq.

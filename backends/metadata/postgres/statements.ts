@@ -9,8 +9,9 @@
  * - No statement needs an explicit transaction.
  *
  * The hot path is `append`. It inserts one row, with no foreign key, no secondary index and no ON CONFLICT. It also
- * checks that the previous log row exists, which is cheap because the two rows are adjacent. If a server has lost rows
- * in a failover, this check keeps it from accepting a row that would leave a gap in the log.
+ * checks that the rows of its anchor exist, which is cheap because they are adjacent. If a server has lost rows in a
+ * failover, this check keeps it from accepting a row after them. The check reads no slot whose row is still in flight,
+ * so concurrent appends neither wait for each other nor conflict under serializable isolation.
  */
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -57,12 +58,9 @@ const PAGE = `topic_id AS "topicId", partition_index AS "partition", base_offset
 
 const APPEND = "INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry)"
 const APPENDED = "$1::INT4, $2::INT8, $3::INT8, $4::UUID, $5::UUID, $6::BOOL, $7::BYTEA"
-/**
- * The SQL condition that the previous log row exists and has the expected nonce, as the `MetadataStore` interface
- * requires.
- */
-const FOLLOWS = `($2::INT8 = 1 OR EXISTS
-  (SELECT 1 FROM commit_log WHERE shard = $1::INT4 AND seq = $2::INT8 - 1 AND nonce = $5::UUID))`
+/** The SQL condition that the slots from $8 to $9 hold the rows of the anchor, whose nonces are $10. */
+const IS_ANCHORED = `$9::INT8 - $8::INT8 + 1 = (SELECT count(*) FROM commit_log
+  WHERE shard = $1::INT4 AND seq BETWEEN $8::INT8 AND $9::INT8 AND nonce = ANY($10::UUID[]))`
 
 /**
  * Turns on `synchronous_commit` if it is `off` or `local`. The server, the role or the session's previous user may have
@@ -92,9 +90,15 @@ const FROM_NEXT_ROWS = `
 
 export const logStatements = {
   append: {
-    ...write("append", `${APPEND} SELECT ${APPENDED} WHERE ${FOLLOWS}`),
-    postgresSql: onOneLine(`${APPEND} SELECT ${APPENDED} FROM ${DURABLY} WHERE ${FOLLOWS}`)
+    ...write("append", `${APPEND} SELECT ${APPENDED} WHERE ${IS_ANCHORED}`),
+    postgresSql: onOneLine(`${APPEND} SELECT ${APPENDED} FROM ${DURABLY} WHERE ${IS_ANCHORED}`)
   },
+  /** It names each slot, so that CockroachDB does not scan the slots of other rows that are in flight. */
+  discard: write(
+    "discard",
+    `DELETE FROM commit_log WHERE shard = $1::INT4 AND seq = ANY($4::INT8[]) AND nonce = ANY($5::UUID[])
+       AND EXISTS (SELECT 1 FROM commit_log WHERE shard = $1::INT4 AND seq = $2::INT8 AND nonce = $3::UUID)`
+  ),
   read: {
     ...read("read", `SELECT ${LOG_ROW} ${FROM_NEXT_ROWS}`),
     postgresSql: onOneLine(`SELECT ${LOG_ROW}, ${HAS_STANDBY} AS "hasStandby" ${FROM_NEXT_ROWS}`)
@@ -132,10 +136,11 @@ const inTurn = (lock: number): string =>
  * for the advisory lock instead. They do time out, so they cannot use up the server's connections.
  */
 export const confirmStatements = {
-  row: write(
-    "confirm-row-on-standby",
+  rows: write(
+    "confirm-rows-on-standby",
     `SELECT seq FROM commit_log CROSS JOIN ${DURABLY} CROSS JOIN ${inTurn(1)}
-     WHERE shard = $2::INT4 AND seq = $3::INT8 AND nonce = $4::UUID FOR KEY SHARE OF commit_log`
+     WHERE shard = $2::INT4 AND seq BETWEEN $3::INT8 AND $4::INT8 AND nonce = ANY($5::UUID[])
+     FOR KEY SHARE OF commit_log`
   ),
   commits: write(
     "confirm-commits-on-standby",

@@ -20,6 +20,7 @@ import type { FromWorker, Operations, Request, Response, SqliteOptions, ToWorker
 import { readIdentityBeforeOpening, OpenedFile } from "./file.ts"
 import { checkHost } from "./host.ts"
 import { historyOperations, prepareHistory } from "./history.ts"
+import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { failureOf, inTransaction, openDatabase, SqliteFailure, whileBusy } from "./open.ts"
 import { NOW_MS } from "./schema.ts"
@@ -38,8 +39,13 @@ const prepare = (database: DatabaseSync) => {
     append: statement(
       `INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry)
        SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7
-       WHERE ?2 = 1 OR EXISTS (SELECT 1 FROM commit_log WHERE shard = ?1 AND seq = ?2 - 1 AND nonce = ?5)
+       WHERE ?9 - ?8 + 1 = (SELECT count(*) FROM commit_log
+         WHERE shard = ?1 AND seq BETWEEN ?8 AND ?9 AND nonce IN (SELECT value FROM json_each(?10)))
        ON CONFLICT (shard, seq) DO NOTHING`
+    ),
+    discard: statement(
+      `DELETE FROM commit_log WHERE shard = ?1 AND seq = ?4 AND nonce = ?5
+       AND EXISTS (SELECT 1 FROM commit_log WHERE shard = ?1 AND seq = ?2 AND nonce = ?3)`
     ),
     read: statement(
       `SELECT shard, seq, epoch, nonce, prev_nonce AS prevNonce, is_kept AS isKept, entry FROM commit_log
@@ -85,9 +91,15 @@ const makeOperations = (database: DatabaseSync, statements: Statements): Operati
   ...historyOperations(database, prepareHistory(database)),
   append: (row) => {
     const { shard, seq, epoch, nonce, prevNonce, isKept, entry } = row
-    const { changes } = statements.append.run(shard, seq, epoch, nonce, prevNonce, isKept ? 1 : 0, entry)
+    const anchor = anchorOf(row)
+    const condition = [firstSeqOf(anchor), anchor.lastSeq, JSON.stringify(anchor.nonces)]
+    const { changes } = statements.append.run(shard, seq, epoch, nonce, prevNonce, isKept ? 1 : 0, entry, ...condition)
     return changes === 1 ? "appended" : "taken"
   },
+  discard: ({ shard, after, rows }) =>
+    inTransaction(database, () => {
+      for (const { seq, nonce } of rows) statements.discard.run(shard, after.seq, after.nonce, seq, nonce)
+    }),
   read: (options) => read(statements, options),
   // SQLite has no replicas, so every visible row is final.
   confirm: () => undefined,

@@ -61,6 +61,8 @@ export type LogFeature<Types extends FeatureTypes> = {
   }
   /** Runs before the commands of every entry, and may add effects. */
   readonly beforeCommands?: (context: ContextOf<Types>) => void
+  /** Returns true while `beforeCommands` reads state that the overlay does not show. Entries then go one at a time. */
+  readonly blocksPipeline?: (state: StateOf<Types>) => boolean
   /** Runs after the effects of every entry have been applied. */
   readonly afterEntry?: (state: StateOf<Types>, effects: ReadonlyArray<SharedEffect>) => void
   /** This field is never set. The engine derives its types from it. */
@@ -84,6 +86,8 @@ type NonEmpty<Item> = readonly [Item, ...ReadonlyArray<Item>]
 export interface OverlayParts<Overlay, State> {
   /** It runs twice for every entry, so it must copy nothing large. */
   readonly createOverlay: (state: State, base: BaseOverlay) => Overlay
+  /** Resets what the overlay counts for one entry, before the overlay is used for the next entry too. */
+  readonly beginNextEntry?: (overlay: Overlay) => void
 }
 
 export type CommandKind<Type extends FeatureTypes["commands"], Context> = Rules<
@@ -109,6 +113,13 @@ export interface Rules<Command, Result, Context> {
    * Set if the command may write transaction markers. It then reserves room for them, and is subject to back-pressure.
    */
   readonly writesMarkers?: true
+  /**
+   * Returns whether the command may share the pipeline with other entries (sequencer/lookahead.ts). By default, its entry
+   * is the only one in flight. A pipelined command must meet two conditions:
+   * - Its rules and the checks of its effects read everything that a pipelined command can change from the overlay.
+   * - Its changes to the overlay are the new values, not differences, because the log state changes beneath them.
+   */
+  readonly isPipelined?: (command: Command, overlay: SharedOverlay) => boolean
   /** Emits the command's effects, and returns its result. It may change the overlay, but never the log state. */
   readonly decide: (context: Context, command: Command) => Result
 }
@@ -163,6 +174,8 @@ export interface DecideContext<OwnEffect = never, Overlay = SharedOverlay> {
   readonly emit: (effect: SharedEffect | OwnEffect) => void
   /** The entry's effects so far. The list also has kinds that are not shared. */
   readonly effects: ReadonlyArray<SharedEffect>
+  /** The effects of the earlier entries that are still in flight, which `overlay.applied` does not show yet. */
+  readonly inFlight: ReadonlyArray<{ readonly effects: ReadonlyArray<SharedEffect> }>
   /** Returns the effect with which an earlier entry committed a segment that the log state remembers. */
   readonly rememberedCommit: (segmentId: Uuid) => CommitEffect | undefined
   readonly nowMs: number

@@ -81,3 +81,6 @@ export const configsBytesMax = (configs: Configs): number =>
 
 export const offsetsBytesMax = (offsets: ReadonlyArray<OffsetToCommit>): number =>
   offsets.reduce((bytes, { metadata }) => bytes + OFFSET_BYTES_MAX + metadata.length * 3, 0)
+
+/** The `isPipelined` of a command that never needs an entry of its own. */
+export const always = (): boolean => true

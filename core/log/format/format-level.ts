@@ -69,7 +69,9 @@ export const FEATURE_LEVELS = {
   /** A snapshot records which of its topics were mirror topics. */
   snapshotMirrors: 6,
   /** Topics without `meridian.inline` can be written inline, and more inline runs may wait for their pack. */
-  autoInline: 6
+  autoInline: 6,
+  /** Several rows may be in flight, so the table of the log may have holes and strays near its end. */
+  pipeline: 6
 } as const
 
 export type FeatureName = keyof typeof FEATURE_LEVELS

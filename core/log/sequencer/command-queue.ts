@@ -77,20 +77,41 @@ export class Submission {
   }
 }
 
+type BackPressure = Pick<SegmentBackPressure, "isClosed" | "admits" | "hasRoomAfter">
+
 export class CommandQueue {
-  private readonly backPressure: Pick<SegmentBackPressure, "isClosed" | "admits">
+  private readonly backPressure: BackPressure
   private queued: Array<Submission> = []
   /** The segment commits that are held back by back-pressure. They arrived before any segment commit in `queued`. */
   private held: Array<Submission> = []
   private postponedAtMs: number | undefined
   private inlineCommitAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(backPressure: Pick<SegmentBackPressure, "isClosed" | "admits">) {
+  constructor(backPressure: BackPressure) {
     this.backPressure = backPressure
   }
 
   get size(): number {
     return this.queued.length + this.held.length
+  }
+
+  /** Returns whether `take` would return a command. */
+  hasNext(): boolean {
+    this.applyBackPressure()
+    if (this.queued.some(({ isOver }) => !isOver)) return true
+    this.queued = []
+    return false
+  }
+
+  /** Returns whether back-pressure would still be inactive after the entries in flight have added this many runs. */
+  hasRoomAfter(runCount: number): boolean {
+    return this.backPressure.hasRoomAfter(runCount)
+  }
+
+  /** Returns commands that were taken, and that have had no effect, to the front of the queue. */
+  putBack(submissions: ReadonlyArray<Submission>): void {
+    this.queued = [...submissions, ...this.held, ...this.queued]
+    this.held = []
   }
 
   /** Adds the submission, or returns false if the queue is full. */
@@ -194,7 +215,8 @@ export class CommandQueue {
  *
  * Invariants: no part of a segment that is held back is appended, and segments keep their order. A segment that is
  * already committed adds no runs, so it passes and gets its original result. Memory therefore holds at most
- * `refuseAbove` runs (resident-limits.ts) plus that reserve and the runs of one entry.
+ * `refuseAbove` runs (resident-limits.ts) plus that reserve and the runs of one entry, because no entry follows the entries in
+ * flight if their runs would start the back-pressure.
  */
 export class SegmentBackPressure {
   private readonly state: MutableLogState
@@ -206,7 +228,11 @@ export class SegmentBackPressure {
   }
 
   get isClosed(): boolean {
-    return this.state.residentRuns > this.refuseAbove()
+    return !this.hasRoomAfter(0)
+  }
+
+  hasRoomAfter(runCount: number): boolean {
+    return this.state.residentRuns + runCount <= this.refuseAbove()
   }
 
   admits(command: Command): boolean {

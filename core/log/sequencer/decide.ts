@@ -26,17 +26,17 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { createOverlay, type MutableLogState } from "#core/log/state/log-state.ts"
+import { createOverlay, type LogOverlay, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogTimes } from "#core/log/tail/log-clock.ts"
 
-interface Decided {
+export interface Decided {
   /** The effects for one entry. It is empty if nothing changes. */
   readonly effects: ReadonlyArray<LogEffect>
   /** One result for each command, in the same order. */
   readonly results: ReadonlyArray<CommandResult>
 }
 
-interface DecideOptions extends LogTimes {
+export interface DecideOptions extends LogTimes {
   /** The entries that `entriesNeeded` listed, by seq. */
   readonly entries?: ReadonlyMap<number, Uint8Array>
   /**
@@ -50,6 +50,13 @@ interface DecideOptions extends LogTimes {
   readonly omitted?: ReadonlySet<BatchSummary>
 }
 
+/** The entries that precede an entry although they have not been applied yet (lookahead.ts). */
+interface Ahead {
+  /** The overlay in which they were decided. */
+  readonly overlay: LogOverlay
+  readonly inFlight: ReadonlyArray<Pick<Decided, "effects">>
+}
+
 const NO_ENTRIES: ReadonlyMap<number, Uint8Array> = new Map()
 
 const BEFORE_COMMANDS = FEATURES.flatMap(({ beforeCommands }) => beforeCommands ?? [])
@@ -58,14 +65,20 @@ const BEFORE_COMMANDS = FEATURES.flatMap(({ beforeCommands }) => beforeCommands 
  * Decides the commands. Throws if an entry that `entriesNeeded` listed is missing from `options.entries`, or does not
  * contain the expected segment commit.
  */
-export const decide = (state: MutableLogState, commands: ReadonlyArray<Command>, options: DecideOptions): Decided => {
+export const decide = (
+  state: MutableLogState,
+  commands: ReadonlyArray<Command>,
+  options: DecideOptions,
+  { overlay, inFlight }: Ahead = { overlay: createOverlay(state), inFlight: [] }
+): Decided => {
   const { entries = NO_ENTRIES, isRecovery = false } = options
   const nowMs = Math.max(options.nowMs, state.timeMs)
   const effects: Array<SharedEffect> = []
   const context: DecideContext = {
-    overlay: createOverlay(state),
+    overlay,
     emit: (effect) => void effects.push(effect),
     effects,
+    inFlight: inFlight as DecideContext["inFlight"],
     rememberedCommit: commitFinder(state, entries),
     nowMs,
     databaseMs: Math.min(options.databaseMs ?? nowMs, nowMs),

@@ -1,15 +1,14 @@
 /**
- * The sequencer of one shard's log. It takes commands from the queue, decides them, appends them as one entry, and
- * returns their results. It also appends the entries that start epochs. Every agent has a Sequencer, but only the
- * sequencer of the current epoch appends entries.
+ * The sequencer of one shard's log. It queues commands, has pipeline.ts append them as entries, and appends the entries
+ * that start epochs. Every agent has a Sequencer, but only the sequencer of the current epoch appends entries.
  *
- * While one entry is being inserted, the commands for the next entry accumulate (group commit). Commit latency
- * therefore does not depend on the number of agents.
+ * The commands that arrive between two INSERTs share one entry (group commit). Commit latency therefore does not depend
+ * on the number of agents.
  *
  * Invariants:
- * - No result is returned before its row has been applied on this agent.
  * - If another agent's row takes the slot first, the sequencer's row has no effect. Its commands are decided again, or
  *   refused if another epoch has started.
+ * - A row that starts an epoch is the only row in flight.
  * - A new sequencer acts only after the database has confirmed that the log ends with its row. Otherwise an agent that
  *   was paused could take a slot that other agents had filled and trimmed in the meantime.
  * - A deposed sequencer is fenced by compare-and-set, not by a clock, however long it was paused. The slot after its
@@ -22,15 +21,15 @@ import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { AppendHealth } from "./append-health.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"
-import { type Command, type CommandResult } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { type CommandQueue, type OfferOptions, type Outcome, Submission } from "./command-queue.ts"
-import { type CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
-import { decide, entriesNeeded } from "./decide.ts"
+import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { type LogClock } from "#core/log/tail/log-clock.ts"
 import { backoff } from "#core/log/retry.ts"
 import { type SlotOutcome, type SlotWriter } from "#core/log/tail/slot-writer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { Pipeline, type PipelineOptions } from "./pipeline.ts"
 import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 interface EpochRequest {
@@ -47,10 +46,8 @@ export class Sequencer {
   private readonly tail: LogTail
   private readonly writer: SlotWriter
   private readonly queue: CommandQueue
-  private readonly offsetsMax: () => number
+  private readonly pipeline: Pipeline
   private readonly work = Latch.makeUnsafe()
-  /** The commands of the entry that is being appended. */
-  private current: ReadonlyArray<Submission> = []
   private epochRequest: EpochRequest | undefined
   /**
    * An epoch that this agent started, and the row that started it, until the database has confirmed that the log ends
@@ -63,22 +60,19 @@ export class Sequencer {
   private readonly appendedListeners: Array<(rows: ReadonlyArray<LogRow>) => void> = []
   private readonly changeListeners = new Set<() => void>()
 
-  constructor(parts: {
-    readonly self: EpochHolder
-    readonly clock: Clock.Clock
-    readonly logClock: LogClock
-    readonly tail: LogTail
-    readonly writer: SlotWriter
-    readonly queue: CommandQueue
-    readonly offsetsMax: () => number
-  }) {
+  constructor(parts: PipelineOptions & { readonly self: EpochHolder }) {
     this.self = parts.self
     this.clock = parts.clock
     this.logClock = parts.logClock
     this.tail = parts.tail
     this.writer = parts.writer
     this.queue = parts.queue
-    this.offsetsMax = parts.offsetsMax
+    this.pipeline = new Pipeline({
+      ...parts,
+      health: this.health,
+      onAppended: (row) => this.emitAppended(row),
+      onProgress: () => void this.work.openUnsafe()
+    })
     this.tail.onEnded((error) => this.endAll(error))
     this.tail.onEpoch(() => {
       this.health.forget()
@@ -118,7 +112,7 @@ export class Sequencer {
   }
 
   get waiting(): number {
-    return this.queue.size + this.current.length
+    return this.queue.size + this.pipeline.commandCount
   }
 
   /** Calls the listener with each row that this agent has appended and applied. */
@@ -160,93 +154,31 @@ export class Sequencer {
     return yield* Deferred.await(done)
   })
 
-  /** The sequencer's main loop. It runs until the log stops. */
-  readonly run: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
+  /** The sequencer's loops. They run until the log stops. */
+  readonly run: Effect.Effect<void> = Effect.suspend(() =>
+    Effect.all([this.serve, this.pipeline.run], { concurrency: "unbounded", discard: true })
+  )
+
+  private readonly serve: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     while (this.tail.ended === undefined) {
       this.work.closeUnsafe()
-      if (this.epochRequest !== undefined) {
-        this.health.begin(this.nowMs)
-        yield* this.serveEpochRequest(this.epochRequest)
-        this.health.end()
-        continue
-      }
+      if (this.isActing && this.epochRequest === undefined) yield* this.serveCommands()
+      else if (!this.pipeline.isIdle) yield* this.work.await
+      else if (this.epochRequest !== undefined) yield* this.serveEpochRequest(this.epochRequest)
       // An epoch also needs verification if another agent handed the epoch over while this agent was trying to take it.
-      if (this.isHolder && !this.isActing) {
-        yield* this.verify()
-        continue
-      }
-      if (!this.isActing) {
+      else if (this.isHolder) yield* this.verify()
+      else {
         this.queue.endAll(NOT_SEQUENCER)
         yield* this.work.await
-        continue
       }
-      const postponeMs = this.queue.postponeMs(this.nowMs)
-      if (postponeMs > 0) {
-        yield* Effect.timeoutOption(this.work.await, postponeMs)
-        continue
-      }
-      this.current = this.queue.take()
-      if (this.current.length === 0) {
-        yield* this.work.await
-        continue
-      }
-      this.health.begin(this.nowMs)
-      yield* this.appendCurrent()
-      this.health.end()
     }
   })
 
-  /**
-   * Appends the current commands, retrying until all of them have completed or been refused and the outcome of their
-   * row is known.
-   */
-  private readonly appendCurrent = Effect.fnUntraced(function* (this: Sequencer) {
-    let failures = 0
-    const entries = new Map<number, Uint8Array>()
-    while (this.dropOver() > 0 && this.tail.ended === undefined) {
-      if (!this.isActing) return this.endCurrent(NOT_SEQUENCER)
-      const read = yield* Effect.result(this.readEntriesNeeded(entries))
-      if (Result.isFailure(read)) {
-        failures += 1
-        yield* backoff(failures)
-        continue
-      }
-      if (!this.isActing) continue
-      const decided = this.decideCurrent(entries)
-      if (decided === undefined) return
-      const decidedFor = this.current
-      const outcome = yield* this.append(decided.entry, { epoch: this.tail.state.epoch, isKept: false })
-      if (outcome === "mine") {
-        const { seq } = this.tail.state
-        decidedFor.forEach((submission, index) =>
-          submission.end({ kind: "result", result: decided.results[index]!, seq })
-        )
-        return
-      }
-      if (outcome === "ended") return
-      if (outcome === "lost") continue
-      failures += 1
-      if (!outcome.isRetryable) return this.failCurrent({ kind: "failed", error: unavailable("definite", outcome) })
-      yield* backoff(failures)
-    }
-  })
-
-  private readonly append = Effect.fnUntraced(function* (
-    this: Sequencer,
-    entry: Uint8Array,
-    row: { readonly epoch: number; readonly isKept: boolean }
-  ) {
-    const onDoubt = (cause: unknown) => this.failCurrent({ kind: "failed", error: unavailable("indefinite", cause) })
-    const appended = yield* this.writer.append(entry, { ...row, onDoubt })
-    const { outcome } = appended
-    if (typeof outcome === "object") this.health.failed(this.nowMs, entry.length, outcome)
-    if (outcome === "mine") {
-      this.health.appended(this.nowMs, entry.length)
-      if (row.epoch === this.unverifiedEpoch) this.unverifiedRow = appended.row
-      else this.emitAppended(appended.row)
-    }
-    return outcome
-  })
+  private serveCommands(): Effect.Effect<unknown> {
+    const postponeMs = this.queue.postponeMs(this.nowMs)
+    if (postponeMs > 0) return Effect.timeoutOption(this.work.await, postponeMs)
+    return this.queue.hasNext() ? this.pipeline.advance() : this.work.await
+  }
 
   private readonly serveEpochRequest = Effect.fnUntraced(function* (this: Sequencer, request: EpochRequest) {
     const isTakeover = request.holder.session === this.self.session
@@ -271,8 +203,17 @@ export class Sequencer {
   ) {
     const epoch = this.tail.state.epoch + 1
     if (isTakeover) this.unverifiedEpoch = epoch
+    const onDoubt = (): void => this.queue.endAll({ kind: "refused", why: "overloaded" })
     const entry = checkedEntry(this.tail.state, [{ kind: "epoch-begun", holder }], epoch)
-    return yield* this.append(entry, { epoch, isKept: true })
+    this.health.begin(this.nowMs)
+    const { outcome, row } = yield* this.writer.append(entry, { epoch, isKept: true }, onDoubt)
+    if (typeof outcome === "object") this.health.failed(this.nowMs, entry.length, outcome)
+    this.health.end()
+    if (outcome !== "mine") return outcome
+    this.health.appended(this.nowMs, entry.length)
+    if (isTakeover) this.unverifiedRow = row
+    else this.emitAppended(row)
+    return outcome
   })
 
   /**
@@ -307,49 +248,8 @@ export class Sequencer {
     for (const listener of this.appendedListeners) listener([row])
   }
 
-  /** Reads the entries that hold the original results of retried segment commits. */
-  private readonly readEntriesNeeded = Effect.fnUntraced(function* (this: Sequencer, entries: Map<number, Uint8Array>) {
-    const commands = this.current.map(({ command }) => command)
-    for (const seq of entriesNeeded(this.tail.state, commands)) {
-      if (!entries.has(seq)) entries.set(seq, yield* this.tail.entryAt(seq))
-    }
-  })
-
-  /** Decides the current commands. If deciding throws, it fails all of them and returns undefined. */
-  private decideCurrent(
-    entries: ReadonlyMap<number, Uint8Array>
-  ): { readonly results: ReadonlyArray<CommandResult>; readonly entry: Uint8Array } | undefined {
-    const commands = this.current.map((submission) => submission.command)
-    const { state } = this.tail
-    try {
-      const options = { ...this.logClock.times(), entries, offsetsMax: this.offsetsMax() }
-      const { results, effects } = decide(state, commands, options)
-      return { results, entry: checkedEntry(state, effects, state.epoch) }
-    } catch (defect) {
-      this.failCurrent({ kind: "defect", defect })
-      return undefined
-    }
-  }
-
-  /** Drops the completed and withdrawn commands, and returns how many remain. */
-  private dropOver(): number {
-    this.current = this.current.filter((submission) => !submission.isOver)
-    return this.current.length
-  }
-
-  private endCurrent(outcome: Outcome): void {
-    for (const submission of this.current) submission.end(outcome)
-  }
-
-  /** Also refuses the queued commands, because they must not be decided after the current commands have failed. */
-  private failCurrent(outcome: Outcome): void {
-    this.endCurrent(outcome)
-    this.queue.endAll({ kind: "refused", why: "overloaded" })
-  }
-
   private endAll(error: CommitLogError): void {
-    this.endCurrent({ kind: "failed", error: this.writer.isInDoubt ? withOutcome(error, "indefinite") : error })
-    this.queue.endAll({ kind: "failed", error })
+    this.pipeline.end(error)
     if (this.epochRequest !== undefined) Deferred.doneUnsafe(this.epochRequest.done, Effect.succeed("not-begun"))
     this.work.openUnsafe()
   }

@@ -3,7 +3,8 @@
  *
  * `decide` uses an overlay so that the commands of one entry see each other's effects. An entry is also checked against
  * an overlay before it is applied. The overlay stores only what the entry touches and reads everything else from the
- * log state, which must not change in the meantime.
+ * log state. The sequencer keeps an overlay for several entries (sequencer/lookahead.ts), so the log state may apply
+ * the overlay's own earlier entries in the meantime, but no others.
  *
  * This class covers the base of the log state. The features add their fields to it (`createOverlay` in log-state.ts).
  */
@@ -48,10 +49,10 @@ class TopicOverlay {
 }
 
 export class BaseOverlay {
-  /** The log state before the entry. */
+  /** The log state before the entry, and before the entries that are still in flight. */
   readonly applied: BaseState
-  /** The seq of the entry that the overlay represents. */
-  readonly seq: number
+  /** The seq of the newest entry that the overlay represents. */
+  seq: number
   nextProducerId: number
   clusterId: Uuid | undefined
   /** The runs of entries up to this seq are in index pages. */

@@ -46,3 +46,9 @@ export class Captures {
     }
   }
 }
+
+/**
+ * The copy-on-write generation of all overlays. The log state never has it, however many captures it takes while an
+ * overlay is in use, so an overlay never modifies an object of the log state.
+ */
+export const OVERLAY_GENERATION = -2

@@ -70,13 +70,22 @@ export const createLogState = (shard: number): MutableLogState => {
 }
 
 const OVERLAYS = FEATURES.flatMap((each) => each.createOverlay ?? [])
+const BEGIN_NEXT_ENTRY = FEATURES.flatMap((each) => each.beginNextEntry ?? [])
 const AFTER_ENTRY = FEATURES.flatMap((each) => each.afterEntry ?? [])
 
-/** Returns a view of the log state that can be changed without changing the log state (base-overlay.ts). */
-export const createOverlay = (state: MutableLogState): BaseOverlay & AllOverlays & { applied: MutableLogState } => {
+/** A view of the log state that can be changed without changing the log state (base-overlay.ts). */
+export type LogOverlay = BaseOverlay & AllOverlays & { readonly applied: MutableLogState }
+
+export const createOverlay = (state: MutableLogState): LogOverlay => {
   const overlay = new BaseOverlay(state)
   for (const create of OVERLAYS) Object.assign(overlay, create(state, overlay))
-  return overlay as ReturnType<typeof createOverlay>
+  return overlay as LogOverlay
+}
+
+/** Makes the overlay represent one more entry, which follows its earlier entries. */
+export const beginNextEntry = (overlay: LogOverlay): void => {
+  overlay.seq += 1
+  for (const begin of BEGIN_NEXT_ENTRY) begin(overlay)
 }
 
 /**
@@ -89,7 +98,7 @@ export const applyRow = (state: MutableLogState, row: LogRow): AppliedEntry => {
   try {
     checkChain(state, row)
     if (row.epoch < state.epoch) return passOver(state, row)
-    effects = decodeAndCheck(state, row)
+    effects = checkedEffectsOf(state, row)
   } catch (cause) {
     state.stopped = new LogStopped(row, causeText(cause), cause)
     throw state.stopped
@@ -131,24 +140,32 @@ interface CheckedEntry {
  * Encodes the log's next entry, and throws if its effects are inconsistent with the log state. Once in the log, an
  * entry that cannot be applied would stop every agent, and would stop them again after every restart. A failure in this
  * function, before the append, affects only the entry's own commands.
+ *
+ * An entry that follows entries in flight needs the overlay in which those were checked.
  */
-export const checkedEntry = (state: MutableLogState, effects: ReadonlyArray<LogEffect>, epoch: number): Uint8Array => {
+export const checkedEntry = (
+  state: MutableLogState,
+  effects: ReadonlyArray<LogEffect>,
+  epoch: number,
+  overlay = createOverlay(state)
+): Uint8Array => {
   checkLevel(state.formatLevel, effects)
-  const seq = state.seq + 1
-  const entry = encodeEntry(effects)
-  state.checked = { seq, entry, epoch, effects: decodeAndCheck(state, { seq, entry, epoch }) }
-  return entry
+  const row = { seq: overlay.seq, entry: encodeEntry(effects), epoch }
+  const checked = { ...row, effects: decodeAndCheck(overlay, row) }
+  // Any later entry is checked again when it is applied, against the same log state as on every other agent.
+  if (row.seq === state.seq + 1) state.checked = checked
+  return row.entry
 }
 
-const decodeAndCheck = (
-  state: MutableLogState,
-  row: Pick<LogRow, "seq" | "entry" | "epoch">
-): ReadonlyArray<LogEffect> => {
+const checkedEffectsOf = (state: MutableLogState, row: LogRow): ReadonlyArray<LogEffect> => {
   const { checked } = state
   if (checked?.entry === row.entry && checked.seq === row.seq && checked.epoch === row.epoch) return checked.effects
+  return decodeAndCheck(createOverlay(state), row)
+}
+
+const decodeAndCheck = (overlay: LogOverlay, row: Pick<LogRow, "entry" | "epoch">): ReadonlyArray<LogEffect> => {
   const effects = decodeEntry(row.entry)
-  checkEpoch(state, row, effects)
-  const overlay = createOverlay(state)
+  checkEpoch(overlay.applied, row, effects)
   effects.forEach((effect, index) => EFFECT_KINDS[effect.kind].check(overlay, effect, effects[index + 1]))
   return effects
 }

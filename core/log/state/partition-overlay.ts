@@ -89,7 +89,11 @@ export class PartitionOverlay {
   private rememberDeferred(): void {
     const { deferred } = this
     this.deferred = undefined
-    if (deferred !== undefined) rememberBatch(this.producerToChange(deferred), deferred, 0)
+    if (deferred === undefined) return
+    // The batch's entry may have been applied since. The log state's producer then has the batch already.
+    const isApplied = deferred.baseOffset < (this.committed?.highWatermark ?? 0)
+    if (isApplied && this.producers?.has(deferred.producerId) !== true) return
+    rememberBatch(this.producerToChange(deferred), deferred, 0)
   }
 
   private setTransactionStart(producerId: number, offset: number | undefined): void {

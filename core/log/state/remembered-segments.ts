@@ -92,6 +92,17 @@ export class RememberedSegments {
     this.keepEntry(at.seq, at.entry)
   }
 
+  /** Returns the highest value to which the size limit can raise `forgottenMs` while this many segments are added. */
+  forgottenMsAfter(addedCount: number): number {
+    let excess = this.byId.size + addedCount - logLimits.segmentsRemembered
+    if (excess <= 0) return this.forgottenMs
+    for (const second of this.seconds) {
+      excess -= this.slices.get(second)!.length
+      if (excess <= 0) return Math.max(this.forgottenMs, lastMsOf(second))
+    }
+    return Infinity
+  }
+
   /** Returns the number of segments that were created in or after the second of this time. */
   countSince(timeMs: number): number {
     let count = 0

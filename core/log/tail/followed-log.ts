@@ -133,7 +133,7 @@ const readOn = Effect.fnUntraced(function* (
     if (tail.state.seq > seq) return Result.isSuccess(read) && read.success.isAtEnd
     if (Result.isFailure(read)) yield* onStartFailure(read.failure, attempt, failure)
     // The rows that were read come after a gap and could not be applied, so wait and query the database again.
-    else if (read.success.rowCount > 0) yield* backoff(attempt)
+    else if (!read.success.isAtEnd) yield* backoff(attempt)
     else if (seq > 0 || tail.state.shard !== 0) return true
     else {
       const genesis = checkedEntry(tail.state, [{ kind: "genesis", clusterId: entropy.uuid() }], 0)

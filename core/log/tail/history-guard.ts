@@ -65,7 +65,7 @@ const reportLoss = Effect.fnUntraced(function* (tail: LogTail, store: Store, kno
   const knownSeq = Math.max(state.seq, tail.reportedSeq)
   let isLogged = false
   const attempt = Effect.gen(function* () {
-    const [isLost, { seq }] = yield* Effect.all([hasLostRows(store, state), store.tail(state.shard)], {
+    const [isLost, { seq }] = yield* Effect.all([hasLostRows(store, tail.anchorRows()), store.tail(state.shard)], {
       concurrency: "unbounded"
     })
     if (!isLost && seq >= knownSeq) return

@@ -13,8 +13,9 @@
 import { Effect } from "effect"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type MutableLogState, type LogState, LogStopped, type PartitionState } from "#core/log/state/log-state.ts"
+import { isNearEnd } from "./row-chain.ts"
 
-type Store = Pick<MetadataStore["Service"], "progress" | "noteProgress" | "read" | "verifyPrimary">
+type Store = Pick<MetadataStore["Service"], "progress" | "noteProgress" | "read" | "tail" | "verifyPrimary">
 
 export const LOSS_FIX = "`meridian metadata recover` shows what was lost and lets agents start again"
 
@@ -80,19 +81,23 @@ export const readVerified = <A, E>(
     showsLoss(result) ? Effect.andThen(store.verifyPrimary, read) : Effect.succeed(result)
   )
 
-/**
- * Returns whether the database has lost the last row that this agent applied, or has a different row in its slot. If
- * the row is missing but later rows exist, the row was trimmed and does not count as lost.
- */
-export const hasLostRows = (
+export type AppliedRow = Pick<MutableLogState, "shard" | "seq" | "nonce" | "formatLevel">
+
+/** Returns whether the database has lost one of these rows, or has a different row in its slot. */
+export const hasLostRows = Effect.fnUntraced(function* (
   store: Store,
-  { shard, seq, nonce }: Pick<MutableLogState, "shard" | "seq" | "nonce">
-): Effect.Effect<boolean, MetadataError> =>
-  seq === 0
-    ? Effect.succeed(false)
-    : Effect.map(store.read({ shard, after: seq - 1, limit: 1 }), ([row]) =>
-        row === undefined ? true : row.seq === seq && row.nonce !== nonce
-      )
+  rows: ReadonlyArray<AppliedRow>
+): Effect.fn.Return<boolean, MetadataError> {
+  for (const applied of rows) {
+    const { shard, seq, nonce } = applied
+    if (seq === 0) continue
+    const [row] = yield* store.read({ shard, after: seq - 1, limit: 1 })
+    if (row === undefined) return true
+    // A missing row with enough rows after it was trimmed, and does not count as lost.
+    if (row.seq === seq ? row.nonce !== nonce : isNearEnd(applied, (yield* store.tail(shard)).seq)) return true
+  }
+  return false
+})
 
 const firstOffsetAfter = (partition: PartitionState, seq: number): number => {
   let first = partition.highWatermark

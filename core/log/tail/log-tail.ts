@@ -9,14 +9,19 @@
  * - Rows are applied exactly once, in order and without gaps, whatever their source.
  * - Only confirmed rows are applied. An agent never serves or acts on a row that a database failover can still lose.
  * - A barrier completes when the log state has reached the end of the log, as read from the database after the barrier
- *   was requested.
+ *   was requested. The log ends at its first hole (row-chain.ts).
  * - A stopped log state stays stopped, and all current and future callers get its error.
  */
 import { type Clock, Deferred, Effect, Exit, Latch, Result } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { type Uuid } from "#core/model/uuid.ts"
-import { type LogRow, type LogTail as LogEnd, MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import {
+  type LogRow,
+  type LogTail as LogEnd,
+  MetadataError,
+  type MetadataStore,
+  type StrayRows
+} from "#core/ports/metadata-store.ts"
 import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
@@ -29,21 +34,11 @@ import {
   LogStopped
 } from "#core/log/state/log-state.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
-import { hasLostRows, isOpen, lossError, readLosses, readVerified } from "./log-history.ts"
+import { type AppliedRow, hasLostRows, isOpen, lossError, readLosses, readVerified } from "./log-history.ts"
 import { loadNewestCheckpoint, PartialCheckpoint } from "./load-checkpoint.ts"
+import { type OpenSlot, OpenSlots } from "./open-slots.ts"
+import { chainAfter, isNearEnd, rowsAheadAt, straysAfter } from "./row-chain.ts"
 import { backoff } from "#core/log/retry.ts"
-
-/**
- * A slot (a seq in the log) into which the slot writer is trying to insert a row. The outcome is known once any row is
- * applied at that seq.
- */
-export interface WatchedSlot {
-  readonly seq: number
-  readonly nonce: Uuid
-  /** `void` means that the writer's row is in the slot, but has no effect because the row's epoch had already ended. */
-  outcome: "unknown" | "mine" | "lost" | "void"
-  readonly decided: Latch.Latch
-}
 
 interface BarrierWait {
   readonly done: Deferred.Deferred<void, CommitLogError>
@@ -52,12 +47,35 @@ interface BarrierWait {
 }
 
 interface LogRead {
+  /** The number of rows that were read. It is 0 at the end of the log, even if there are rows behind a hole. */
   readonly rowCount: number
-  /** True if the read reached its row limit, so there may be more rows. */
-  readonly isFull: boolean
+  /** True if the read stopped before the end of the log, so the next read should follow at once. */
+  readonly hasMore: boolean
   readonly neededConfirmation: boolean
   /** Describes the rows that are missing between the log state and these rows. It is undefined if there is no gap. */
   readonly missing: string | undefined
+  /** The rows after the end of the log that can never join it. A writer must discard them to use their slots. */
+  readonly strays: StrayRows | undefined
+}
+
+const AT_END: LogRead = {
+  rowCount: 0,
+  hasMore: false,
+  neededConfirmation: false,
+  missing: undefined,
+  strays: undefined
+}
+
+/** One response of the database, and what was known before it was requested. */
+interface RowsRead {
+  readonly after: Pick<MutableLogState, "shard" | "seq" | "nonce" | "epoch" | "formatLevel">
+  readonly reportedSeq: number
+  /** The barriers that were waiting for rows. */
+  readonly waiting: ReadonlyArray<BarrierWait>
+  readonly rows: ReadonlyArray<LogRow>
+  /** The first rows, as far as they continue the log. */
+  readonly chain: ReadonlyArray<LogRow>
+  readonly isFull: boolean
 }
 
 export class LogTail {
@@ -67,6 +85,7 @@ export class LogTail {
   /** The checkpoint that is currently being read. */
   readonly partial = new PartialCheckpoint()
   readonly store: MetadataStore["Service"]
+  readonly slots: OpenSlots
   private readonly pollIntervalMs: number
   private readonly clock: Clock.Clock
   /** The highest seq that any agent has reported. Rows up to it are in the log, unless the database has lost them. */
@@ -74,7 +93,6 @@ export class LogTail {
   /** The time at which the last log update arrived. */
   private receivedAtMs = Number.NEGATIVE_INFINITY
   private rowsPerRead: number = portLimits.logRowsPerRead
-  private slot: WatchedSlot | undefined = undefined
   private readonly listeners = new Set<(applied: AppliedEntry) => void>()
   private readonly barriers = new Set<BarrierWait>()
   private readonly pollSoon = Latch.makeUnsafe()
@@ -94,6 +112,7 @@ export class LogTail {
     this.store = options.store
     this.clock = options.clock
     this.state = createLogState(options.shard)
+    this.slots = new OpenSlots(this.state)
     this.pollIntervalMs = options.pollIntervalMs
   }
 
@@ -110,11 +129,6 @@ export class LogTail {
   /** Calls the listener once, when `ended` is set. */
   onEnded(listener: (error: CommitLogError) => void): void {
     this.endListeners.push(listener)
-  }
-
-  /** Watches a slot. The row that is applied at its seq determines its outcome. */
-  watch(slot: WatchedSlot): void {
-    this.slot = slot
   }
 
   /** Applies the rows that are new, and stops at a gap. */
@@ -146,38 +160,97 @@ export class LogTail {
     if (seq > this.state.seq) this.pollSoon.openUnsafe()
   }
 
-  /** Reads and applies the next rows. If they have been trimmed, it restores a checkpoint first. */
+  /** Reads and applies the next rows. If they have been trimmed, it restores a checkpoint instead. */
   readonly readOnce: Effect.Effect<LogRead, MetadataError> = Effect.gen({ self: this }, function* () {
-    const { shard, seq } = this.state
+    for (let newestSeq = 0; ;) {
+      const read = yield* this.readRows
+      if (read.chain.length > 0) return yield* this.applyChain(read)
+      if (read.rows.length === 0) return mayWaitInVain(read).length === 0 ? AT_END : yield* this.reachEnd(read)
+      // The first row does not follow the log state. A newest row that is far ahead proves that this is no hole, but
+      // only if it was there before the read. One that is near proves a hole only if it is still the newest afterwards.
+      if (!isNearEnd(read.after, newestSeq)) return yield* this.crossGap(read)
+      newestSeq = (yield* this.store.tail(this.state.shard)).seq
+      if (isNearEnd(read.after, newestSeq)) return yield* this.reachEnd(read)
+    }
+  })
+
+  private readonly readRows: Effect.Effect<RowsRead, MetadataError> = Effect.gen({ self: this }, function* () {
+    const { shard, seq, nonce, epoch, formatLevel } = this.state
+    const after = { shard, seq, nonce, epoch, formatLevel }
+    const { reportedSeq } = this
+    const waiting = [...this.barriers].filter((wait) => wait.seq !== undefined && wait.seq > seq)
     const limit = Math.min(this.rowsPerRead, portLimits.logRowsPerRead)
     const rows = yield* this.store
       .read({ shard, after: seq, limit })
       .pipe(Effect.tapError(({ reason }) => Effect.sync(() => this.readFailed(limit, reason))))
     this.rowsPerRead = limit * 2
-    const isGap = rows.length > 0 && rows[0]!.seq > this.state.seq + 1
-    if (isGap && this.ended === undefined) yield* this.restore
-    this.applyRows(rows.filter(({ isUnconfirmed }) => isUnconfirmed !== true))
-    const last = rows.at(-1)
-    const neededConfirmation = last?.isUnconfirmed === true
-    if (neededConfirmation) yield* this.confirmAndApply(last)
-    return {
-      rowCount: rows.length,
-      isFull: rows.length >= limit,
-      neededConfirmation,
-      missing: this.missingBefore(rows[0])
-    }
+    return { after, reportedSeq, waiting, rows, chain: chainAfter(after, rows), isFull: rows.length >= limit }
+  })
+
+  /** Applies the rows that continue the log. Those that a failover can still lose are confirmed first. */
+  private readonly applyChain = Effect.fnUntraced(function* (this: LogTail, read: RowsRead) {
+    const { rows, chain, waiting } = read
+    const last = rows.at(-1)!
+    const isConfirmed = ({ seq }: LogRow): boolean =>
+      last.isUnconfirmed !== true || seq <= last.seq - rowsAheadAt(this.state)
+    for (const row of chain) if (isConfirmed(row)) this.applyRows([row])
+    const unconfirmed = this.ended === undefined ? chain.filter((row) => !isConfirmed(row)) : []
+    if (unconfirmed.length > 0) yield* this.confirmAndApply(unconfirmed)
+    const isAwaited = waiting.some((wait) => wait.seq! > this.state.seq)
+    const hasMore = read.isFull || chain.length < rows.length || isAwaited
+    return { ...AT_END, rowCount: chain.length, hasMore, neededConfirmation: unconfirmed.length > 0 }
   })
 
   /**
-   * Returns a read to repeat until `isAtEnd`. An empty read shows the end. But a confirmation takes as long as an
-   * append, so in a busy log no read that follows one is empty. The goal is then the end of the log at one moment.
+   * Handles a read that has found no next row, although the table has or had later rows. No write after the hole has
+   * been acknowledged, so the barriers that wait for those rows have reached the end of the log.
+   */
+  private readonly reachEnd = Effect.fnUntraced(function* (this: LogTail, read: RowsRead) {
+    const { after, rows, reportedSeq } = read
+    // Rows behind a hole can hide that the table has lost the last applied row, or the rows that others have applied.
+    yield* this.checkRows([after])
+    if (this.ended !== undefined) return AT_END
+    if (this.state.seq > after.seq) return { ...AT_END, hasMore: true }
+    if (reportedSeq > after.seq) return { ...AT_END, rowCount: rows.length, missing: this.missingBefore(rows[0]) }
+    for (const wait of mayWaitInVain(read)) Deferred.doneUnsafe(wait.done, Exit.void)
+    const strays = straysAfter(after, rows)
+    return strays.length === 0 ? AT_END : { ...AT_END, strays: { shard: after.shard, after, rows: strays } }
+  })
+
+  /** Handles a read whose first row does not follow the log state, although the log continues. */
+  private readonly crossGap = Effect.fnUntraced(function* (this: LogTail, { after, rows }: RowsRead) {
+    const first = rows[0]!
+    const hasOtherPredecessor = first.seq === after.seq + 1
+    if (hasOtherPredecessor) yield* this.checkRows([after])
+    if (this.state.seq === after.seq && this.ended === undefined) yield* this.restore
+    const hasMore = this.state.seq > after.seq
+    // The row breaks the chain of nonces, so applying it stops the log.
+    if (hasOtherPredecessor && !hasMore) this.applyRows([first])
+    return { ...AT_END, rowCount: rows.length, hasMore, missing: hasMore ? undefined : this.missingBefore(first) }
+  })
+
+  /** Deletes the strays that a read has found. A failure can be ignored, because the next read finds them again. */
+  discard({ strays }: LogRead): Effect.Effect<void> {
+    return strays === undefined ? Effect.void : Effect.ignore(this.store.discard(strays))
+  }
+
+  /**
+   * Returns a read to repeat until `isAtEnd`. An empty read shows the end. But in a busy log no read is empty, because
+   * rows arrive faster than a read or a confirmation completes. The goal is then the end of the log at one moment.
    */
   catchUp(): Effect.Effect<LogRead & { readonly isAtEnd: boolean }, MetadataError> {
     let goal: LogEnd | undefined
+    let hasSeenEnd = false
     return Effect.gen({ self: this }, function* () {
       const read = yield* this.readOnce
-      if (read.neededConfirmation && !read.isFull) goal ??= yield* this.store.tail(this.state.shard)
-      return { ...read, isAtEnd: read.rowCount === 0 || (goal !== undefined && this.state.seq >= goal.seq) }
+      if (read.rowCount > 0 && !read.hasMore) {
+        if (hasSeenEnd || read.neededConfirmation) goal ??= yield* this.store.tail(this.state.shard)
+        hasSeenEnd = true
+      }
+      return {
+        ...read,
+        isAtEnd: (read.rowCount === 0 && !read.hasMore) || (goal !== undefined && this.state.seq >= goal.seq)
+      }
     })
   }
 
@@ -185,13 +258,19 @@ export class LogTail {
    * A confirmation costs a commit, so the agent first gives the sequencer's update time to deliver the row. A reported
    * seq is not enough, because a replaced primary may have another row at that seq.
    */
-  private readonly confirmAndApply = Effect.fnUntraced(function* (this: LogTail, row: LogRow) {
-    const { shard, seq, nonce } = row
-    const isNext = (): boolean => seq === this.state.seq + 1
-    if (isNext() && this.isReceivingUpdates()) yield* Effect.sleep(logLimits.logUpdatePatienceMs)
-    if (!isNext()) return
-    yield* this.store.confirm({ shard, seq, nonce })
-    this.applyRows([row])
+  private readonly confirmAndApply = Effect.fnUntraced(function* (this: LogTail, rows: ReadonlyArray<LogRow>) {
+    const { shard, seq: lastSeq } = rows.at(-1)!
+    if (lastSeq > this.state.seq && this.isReceivingUpdates()) yield* Effect.sleep(logLimits.logUpdatePatienceMs)
+    // An update may deliver other rows for these slots, if a failover has lost some of the rows that were read.
+    const nextRows = (): ReadonlyArray<LogRow> =>
+      chainAfter(
+        this.state,
+        rows.filter(({ seq }) => seq > this.state.seq)
+      )
+    const nonces = nextRows().map(({ nonce }) => nonce)
+    if (nonces.length === 0) return
+    yield* this.store.confirm({ shard, lastSeq, nonces })
+    this.applyRows(nextRows())
   })
 
   /** Restores the newest checkpoint if it is ahead of the log state, and returns whether it did. */
@@ -206,10 +285,7 @@ export class LogTail {
       this.stop(cause)
       return false
     }
-    // The checkpoint has skipped the watched slot, so it is no longer known whose row is in that slot. Reporting the
-    // slot as `lost` is safe, because the sequencer recognizes commands that have already taken effect.
-    if (this.slot !== undefined && this.slot.seq <= state.seq) decideSlot(this.slot, "lost")
-    this.emitApplied(applied)
+    this.emitApplied(applied, this.slots.skipped())
     yield* logEvent("checkpoint.loaded", { shard: state.shard, seq: state.seq })
     return true
   })
@@ -244,7 +320,8 @@ export class LogTail {
       failures = 0
       const afterMs = failure.ended(monotonicMsOf(this.clock))
       if (afterMs !== undefined) yield* logEvent("log.read_recovered", { shard: this.state.shard, afterMs })
-      if (Result.isSuccess(read) && read.success.isFull) continue
+      if (Result.isSuccess(read)) yield* this.discard(read.success)
+      if (Result.isSuccess(read) && read.success.hasMore) continue
       yield* Effect.raceFirst(Effect.sleep(this.pauseMs()), this.pollSoon.await)
       // The reported rows are probably in flight to this agent, so a short wait saves a read.
       if (this.reportedSeq > this.state.seq) yield* Effect.sleep(logLimits.logUpdatePatienceMs)
@@ -309,6 +386,7 @@ export class LogTail {
     this.ended = error
     for (const wait of this.barriers) Deferred.doneUnsafe(wait.done, Exit.fail(error))
     for (const listener of this.endListeners) listener(error)
+    for (const slot of this.slots.takeAll()) slot.wake()
     this.pollSoon.openUnsafe()
     this.barrierRequested.openUnsafe()
   }
@@ -319,14 +397,22 @@ export class LogTail {
     this.unreported.push(cause)
   }
 
-  /** Ends the log if the database no longer has the last applied row. */
-  readonly checkHistory: Effect.Effect<void, MetadataError> = Effect.suspend(() => {
-    const { shard, seq, nonce } = this.state
-    const check = readVerified(this.store, hasLostRows(this.store, { shard, seq, nonce }), (isLost) => isLost)
+  /** Ends the log if the database no longer has all applied rows. */
+  readonly checkHistory: Effect.Effect<void, MetadataError> = Effect.suspend(() => this.checkRows(this.anchorRows()))
+
+  /** Returns the newest applied rows. A database that has them has all applied rows. */
+  anchorRows(): ReadonlyArray<AppliedRow> {
+    const { shard, formatLevel } = this.state
+    const { lastSeq, nonces } = this.slots.anchor
+    return nonces.map((nonce, index) => ({ shard, formatLevel, seq: lastSeq - nonces.length + 1 + index, nonce }))
+  }
+
+  private checkRows(rows: ReadonlyArray<AppliedRow>): Effect.Effect<void, MetadataError> {
+    const check = readVerified(this.store, hasLostRows(this.store, rows), (isLost) => isLost)
     return Effect.map(check, (isLost) => {
-      if (isLost) this.stop(new LogStopped({ shard, seq }, LOST_ROWS))
+      if (isLost) this.stop(new LogStopped(rows.at(-1)!, LOST_ROWS))
     })
-  })
+  }
 
   /** Ends the log if another agent has recorded that the database lost rows. */
   readonly checkLosses: Effect.Effect<void, MetadataError> = Effect.suspend(() =>
@@ -342,26 +428,24 @@ export class LogTail {
 
   private missingBefore(row: LogRow | undefined): string | undefined {
     const { seq } = this.state
-    if (this.ended !== undefined || row === undefined || row.seq <= seq + 1) return undefined
-    return `rows ${seq + 1} to ${row.seq - 1} are missing, and there is no valid checkpoint after ${seq}`
+    if (this.ended !== undefined || row === undefined) return undefined
+    return `rows ${seq + 1} to ${Math.max(seq + 1, row.seq - 1)} are missing, and there is no valid checkpoint after ${seq}`
   }
 
   private applyOne(row: LogRow): void {
+    const { formatLevel } = this.state
     let applied: AppliedEntry
     try {
       applied = applyRow(this.state, row)
     } catch (cause) {
       return this.stop(cause instanceof LogStopped ? cause : new LogStopped(row, "applying its effects failed", cause))
     }
-    const { slot } = this
-    if (slot?.seq === row.seq) {
-      decideSlot(slot, slot.nonce !== row.nonce ? "lost" : applied.standing === "void" ? "void" : "mine")
-    }
     if (applied.standing === "void") this.unreported.push(new VoidRow(row))
-    this.emitApplied(applied)
+    this.emitApplied(applied, this.slots.applied(row, { isValid: applied.standing === "valid", formatLevel }))
   }
 
-  private emitApplied(applied: AppliedEntry): void {
+  /** The writer wakes last, because it may apply its next row at once, and listeners must get the entries in order. */
+  private emitApplied(applied: AppliedEntry, decided: ReadonlyArray<OpenSlot>): void {
     if (this.state.epoch !== this.epoch) {
       this.epoch = this.state.epoch
       for (const listener of this.epochListeners) listener()
@@ -370,6 +454,7 @@ export class LogTail {
     for (const wait of this.barriers) {
       if (wait.seq !== undefined && wait.seq <= applied.seq) Deferred.doneUnsafe(wait.done, Exit.void)
     }
+    for (const slot of decided) slot.wake()
   }
 
   /** A listener that throws must not stop the other listeners or the log. */
@@ -413,11 +498,9 @@ const eventOf = (cause: unknown): EventName =>
       ? "log.stale_entry_skipped"
       : "log.listener_internal_error"
 
-const decideSlot = (slot: WatchedSlot, outcome: Exclude<WatchedSlot["outcome"], "unknown">): void => {
-  if (slot.outcome !== "unknown") return
-  slot.outcome = outcome
-  slot.decided.openUnsafe()
-}
+/** Returns the barriers whose last row may be behind a hole, or a stray. */
+const mayWaitInVain = ({ after, waiting }: RowsRead): ReadonlyArray<BarrierWait> =>
+  waiting.filter(({ seq }) => isNearEnd(after, seq!))
 
 const LOST_ROWS = "the database has lost rows"
 const UNREPORTED_MAX = 16

@@ -1,22 +1,25 @@
 /**
- * Appends one entry to a shard's log. The writer tries to insert a row at the next seq (the next "slot") by
+ * Appends entries to a shard's log. The writer tries to insert a row at the next seq (the next "slot") by
  * compare-and-set, and determines whether that succeeded. The sequencer decides what to append, and when.
  *
+ * Several rows may be in flight. Each is reserved and sent at once, and they are resolved one after the other.
+ *
  * Invariants:
- * - Only one row is in flight at a time.
- * - A row with an unknown outcome is resolved before anything else is appended. The same row is resent until it or
- *   another row occupies the slot, however long that takes.
+ * - A row is applied only after its predecessor, however early the database has accepted it.
+ * - A row with an unknown outcome is never given up. The same row is resent until it or another row occupies the slot,
+ *   however long that takes.
  * - The outcome is determined by the nonce of the row that is applied at the slot, not by the response to the INSERT. A
  *   "void" row, whose epoch had already ended, has no effect.
  */
-import { Effect, Latch, Result } from "effect"
+import { Deferred, Effect, Latch, Result } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type LogRow, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type LogRow, type MetadataError, type MetadataStore, type RowSpan } from "#core/ports/metadata-store.ts"
 import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { type LogTail, type WatchedSlot } from "./log-tail.ts"
+import { type LogTail } from "./log-tail.ts"
+import { type OpenSlot } from "./open-slots.ts"
 import { backoff } from "#core/log/retry.ts"
 
 /**
@@ -24,12 +27,27 @@ import { backoff } from "#core/log/retry.ts"
  * - `lost`: the row had no effect, because another row won the slot or because the row's epoch had ended.
  * - `ended`: the log has stopped on this agent, and the row may or may not be in the log.
  * - An error: the row was definitely not appended.
+ *
+ * After `lost` or an error, none of the rows that were reserved behind this row can ever have an effect.
  */
 export type SlotOutcome = "mine" | "lost" | "ended" | MetadataError
 
+type Inserted = Result.Result<"appended" | "taken" | "decided", MetadataError>
+
+export interface ReservedSlot extends OpenSlot {
+  readonly decided: Latch.Latch
+  readonly firstAttempt: Deferred.Deferred<Inserted>
+}
+
+interface RowOptions {
+  readonly epoch: number
+  readonly isKept?: boolean
+}
+
+/** It is called after each failure from attempt `logLimits.appendAttemptsMax` on, so that waiting commands can fail. */
+type OnDoubt = (cause: unknown) => void
+
 export class SlotWriter {
-  /** True while a row has been sent and its outcome is unknown. */
-  isInDoubt = false
   private readonly store: MetadataStore["Service"]
   private readonly entropy: Entropy["Service"]
   private readonly tail: LogTail
@@ -44,81 +62,81 @@ export class SlotWriter {
     this.tail = parts.tail
   }
 
-  /**
-   * Appends the entry, and returns when the row's outcome is known. After `logLimits.appendAttemptsMax` attempts, the
-   * method calls `onDoubt` after each further failure, so that waiting commands can fail with an `indefinite` outcome.
-   */
+  /** Appends the entry after the last applied row, and returns when the row's outcome is known. */
   readonly append = Effect.fnUntraced(function* (
     this: SlotWriter,
     entry: Uint8Array,
-    options: { readonly epoch: number; readonly isKept?: boolean; readonly onDoubt?: (cause: unknown) => void }
+    options: RowOptions,
+    onDoubt?: OnDoubt
   ) {
-    const { state } = this.tail
-    const row: LogRow = {
-      shard: state.shard,
-      seq: state.seq + 1,
-      epoch: options.epoch,
-      nonce: this.entropy.uuid(),
-      prevNonce: state.nonce,
-      isKept: options.isKept ?? false,
-      entry
-    }
-    const slot: WatchedSlot = { seq: row.seq, nonce: row.nonce, outcome: "unknown", decided: Latch.makeUnsafe() }
-    this.tail.watch(slot)
-    this.isInDoubt = true
-    const outcome = yield* this.insert(row, slot, options.onDoubt)
-    this.isInDoubt = outcome === "ended"
-    return { outcome, row }
+    const slot = this.reserve(entry, options)
+    yield* this.send(slot)
+    return { outcome: yield* this.resolve(slot, onDoubt), row: slot.row }
   })
 
-  /** Sends the INSERT once. It stops waiting for a hung call as soon as a row is applied at the slot. */
-  private insertOnce(row: LogRow, slot: WatchedSlot) {
-    const decided = Effect.as(slot.decided.await, "decided" as const)
-    return Effect.result(Effect.raceFirst(this.store.append(row), decided))
+  /** Builds the row that follows `previous`, which must still be in flight. The default is the last applied row. */
+  reserve(entry: Uint8Array, { epoch, isKept = false }: RowOptions, previous?: LogRow): ReservedSlot {
+    const { state, slots } = this.tail
+    const { shard, seq, nonce: prevNonce } = previous ?? state
+    const row: LogRow = { shard, seq: seq + 1, epoch, nonce: this.entropy.uuid(), prevNonce, isKept, entry }
+    const decided = Latch.makeUnsafe()
+    const signals = { decided, wake: () => void decided.openUnsafe(), firstAttempt: Deferred.makeUnsafe<Inserted>() }
+    const slot: ReservedSlot = { row, anchor: slots.anchor, outcome: "unknown", ...signals }
+    slots.add(slot)
+    return slot
+  }
+
+  /** Starts the row's first INSERT, and does not wait for it. */
+  send(slot: ReservedSlot): Effect.Effect<unknown> {
+    const attempt = Deferred.into(this.insertOnce(slot, slot.anchor), slot.firstAttempt)
+    return Effect.forkChild(attempt, { startImmediately: true })
+  }
+
+  /** Sends the INSERT once. It stops waiting for a hung call as soon as the slot's outcome is known. */
+  private insertOnce({ row, decided }: ReservedSlot, anchor: RowSpan): Effect.Effect<Inserted> {
+    const append = this.store.append({ ...row, anchor })
+    return Effect.result(Effect.raceFirst(append, Effect.as(decided.await, "decided" as const)))
   }
 
   /**
-   * Reads the log after an insert attempt. If the insert returned `taken` but the slot is empty, the database may have
-   * lost the previous row, so the method checks for a loss.
+   * Reads the log after an insert attempt. If the insert returned `taken` but the log has not grown, either a stray is
+   * in the slot, or the database has lost a row of the anchor.
    */
-  private readAfter(inserted: Result.Result<"appended" | "taken" | "decided", MetadataError>) {
-    const isRefused = Result.isSuccess(inserted) && inserted.success === "taken"
-    return Effect.flatMap(this.tail.readOnce, ({ rowCount }) =>
-      Effect.as(isRefused && rowCount === 0 ? this.tail.checkHistory : Effect.void, "read" as const)
-    )
-  }
+  private readonly readAfter = Effect.fnUntraced(function* (this: SlotWriter, inserted: Inserted) {
+    const read = yield* this.tail.readOnce
+    if (Result.isFailure(inserted) || inserted.success !== "taken" || read.rowCount > 0) return
+    yield* read.strays === undefined ? this.tail.checkHistory : this.tail.discard(read)
+  })
 
   /**
-   * Resends the row until its outcome is known. Only a definite failure of the first attempt proves that the row was
-   * not appended.
+   * Waits for the outcome of the oldest row in flight, and resends the row until it is known. Only a definite failure of
+   * the first attempt proves that the row was not appended.
    */
-  private readonly insert = Effect.fnUntraced(function* (
+  readonly resolve = Effect.fnUntraced(function* (
     this: SlotWriter,
-    row: LogRow,
-    slot: WatchedSlot,
-    onDoubt: ((cause: unknown) => void) | undefined
+    slot: ReservedSlot,
+    onDoubt?: OnDoubt
   ): Effect.fn.Return<SlotOutcome> {
+    const { row } = slot
+    const isOpen = (): boolean => slot.outcome === "unknown" && this.tail.ended === undefined
     const failure = new PersistentFailure()
-    let read: Result.Result<"read", MetadataError> = Result.succeed("read")
+    let inserted = yield* Deferred.await(slot.firstAttempt)
     for (let attempt = 1; ; attempt += 1) {
-      // Resend the row only directly after a successful read of the log. Otherwise the slot might have been filled and
-      // trimmed in the meantime, and the insert would wrongly succeed.
-      const inserted = Result.isFailure(read) ? Result.fail(read.failure) : yield* this.insertOnce(row, slot)
       if (Result.isSuccess(inserted) && inserted.success === "appended") this.tail.applyRows([row])
-      else if (Result.isFailure(inserted)) {
-        if (attempt === 1 && inserted.failure.outcome === "definite") return inserted.failure
+      else if (Result.isFailure(inserted) && isOpen()) {
+        if (attempt === 1 && this.mayGiveUp(slot, inserted.failure)) return inserted.failure
         if (attempt >= logLimits.appendAttemptsMax) onDoubt?.(inserted.failure)
       }
       // Read even after the database has responded with `taken`, because an earlier delivery of this same row may have
       // won the slot.
-      if (slot.outcome === "unknown") read = yield* Effect.result(this.readAfter(inserted))
+      const read = isOpen() ? yield* Effect.result(this.readAfter(inserted)) : Result.void
       if (this.tail.ended !== undefined) return "ended"
       const nowMs = yield* monotonicMs
       const { shard, seq } = row
       if (slot.outcome !== "unknown") {
         const afterMs = failure.ended(nowMs)
         if (afterMs !== undefined) yield* logEvent("log.append_resolved", { shard, seq, afterMs })
-        return slot.outcome === "mine" ? "mine" : "lost"
+        return slot.outcome
       }
       const forMs = failure.failed(nowMs)
       if (forMs !== undefined) {
@@ -126,6 +144,16 @@ export class SlotWriter {
         yield* logEvent("log.append_unresolved", { shard, seq, forMs, error })
       }
       yield* backoff(attempt)
+      // Resend the row only directly after a successful read of the log. Otherwise the slot might have been filled and
+      // trimmed in the meantime, and the insert would wrongly succeed.
+      if (!isOpen()) inserted = Result.succeed("decided")
+      else if (Result.isFailure(read)) inserted = Result.fail(read.failure)
+      else inserted = yield* this.insertOnce(slot, this.tail.slots.anchor)
     }
   })
+
+  /** Giving up a row turns the rows behind it into strays, so it is resent instead if that can succeed. */
+  private mayGiveUp(slot: ReservedSlot, { outcome, isRetryable }: MetadataError): boolean {
+    return outcome === "definite" && (this.tail.slots.isNewest(slot) || !isRetryable)
+  }
 }

@@ -3,7 +3,8 @@
  *
  * Invariant: trimming spares the rows after the older checkpoint (checkpointer.ts) and the newest
  * `logLimits.logRowsKept` rows, unless they have expired (`makeInlineRowExpiry`). It also spares the entries of all
- * segments whose ids are in the log state, because those entries hold the results for retried commits.
+ * segments whose ids are in the log state, because those entries hold the results for retried commits, and the
+ * newest rows that let readers tell trimmed rows from a hole (tail/row-chain.ts).
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -12,6 +13,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { untrimmedRowsAt } from "#core/log/tail/row-chain.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Checkpointer } from "./checkpointer.ts"
 
@@ -35,9 +37,11 @@ export class LogTrimmer {
 
   /** Schedules the deletion of the rows up to a checkpoint, except those that are still needed. */
   allow(checkpointSeq: number): void {
-    const { seq, segments } = this.parts.state()
+    const state = this.parts.state()
+    const { seq, segments } = state
     const neededSeq = segments.oldestSeq() ?? seq
-    this.dueSeq = Math.min(checkpointSeq, neededSeq - 1, Math.max(seq - this.parts.options.keepRows, this.expiredSeq))
+    const unwantedSeq = Math.max(seq - this.parts.options.keepRows, this.expiredSeq)
+    this.dueSeq = Math.min(checkpointSeq, neededSeq - 1, unwantedSeq, seq - untrimmedRowsAt(state))
   }
 
   /** From the next checkpoint on, the rows up to this seq are not kept for lagging agents. */
@@ -79,7 +83,7 @@ interface InlineRowExpiryParts {
  * `logLimits.inlineRowsKeptMs` after this job has seen such a row, it does the following:
  *
  * 1. It appends an entry that advances the log's time. The log state then forgets the row's commits, so it no longer
- *    needs the row for the result of a retry.
+ *    needs the row for the result of a retry. It appends more such entries while the row is too new to be trimmed.
  * 2. It writes a checkpoint, appends another entry, and writes a second checkpoint. All older checkpoints are deleted.
  * 3. The trimmer deletes the rows up to the one that the job saw.
  *
@@ -110,6 +114,7 @@ const expireThrough = Effect.fnUntraced(function* (parts: InlineRowExpiryParts, 
   if (state().unpacked.firstSeq <= seq || state().unpacked.deferred.size > 0) return false
   yield* noteTime
   if ((state().segments.oldestSeq() ?? Infinity) <= seq) return false
+  while (state().seq < seq + untrimmedRowsAt(state())) yield* noteTime
   trimmer.expire(seq)
   if (!(yield* checkpointer.checkpointNow)) return false
   yield* noteTime

@@ -20,6 +20,7 @@ import { bulkPages } from "./bulk-pages.contract.ts"
 import { checkpoints } from "./checkpoints.contract.ts"
 import { indexPages, shardNotes, trimming } from "./history.contract.ts"
 import { progressNotes, segmentLists } from "./lists.contract.ts"
+import { rowsInFlight } from "./rows-in-flight.contract.ts"
 import { assertDies, fill, type Make, nonceOf, readAll, rowOf, type Store } from "./rows.ts"
 
 export interface MetadataStoreContract {
@@ -32,6 +33,7 @@ export const metadataStoreContract = ({ name, make }: MetadataStoreContract): vo
   describe(`metadata store contract: ${name}`, () => {
     unsoundArguments(make)
     appending(make)
+    rowsInFlight(make)
     reading(make)
     membership(make)
     missingCopies(make)

@@ -2,7 +2,13 @@
 import { assert } from "@effect/vitest"
 import { Cause, Effect, Exit, type Scope } from "effect"
 import { portLimits } from "#core/ports/limits.ts"
-import { type LogRow, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import {
+  type LogRow,
+  type MetadataError,
+  type MetadataStore,
+  type NewRow,
+  type RowSpan
+} from "#core/ports/metadata-store.ts"
 
 export type Store = MetadataStore["Service"]
 
@@ -11,7 +17,7 @@ export type Make = Effect.Effect<Store, MetadataError, Scope.Scope>
 
 export const nonceOf = (n: number): string => n.toString(16).padStart(32, "0")
 
-export const rowOf = (seq: number, change: Partial<LogRow> = {}): LogRow => ({
+export const rowOf = (seq: number, change: Partial<NewRow> = {}): LogRow => ({
   shard: 0,
   seq,
   epoch: 0,
@@ -21,6 +27,16 @@ export const rowOf = (seq: number, change: Partial<LogRow> = {}): LogRow => ({
   entry: Buffer.from(`entry ${seq}`),
   ...change
 })
+
+/** Returns the rows of `rowOf` from `firstSeq` to `lastSeq`, as an anchor or as the argument of `confirm`. */
+export const spanOf = (firstSeq: number, lastSeq = firstSeq): RowSpan & { readonly shard: number } => ({
+  shard: 0,
+  lastSeq,
+  nonces: Array.from({ length: lastSeq - firstSeq + 1 }, (_, index) => nonceOf(firstSeq + index))
+})
+
+export const seqsOf = (store: Store): Effect.Effect<ReadonlyArray<number>, MetadataError> =>
+  Effect.map(readAll(store), (rows) => rows.map(({ seq }) => seq))
 
 /** Appends rows 1 to `count`. */
 export const fill = (store: Store, count: number, shard = 0): Effect.Effect<void, MetadataError> =>

@@ -126,6 +126,18 @@ export const SCENARIOS = {
     activeMs: SHORT,
     clocks: "slightly-wrong"
   },
+  pipeline: {
+    doc: "a busy log has many entries in flight, while appends fail independently and the sequencer changes",
+    mix: { "database-fault": 10, "database-fails-agent": 1, kill: 3, freeze: 2, cut: 1, "reset-connections": 2 },
+    faults: [3, 10],
+    activeMs: [3_000, 6_000],
+    clocks: "slightly-wrong",
+    pace: 0.2,
+    sequencerShare: 0.8,
+    awaitsAllAgents: true,
+    knobs: { formatUpgradeDelayMs: 0 },
+    settings: { pipelineDepth: 8, flushIntervalMs: 0, putBudgetPerSecond: 0 }
+  },
   failing: {
     doc: "the database fails one agent, mostly the sequencer, and nothing else is wrong: the others go on without it",
     mix: { "database-fails-agent": 1 },

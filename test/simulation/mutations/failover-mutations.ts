@@ -22,8 +22,8 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a sequencer whose appends the database refuses at once says that it gets on",
     edits: [
       {
-        file: "core/log/sequencer/sequencer.ts",
-        find: '    if (typeof outcome === "object") this.health.failed(this.nowMs, entry.length, outcome)\n',
+        file: "core/log/sequencer/pipeline.ts",
+        find: "      health.failed(this.nowMs, oldest.slot.row.entry.length, why)\n",
         replace: ""
       }
     ],

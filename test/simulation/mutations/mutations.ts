@@ -17,6 +17,7 @@ import { NAME_MUTATIONS } from "./name-mutations.ts"
 import { OPERATOR_MUTATIONS } from "./operator-mutations.ts"
 import { MOVE_MUTATIONS } from "./tiering-mutations.ts"
 import { MIGRATION_MUTATIONS } from "./migration-mutations.ts"
+import { PIPELINE_MUTATIONS } from "./pipeline-mutations.ts"
 import { PLACEMENT_MUTATIONS } from "./placement-mutations.ts"
 import { REPAIR_MUTATIONS } from "./repair-mutations.ts"
 import { ROLE_MUTATIONS } from "./role-mutations.ts"
@@ -28,7 +29,7 @@ import { TRANSACTION_MUTATIONS } from "./transaction-mutations.ts"
 import { LOST_COPY_MUTATIONS } from "./lost-copy-mutations.ts"
 import { FAILOVER_MUTATIONS } from "./failover-mutations.ts"
 
-const SEQUENCER = "core/log/sequencer/sequencer.ts"
+const PIPELINE = "core/log/sequencer/pipeline.ts"
 const SLOT_WRITER = "core/log/tail/slot-writer.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
 const SEGMENT_RULES = "core/log/features/segments/segment-rules.ts"
@@ -43,10 +44,9 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a command is answered when its row is issued, not when it is settled",
     edits: [
       {
-        file: SEQUENCER,
-        find: "      const decidedFor = this.current\n",
-        replace:
-          '      const decidedFor = this.current\n      decidedFor.forEach((submission, index) => submission.end({ kind: "result", result: decided.results[index]!, seq: this.tail.state.seq }))\n'
+        file: PIPELINE,
+        find: "    this.pace.sent(sentAtMs)\n",
+        replace: "    this.pace.sent(sentAtMs)\n    returnResults(this.flights.at(-1)!)\n"
       }
     ],
     scenario: "calm",
@@ -55,9 +55,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "row-not-confirmed",
     doc: "an agent applies the newest row without waiting for a standby",
-    edits: [
-      { file: LOG_TAIL, find: "yield* this.store.confirm({ shard, seq, nonce })", replace: "void [shard, nonce]" }
-    ],
+    edits: [{ file: LOG_TAIL, find: "yield* this.store.confirm({ shard, lastSeq, nonces })", replace: "void shard" }],
     scenario: "database",
     firstSeed: 2,
     caughtBy: ["replicated"]
@@ -80,9 +78,9 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "whoever has the slot, its row counts as one's own",
     edits: [
       {
-        file: LOG_TAIL,
-        find: 'slot.nonce !== row.nonce ? "lost" : applied.standing',
-        replace: "applied.standing"
+        file: "core/log/tail/open-slots.ts",
+        find: "slot?.row.nonce === row.nonce",
+        replace: "slot !== undefined"
       },
       // The sequencer is replaced while its append is unresolved, and one agent cannot reach its successor.
       withScenario({ agentsPerRegion: [1, 1, 1], awaitsAllAgents: true }),
@@ -114,8 +112,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: SLOT_WRITER,
-        find: 'if (attempt === 1 && inserted.failure.outcome === "definite") return inserted.failure',
-        replace: "if (attempt === 1) return inserted.failure"
+        find: "attempt === 1 && this.mayGiveUp(slot, inserted.failure)",
+        replace: "attempt === 1"
       }
     ],
     scenario: "database",
@@ -299,26 +297,21 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "chain-broken",
     doc: "a row names a predecessor that is not its own",
-    edits: [
-      { file: SLOT_WRITER, find: "      prevNonce: state.nonce,\n", replace: "      prevNonce: this.entropy.uuid(),\n" }
-    ],
+    edits: [{ file: SLOT_WRITER, find: " prevNonce, isKept,", replace: " prevNonce: this.entropy.uuid(), isKept," }],
     scenario: "calm",
     caughtBy: ["chain"]
   },
   {
     name: "slot-skipped",
-    doc: "a row leaves a gap in the log, and the database accepts it without its predecessor",
-    edits: [
-      { file: SLOT_WRITER, find: "seq: state.seq + 1,", replace: "seq: state.seq + 2," },
-      { file: "backends/metadata/memory.ts", find: "!isNext || ", replace: "" }
-    ],
+    doc: "a row leaves a gap in the log",
+    edits: [{ file: SLOT_WRITER, find: "seq: seq + 1,", replace: "seq: seq + 2," }],
     scenario: "calm",
     caughtBy: ["chain"]
   },
   {
     name: "slots-from-zero",
     doc: "the first row has the seq 0, which the database's port does not allow",
-    edits: [{ file: SLOT_WRITER, find: "seq: state.seq + 1,", replace: "seq: state.seq," }],
+    edits: [{ file: SLOT_WRITER, find: "seq: seq + 1,", replace: "seq," }],
     scenario: "calm",
     caughtBy: ["contract"]
   },
@@ -404,8 +397,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/log/sequencer/command-queue.ts",
-        find: "return this.state.residentRuns > this.refuseAbove()",
-        replace: "return this.state.residentRuns < 0"
+        find: "return this.state.residentRuns + runCount <= this.refuseAbove()",
+        replace: "return runCount >= 0"
       },
       withScenario({ activeMs: [12_000, 12_000] }),
       withProducers({ pauseMs: 100 }),
@@ -422,9 +415,9 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a sequencer appends in the first epoch for ever",
     edits: [
       {
-        file: SEQUENCER,
-        find: "{ epoch: this.tail.state.epoch, isKept: false }",
-        replace: "{ epoch: Math.min(1, this.tail.state.epoch), isKept: false }"
+        file: PIPELINE,
+        find: "{ epoch: tail.state.epoch }",
+        replace: "{ epoch: Math.min(1, tail.state.epoch) }"
       }
     ],
     scenario: "kills",
@@ -466,6 +459,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   ...REPAIR_MUTATIONS,
   ...SCRUB_MUTATIONS,
   ...OPERATOR_MUTATIONS,
+  ...PIPELINE_MUTATIONS,
   ...FAILOVER_MUTATIONS,
   ...FLUSH_MUTATIONS,
   ...RELAY_MUTATIONS,

@@ -44,6 +44,8 @@ interface Stalled {
 }
 
 export class Links {
+  /** The probability that a packet is lost and resent. */
+  resentChance = RESENT_CHANCE
   readonly #world: World
   readonly #random: Prng
   readonly #cuts = new Set<Way>()
@@ -106,7 +108,7 @@ export class Links {
     const baseMs = this.#baseMs(from.region, to.region)
     let factor = 1
     for (const [way, slower] of this.#slow) if (concerns(way, from, to)) factor *= slower
-    const resentMs = this.#random.chance(RESENT_CHANCE) ? RESENT_MS : 0
+    const resentMs = this.#random.chance(this.resentChance) ? RESENT_MS : 0
     return baseMs * factor * (1 + 0.05 * this.#random.next()) + 0.05 * this.#random.next() + resentMs + this.#extraMs
   }
 

@@ -5,13 +5,15 @@
  * A statement travels to the leaseholder's region, waits for a quorum if it writes, and takes effect atomically. Its
  * response then travels back. If a port call needs several SQL statements, each of them succeeds or fails separately. A
  * statement that was sent continues without its caller: it may take effect after a timeout, after the caller's death,
- * or twice. An error is `definite` only if the statement certainly has no effect.
+ * or twice. An error is `definite` only if the statement certainly has no effect. Every statement has its own delays
+ * and faults, so appends that are in flight together take effect in any order, or not at all.
  *
  * The leaseholder needs a majority of the regions. If it is cut off or its region is down, it executes nothing, and the
  * lease moves to another region after a delay.
  */
 import { Clock, Context, Effect, Exit } from "effect"
 import { decorated, makeStoreFromCalls, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
+import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { mapBuffers } from "#backends/threads/messages.ts"
 import { ABORT_PAGE_VERSION } from "#core/log/checkpoint/abort-page.ts"
 import { limits } from "#core/model/limits.ts"
@@ -22,7 +24,9 @@ import {
   MetadataError,
   type MetadataStore,
   type MissingCopy,
-  type SegmentList
+  type NewRow,
+  type SegmentList,
+  type StrayRows
 } from "#core/ports/metadata-store.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
 import { makeRestorableDatabase } from "../../fakes/restorable-database.ts"
@@ -30,8 +34,9 @@ import { type Place, Process, type ProcessClock } from "../engine/process.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
 import { EPOCH_MS, type World } from "../engine/world.ts"
 import { type Links, roundTripMs } from "../network/links.ts"
+import { JoinedRows } from "./joined-rows.ts"
 import { RandomFaults } from "./random-faults.ts"
-import { UnreplicatedRow } from "./unreplicated-row.ts"
+import { UnreplicatedRows } from "./unreplicated-rows.ts"
 
 export type Store = MetadataStore["Service"]
 
@@ -56,7 +61,7 @@ export type DatabaseFault =
   | "twice"
   /** The statement is delivered again later, and the caller gets the second response. */
   | "resent"
-  /** The connection of an append breaks, and its row is visible although no standby has it (unreplicated-row.ts). */
+  /** The connection of an append breaks, and its row is visible although no standby has it (unreplicated-rows.ts). */
   | "unreplicated"
 
 /** The faults that a schedule may inject into any statement. */
@@ -79,7 +84,9 @@ const READS: ReadonlySet<string> = new Set([...READ_OPERATIONS, "trimmable"])
 const CONFIRMATIONS: ReadonlySet<string> = new Set(["confirm", "verifyPrimary"])
 
 const UNREPLICATED_MS_MAX = 3_000
-const UNREPLICATED_LOSS_CHANCE = 0.7
+const UNREPLICATED_LOSS_CHANCE = 0.6
+/** The chance that an append which waits for the missing standby becomes visible too. */
+const ALSO_UNREPLICATED_CHANCE = 0.5
 const SERVICE_MS_MAX = 2
 const LATE_MS_MIN = 50
 const LATE_MS_MAX = 30_000
@@ -89,7 +96,7 @@ const QUORUM_POLL_MS = 100
 const LEASE_MS_MIN = 3_000
 const LEASE_MS_MAX = 12_000
 
-/** Observes each write at the moment when it takes effect. */
+/** Observes each write at the moment when it takes effect. A row takes effect when it joins the log (joined-rows.ts). */
 export interface DatabaseWatcher {
   readonly appended: (row: LogRow, caller: Process) => void
   readonly missingRecorded: (copies: ReadonlyArray<MissingCopy>) => void
@@ -130,7 +137,9 @@ export class SimDatabase {
   /** The active outages. The latest one determines the behaviour. */
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
   readonly faults = new RandomFaults<DatabaseFault>()
-  readonly unreplicated = new UnreplicatedRow()
+  readonly unreplicated = new UnreplicatedRows()
+  readonly #authors = new WeakMap<NewRow, Process>()
+  readonly #joined = new JoinedRows((shard, seq) => this.#rowAt(shard, seq))
   readonly truth: Store
   /** Takes a snapshot of the data, and returns a function that restores it. */
   readonly snapshot: () => () => void
@@ -158,7 +167,10 @@ export class SimDatabase {
     const context = Context.make(Clock.Clock, this.clock)
     const { store, snapshot } = Effect.runSync(makeRestorableDatabase)
     this.truth = store
-    this.snapshot = snapshot
+    this.snapshot = () => {
+      const parts = [snapshot(), this.#joined.snapshot()]
+      return () => parts.forEach((putBack) => putBack())
+    }
     const runTruth = Effect.runSyncExitWith(context)
     this.#runTruth = (effect) => {
       const exit = runTruth(effect)
@@ -216,7 +228,7 @@ export class SimDatabase {
   /** Switches to another server, so that the statements in flight never take effect. */
   breakConnections(): void {
     this.#server++
-    this.unreplicated.visible = undefined
+    this.unreplicated.visible.clear()
   }
 
   healAll(): void {
@@ -256,6 +268,7 @@ export class SimDatabase {
         this.#call(process, operation, () => this.#runTruth(effect))
       ),
       append: (row) => this.#call(process, "append", () => this.#append(process, row), row),
+      discard: (strays) => this.#call(process, "discard", () => this.#discard(process, strays)),
       trim: (options) => this.#trimInParts(process, options),
       writeIndexPages: (pages) => this.#writePagesInParts(process, pages),
       findIndexPage: (request) =>
@@ -284,8 +297,12 @@ export class SimDatabase {
     })
   }
 
-  #append(process: Process, row: LogRow): Exit.Exit<"appended" | "taken", MetadataError> {
-    if (this.unreplicated.visible?.seq === row.seq) return Exit.succeed("taken")
+  #rowAt(shard: number, seq: number): LogRow | undefined {
+    return this.readTruth(this.truth.read({ shard, after: seq - 1, limit: 1 })).find((row) => row.seq === seq)
+  }
+
+  #append(process: Process, row: NewRow): Exit.Exit<"appended" | "taken", MetadataError> {
+    if (this.unreplicated.visible.has(row.seq)) return Exit.succeed("taken")
     const exit = this.#runTruth(this.truth.append(row))
     this.#world.trace.add(process.name, () => {
       const outcome = Exit.isSuccess(exit) ? exit.value : "failed"
@@ -293,24 +310,49 @@ export class SimDatabase {
     })
     if (Exit.isSuccess(exit) && exit.value === "appended") {
       this.unreplicated.nonces.delete(row.nonce)
-      this.watcher.appended(row, process)
+      for (const joined of this.#joined.inserted({ row, author: process }))
+        this.watcher.appended(joined.row, joined.author)
     }
     return exit
   }
 
-  #appendUnreplicated(process: Process, row: LogRow): Exit.Exit<void> {
-    const { unreplicated } = this
-    const isNext = this.readTruth(this.truth.tail(row.shard)).nonce === row.prevNonce
-    if (!isNext || unreplicated.visible !== undefined) return Exit.void
-    unreplicated.show(row)
+  #discard(process: Process, strays: StrayRows): Exit.Exit<void, MetadataError> {
+    const { shard, rows } = strays
+    const stored = rows.filter(({ seq, nonce }) => this.#rowAt(shard, seq)?.nonce === nonce)
+    const exit = this.#runTruth(this.truth.discard(strays))
+    for (const { seq, nonce } of stored.filter(({ seq }) => this.#rowAt(shard, seq) === undefined)) {
+      this.#world.trace.add(process.name, () => `DELETE seq ${seq} nonce ${nonce.slice(0, 8)}`)
+      if (!this.#joined.isOutside({ nonce })) this.#world.fail("chain", "a row of the log is discarded", { seq })
+    }
+    return exit
+  }
+
+  #appendUnreplicated(process: Process, row: NewRow): Exit.Exit<void> {
+    const { visible } = this.unreplicated
+    const anchor = anchorOf(row)
+    const isAnchored = anchor.nonces.every(
+      (nonce, at) => this.#rowAt(row.shard, firstSeqOf(anchor) + at)?.nonce === nonce
+    )
+    if (!isAnchored || visible.has(row.seq) || this.#rowAt(row.shard, row.seq) !== undefined) return Exit.void
+    if (visible.size === 0) this.#scheduleFailover(row)
+    this.unreplicated.show(row)
+    this.#authors.set(row, process)
     this.#world.trace.add("database", () => `shows row ${row.seq}, which no standby has`)
-    this.#world.after(this.#random.magnitude(LATE_MS_MIN, UNREPLICATED_MS_MAX), undefined, () => {
-      if (unreplicated.visible !== row) return
-      unreplicated.visible = undefined
-      if (!this.#random.chance(UNREPLICATED_LOSS_CHANCE)) return void this.#append(process, row)
-      this.#world.trace.add("database", () => `fails over, and loses row ${row.seq}`)
-    })
     return Exit.void
+  }
+
+  /** The standby takes over with any subset of the unreplicated rows. */
+  #scheduleFailover(first: NewRow): void {
+    const { visible } = this.unreplicated
+    this.#world.after(this.#random.magnitude(LATE_MS_MIN, UNREPLICATED_MS_MAX), undefined, () => {
+      if (visible.get(first.seq) !== first) return
+      const rows = [...visible.values()]
+      visible.clear()
+      for (const row of rows) {
+        if (!this.#random.chance(UNREPLICATED_LOSS_CHANCE)) this.#append(this.#authors.get(row)!, row)
+        else this.#world.trace.add("database", () => `fails over, and loses row ${row.seq}`)
+      }
+    })
   }
 
   /** Looks up the trimmable rows, and deletes them in two statements. Any fault may occur between the statements. */
@@ -404,6 +446,8 @@ export class SimDatabase {
 
   #send(call: Call): void {
     const { process, operation, row } = call
+    if (row !== undefined && !this.#joined.sent(row))
+      this.#world.fail("chain", "a row names a predecessor that was never sent to the slot before it", { seq: row.seq })
     const bytes = row?.entry.length ?? 0
     const fault = this.faults.draw(this.#random, { caller: process.name, operation, bytes })
     if (fault !== undefined) this.#world.trace.add("database", () => `${operation} of ${process.name}: ${fault}`)
@@ -473,7 +517,12 @@ export class SimDatabase {
   #takeEffect(call: Call, reply: Reply): void {
     if (call.server !== this.#server) return
     const { visible } = this.unreplicated
-    const lacksStandby = visible !== undefined && commits(call) && call.row?.seq !== visible.seq
+    const { process, row } = call
+    const lacksStandby = visible.size > 0 && commits(call) && !visible.has(row?.seq ?? 0)
+    if (lacksStandby && row !== undefined && reply === "answer" && this.#random.chance(ALSO_UNREPLICATED_CHANCE)) {
+      this.#appendUnreplicated(process, row)
+      return this.#answer(call, this.#home, failure(call, "Unavailable", "indefinite"))
+    }
     if (lacksStandby || this.#isLeaseMoving || this.#away !== undefined || !this.#hasMajority(this.#home)) {
       this.#world.after(QUORUM_POLL_MS, undefined, () => this.#takeEffect(call, reply))
       return

@@ -103,14 +103,21 @@ export const makeSwarmPlan = (seed: number): SwarmPlan => {
           )
         : undefined,
       agentGroups: new Map([[GROUP_AGENT, { name: "analytics", isReadOnly: false }]]),
-      settings: settingsOf(features),
+      settings: {
+        ...settingsOf(features),
+        pipelineDepth: features.has("entries-in-flight") ? streamOf(seed, "swarm/depth").pick([2, 4, 8, 8, 16]) : 1
+      },
       scrub: { ...SELDOM, isByDefault: true },
       buckets: REGIONAL,
       laterBuckets: [],
       isLedAway: false,
       clockOf: (host) => clockErrorOf(streamOf(seed, `swarm/clock of ${host}`), "slightly-wrong")
     },
-    knobs: { ...KNOBS, producerIdBlock: random.pick([1, 1_000]) },
+    knobs: {
+      ...KNOBS,
+      producerIdBlock: random.pick([1, 1_000]),
+      lookaheadEntries: streamOf(seed, "swarm/lookahead").pick([2, 64])
+    },
     region,
     placements,
     defaultPlacement: features.has("changed-default") ? random.pick(placements) : undefined,

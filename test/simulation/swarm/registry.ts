@@ -34,6 +34,7 @@ export const FEATURES = {
   "garbage-collection": ofCluster(0.3),
   "shadow-acls": ofCluster(0.2),
   pools: ofCluster(0.15),
+  "entries-in-flight": ofCluster(0.7),
   "agent-groups": ofCluster(0.25, "groups"),
   mirror: ofTopic(0.55),
   forward: ofTopic(0.8, "mirror"),

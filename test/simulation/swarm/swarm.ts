@@ -1,5 +1,7 @@
 /** The world of one seed of `swarm`: Meridian, two Kafka clusters, the users' processes, and the model that watches them. */
 import { type Effect, type Fiber } from "effect"
+import { anchorOf } from "#backends/metadata/row-anchor.ts"
+import { type NewRow } from "#core/ports/metadata-store.ts"
 import { Written } from "../checkers/written.ts"
 import { Cluster } from "../cluster/cluster.ts"
 import { hostName } from "../cluster/regions.ts"
@@ -152,7 +154,11 @@ export class Swarm {
     const { database, links, buckets } = cluster
     const [observe, written] = [makeObserver(this), new Written()]
     database.isFirstWindowUnlisted = false
-    database.watcher = { ...database.watcher, appended: (row) => model.append(row).forEach(observe) }
+    const appended = (row: NewRow): void => {
+      if (row.seq > anchorOf(row).lastSeq + 1) coverage.observe("entries-in-flight")
+      model.append(row).forEach(observe)
+    }
+    database.watcher = { ...database.watcher, appended }
     if (this.has("local")) links.onTransfer = (from, to, bytes) => model.transferred(from, to, bytes)
     for (const bucket of buckets) {
       bucket.watcher = {

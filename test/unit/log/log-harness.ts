@@ -52,6 +52,7 @@ export interface AgentOptions {
   readonly name?: string
   readonly indexFlusher?: Partial<IndexFlusherOptions>
   readonly formatUpgradeDelayMs?: number
+  readonly pipelineDepth?: number
   /** Without a profile, the agent counts as an agent of an older version. */
   readonly profile?: AgentProfile
   /** Overrides the world's store. */
@@ -78,6 +79,7 @@ export const agentOf = Effect.fnUntraced(function* (world: LogWorld, options: Ag
   const context = yield* Layer.build(
     sequencedLogLayer({
       ...(options.indexFlusher === undefined ? {} : { indexFlusher: options.indexFlusher }),
+      ...(options.pipelineDepth === undefined ? {} : { pipelineDepth: options.pipelineDepth }),
       ...(options.formatUpgradeDelayMs === undefined ? {} : { formatUpgradeDelayMs: options.formatUpgradeDelayMs })
     }).pipe(
       Layer.provide(followedLogLayer({ shard: 0 })),

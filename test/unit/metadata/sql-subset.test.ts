@@ -18,7 +18,7 @@ describe("the statements of the PostgreSQL adapter", () => {
         "append",
         "cluster-regions",
         "confirm-commits-on-standby",
-        "confirm-row-on-standby",
+        "confirm-rows-on-standby",
         "connections",
         "create-tables-unlocked",
         "database-regions",

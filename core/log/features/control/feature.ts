@@ -4,7 +4,7 @@ import { changesBucketSet } from "../placement/topic-moves.ts"
 import { withoutListed } from "../rewrites/rewrites.ts"
 import { pagedRisksAtLevel, pagedRisksThrough } from "../risks/sole-copies.ts"
 import { type SharedState } from "../shared.ts"
-import { isTime, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
+import { always, isTime, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { number, record, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, FORMAT_LEVEL, hasFeature } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -100,6 +100,7 @@ export const CONTROL: LogFeature<{
       route: "internal",
       check: nothingToCheck,
       bytesMax: smallEffect,
+      isPipelined: always,
       decide: ({ emit, nowMs }) => {
         emit(timeEffectOf(nowMs))
         return { result: "noted" }

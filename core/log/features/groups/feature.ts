@@ -3,6 +3,7 @@ import { type Coordinated, type FixedSection, type LogFeature } from "../feature
 import { dueCopiedOffsets } from "../ownership/mirror-rules.ts"
 import { type SharedOverlay } from "../shared.ts"
 import {
+  always,
   assertCounts,
   assertOffset,
   assertPartition,
@@ -162,6 +163,7 @@ export const GROUPS: LogFeature<{
           (bytes, [key, value]) => bytes + stringBytesMax(key) + VARINT_BYTES_MAX + (value?.length ?? 0),
           EFFECT_BYTES_MAX + stringBytesMax(groupId)
         ),
+      isPipelined: always,
       decide: ({ overlay, emit, databaseMs }, command) => {
         const { groupId, records, ends } = command
         if (!hasRoomForRecords(overlay.groups, command)) return { result: "full" }
@@ -180,6 +182,7 @@ export const GROUPS: LogFeature<{
         offsets.forEach(assertOffset)
       },
       bytesMax: ({ groupId, offsets }) => EFFECT_BYTES_MAX + stringBytesMax(groupId) + offsetsBytesMax(offsets),
+      isPipelined: always,
       decide: ({ overlay, emit, databaseMs, offsetsMax }, command) => {
         const { groupId } = command
         const unknown: Array<number> = []
@@ -208,6 +211,7 @@ export const GROUPS: LogFeature<{
       },
       bytesMax: ({ groupId, offsets }) =>
         EFFECT_BYTES_MAX + stringBytesMax(groupId) + offsets.length * OFFSET_BYTES_MAX,
+      isPipelined: always,
       decide: ({ overlay, emit }, command) => {
         const { groupId, committedByMs, includesStaged = false } = command
         const isStaged = overlay.transactions.findStaged(groupId, command.offsets)

@@ -8,6 +8,7 @@
  * - A group that has no records and no offsets does not exist.
  */
 import { logLimits } from "#core/log/limits.ts"
+import { OVERLAY_GENERATION } from "#core/log/state/captures.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type GroupOffsets, OffsetTable } from "./group-offsets.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
@@ -120,7 +121,8 @@ export class GroupLogs {
   private readonly byId = new Map<string, GroupLog | undefined>()
 
   /**
-   * If `below` is given, the new object is an overlay on `below`, which must not change while the overlay is in use.
+   * If `below` is given, the new object is an overlay on `below`, which may make only the changes that the
+   * overlay has made before.
    */
   constructor(below?: GroupLogs) {
     this.below = below
@@ -128,7 +130,7 @@ export class GroupLogs {
     this.count = below.count
     this.offsetCount = below.offsetCount
     this.bytes = below.bytes
-    this.generation = below.generation + 1
+    this.generation = OVERLAY_GENERATION
   }
 
   get(groupId: string): GroupLog | undefined {

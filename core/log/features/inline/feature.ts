@@ -11,6 +11,7 @@ import {
   RUN_BYTES_MAX,
   runsBytesMax
 } from "../segments/segment-check.ts"
+import { isCommitPipelined } from "../segments/segment-rules.ts"
 import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
 import { assertPartition, EFFECT_BYTES_MAX, isTime, nothingToCheck, stringsBytesMax } from "#core/log/format/checks.ts"
@@ -231,6 +232,7 @@ export const INLINE: LogFeature<{
       result: commitResult,
       check: assertInline,
       bytesMax: ({ bytes, runs }) => EFFECT_BYTES_MAX + bytes.length + runsBytesMax(runs),
+      isPipelined: isCommitPipelined,
       decide: commitInline
     },
     "pack-runs": {
@@ -240,8 +242,9 @@ export const INLINE: LogFeature<{
         addressBytesMax(pack) +
         pack.partitions.length * RUN_BYTES_MAX +
         (deferredBytes === undefined ? 0 : addressBytesMax(pack) + deferredBytes.length),
+      isPipelined: ({ pack }, { commits }) => commits.staysCommittable(pack.createdAtMs),
       decide: ({ overlay, emit, nowMs }, { pack, deferredBytes: bytes }) => {
-        if (pack.firstSeq !== overlay.inline.firstUnpackedSeq || pack.throughSeq >= overlay.seq)
+        if (pack.firstSeq !== overlay.inline.firstUnpackedSeq || pack.throughSeq > overlay.applied.seq)
           return { result: "overtaken" }
         const isInHorizon =
           pack.createdAtMs + limits.orphanHorizonMs >= nowMs &&
@@ -343,6 +346,7 @@ export const INLINE: LogFeature<{
     }
   },
   createState: () => ({ unpacked: new UnpackedEntries() }),
-  createOverlay: ({ unpacked }, { seq }) => ({ inline: new InlineOverlay(unpacked, seq) }),
+  createOverlay: ({ unpacked }, base) => ({ inline: new InlineOverlay(unpacked, base) }),
+  beginNextEntry: ({ inline }) => inline.beginNextEntry(),
   sections: [UNPACKED_SECTION, DEFERRED_PACKS_SECTION, INLINE_RECORDS_SECTION]
 }

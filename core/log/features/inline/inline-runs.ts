@@ -91,7 +91,7 @@ export interface InlineState extends InlineView {
   readonly unpacked: UnpackedEntries
 }
 
-/** The inline runs as they would be after one more entry (state/base-overlay.ts). */
+/** The inline runs as they would be after the entries of an overlay (state/base-overlay.ts). */
 export class InlineOverlay {
   /** The seq of the oldest entry whose inline runs have not been packed, or Infinity. */
   firstUnpackedSeq: number
@@ -100,14 +100,16 @@ export class InlineOverlay {
   commitBytes = 0
   commitBatches = 0
   readonly #unpacked: UnpackedEntries
-  readonly #seq: number
+  readonly #entry: { readonly seq: number }
+  /** The seqs of the overlay's entries that have inline runs. */
+  readonly #addedSeqs: Array<number> = []
   #unpackedBytes: number
   /** The size of the deferred packs. It is computed on first use. */
   #deferredBytes: number | undefined = undefined
 
-  constructor(unpacked: UnpackedEntries, seq: number) {
+  constructor(unpacked: UnpackedEntries, entry: { readonly seq: number }) {
     this.#unpacked = unpacked
-    this.#seq = seq
+    this.#entry = entry
     this.#unpackedBytes = unpacked.byteLength
     this.firstUnpackedSeq = unpacked.firstSeq
   }
@@ -117,10 +119,16 @@ export class InlineOverlay {
     return this.#unpackedBytes + (this.#deferredBytes ??= this.#unpacked.deferredBytes)
   }
 
+  beginNextEntry(): void {
+    this.markerCount = this.commitBytes = this.commitBatches = 0
+  }
+
   addBytes(byteLength: number): void {
     if (byteLength === 0) return
     this.#unpackedBytes += byteLength
-    this.firstUnpackedSeq = Math.min(this.firstUnpackedSeq, this.#seq)
+    const { seq } = this.#entry
+    if (this.#addedSeqs.at(-1) !== seq) this.#addedSeqs.push(seq)
+    this.firstUnpackedSeq = Math.min(this.firstUnpackedSeq, seq)
   }
 
   defer({ bytes }: DeferredPack): void {
@@ -132,7 +140,7 @@ export class InlineOverlay {
     for (const { seq, byteLength } of entries)
       if (seq >= firstSeq && seq <= throughSeq) this.#unpackedBytes -= byteLength
     const next = entries.find(({ seq }) => seq > throughSeq)
-    this.firstUnpackedSeq = next?.seq ?? (this.#unpackedBytes > 0 ? this.#seq : Infinity)
+    this.firstUnpackedSeq = next?.seq ?? this.#addedSeqs.find((seq) => seq > throughSeq) ?? Infinity
   }
 }
 

@@ -1,7 +1,7 @@
 /** Allocates producer ids from this cluster's range (state/producer-id-ranges.ts), and expires idle producers [pure]. */
 import { type Configured } from "../configs/format.ts"
 import { type DecideContext, type LogFeature, type Sent } from "../feature.ts"
-import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
+import { always, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { number, record, resultCodec } from "#core/log/format/field.ts"
 import { baseOf, hasOwnRange, type Issuer, PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { assert } from "#core/model/assert.ts"
@@ -62,6 +62,7 @@ export const PRODUCERS: LogFeature<{
       ),
       check: nothingToCheck,
       bytesMax: smallEffect,
+      isPipelined: always,
       decide: (context) => ({
         first: allocateProducerIds(context, limits.producerIdBlock),
         count: limits.producerIdBlock

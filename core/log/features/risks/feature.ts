@@ -10,7 +10,7 @@ import { type DecideContext, type LogFeature, type Section, type Sent } from "..
 import { isOutputId } from "../rewrites/format.ts"
 import { outputsOf } from "../rewrites/rewrites.ts"
 import { type SharedOverlay } from "../shared.ts"
-import { assertTopicId } from "#core/log/format/checks.ts"
+import { always, assertTopicId } from "#core/log/format/checks.ts"
 import {
   type Field,
   flag,
@@ -241,6 +241,7 @@ export const RISKS: LogFeature<{
       result: verdict("confirmed"),
       check: ({ segmentIds }) => assertSegmentIds(segmentIds),
       bytesMax: ({ segmentIds }) => 16 + 16 * segmentIds.length,
+      isPipelined: always,
       decide: ({ overlay, emit }, command) => {
         const segmentIds = command.segmentIds.filter((segmentId) => overlay.risks.end(segmentId))
         if (segmentIds.length > 0) emit({ kind: "copies-confirmed", segmentIds })

@@ -49,8 +49,17 @@ export const duplicateRefusal = (
   return hasFeature(overlay, "lostCopies") ? "originalAtRisk" : "snapshotPending"
 }
 
-/** The counterpart of `soleRegionsOf` for the commits of the entry that is being decided. */
-const soleRegionsInEntry = ({ effects }: DecideContext, range: PartitionRange): ReadonlyArray<string> =>
+/** The counterpart of `soleRegionsOf` for the commits of the entries in flight. */
+export const soleRegionsInFlight = ({ inFlight }: DecideContext, range: PartitionRange): ReadonlyArray<string> =>
+  inFlight.flatMap(({ effects }) => soleRegionsAmong(effects, range))
+
+/** The same, including the commits of the entry that is being decided. */
+const soleRegionsInEntry = (context: DecideContext, range: PartitionRange): ReadonlyArray<string> => [
+  ...soleRegionsInFlight(context, range),
+  ...soleRegionsAmong(context.effects, range)
+]
+
+const soleRegionsAmong = (effects: DecideContext["effects"], range: PartitionRange): ReadonlyArray<string> =>
   effects.flatMap((effect, index) => {
     if (effect.kind !== "segment-committed") return []
     const next = effects[index + 1]

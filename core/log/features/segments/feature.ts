@@ -24,7 +24,7 @@ import {
 } from "./format.ts"
 import { commitResult } from "./run-results.ts"
 import { addressBytesMax, assertRuns, assertSegment, checkCommit, runsBytesMax } from "./segment-check.ts"
-import { commitSegment } from "./segment-rules.ts"
+import { commitSegment, isCommitPipelined } from "./segment-rules.ts"
 import { readCommit, readCommitted, writeCommit, writeCommitted } from "./segment-bytes.ts"
 import { expirationMsOf } from "../producers/producers.ts"
 
@@ -104,6 +104,7 @@ export const SEGMENTS: LogFeature<{
           addressBytes + (atRiskIn === undefined ? 0 : addressBytes + stringBytesMax(atRiskIn)) + runsBytesMax(runs)
         )
       },
+      isPipelined: isCommitPipelined,
       decide: commitSegment
     }
   },

@@ -65,7 +65,7 @@ export const segmentRefOf = (effect: SegmentCommitted, seq: number): SegmentRef 
   appendTimeMs: effect.appendTimeMs
 })
 
-/** The commits of the entry that an overlay represents. */
+/** The commits of the entries that an overlay represents. */
 export class CommitsOverlay {
   readonly committed = new Map<Uuid, CommitEffect>()
   /** The ids under which inline commits were declined. */
@@ -85,7 +85,12 @@ export class CommitsOverlay {
     this.committed.set(effect.segmentId, effect)
   }
 
-  /** Returns the number of remembered commits that were created in or after the second of this time. */
+  /** Returns whether a segment of this time stays committable when these commits displace the oldest remembered ids. */
+  staysCommittable(createdAtMs: number): boolean {
+    return createdAtMs > this.#remembered.forgottenMsAfter(this.committed.size + this.declined.size)
+  }
+
+  /** Returns the number of remembered commits that were created in or after the second of this time, or more. */
   countSince(timeMs: number): number {
     return this.committed.size + this.#remembered.countSince(timeMs)
   }

@@ -14,6 +14,7 @@ import { duplicateRefusal } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback, mirrorRefusal } from "../ownership/mirror-rules.ts"
 import { transactionalBatchRefusal } from "../transactions/transaction-rules.ts"
 import { type DecideContext } from "../feature.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { isHeldBackInEntry } from "../snapshots/snapshots.ts"
 import { type BatchSummary, type CommittedRun, type ExcludedBatch, type RunSummary } from "#core/log/format/run.ts"
 import {
@@ -56,6 +57,10 @@ export const commitSegment = (context: DecideContext, command: CommitSegment): C
   }
   return resultOfCommit(effect)
 }
+
+/** The steps of a carry-over are rare, and depend on the offset maps of the log state. */
+export const isCommitPipelined = ({ createdAtMs, runs }: CommitBatches, { commits }: SharedOverlay): boolean =>
+  commits.staysCommittable(createdAtMs) && runs.every(({ carried }) => carried === undefined)
 
 /** Returns the effect of an earlier delivery of the command, in this entry or before it. */
 export const firstCommitOf = (context: DecideContext, { segmentId }: CommitBatches): CommitEffect | undefined =>

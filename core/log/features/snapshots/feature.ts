@@ -254,6 +254,7 @@ export const SNAPSHOTS: LogFeature<{
     }
   },
   beforeCommands: settlePendingSnapshot,
+  blocksPipeline: ({ snapshots }) => snapshots.pending !== undefined,
   createState: () => ({ snapshots: NO_SNAPSHOTS }),
   createOverlay: ({ snapshots }) => ({ snapshots }),
   sections: [TAKEN_SNAPSHOTS, PENDING_SNAPSHOT, SNAPSHOT_MIRRORS]

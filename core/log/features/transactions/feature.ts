@@ -5,6 +5,7 @@
 import { type Coordinated, type FixedSection, type Internal, type LogFeature, type Sent } from "../feature.ts"
 import { type SharedState } from "../shared.ts"
 import {
+  always,
   assertCounts,
   assertIdentity,
   assertOffset,
@@ -243,6 +244,7 @@ export const TRANSACTIONS: LogFeature<{
       },
       bytesMax: requestBytesMax,
       writesMarkers: true,
+      isPipelined: always,
       decide: decideBy(initProducer)
     },
     "extend-transaction": {
@@ -259,6 +261,7 @@ export const TRANSACTIONS: LogFeature<{
       },
       bytesMax: (command) =>
         requestBytesMax(command) + command.partitions.length * OFFSET_BYTES_MAX + stringsBytesMax(command.groupIds),
+      isPipelined: always,
       decide: decideBy(extendTransaction)
     },
     "stage-offsets": {
@@ -271,6 +274,7 @@ export const TRANSACTIONS: LogFeature<{
       },
       bytesMax: (command) =>
         requestBytesMax(command) + stringBytesMax(command.groupId) + offsetsBytesMax(command.offsets),
+      isPipelined: always,
       decide: decideBy(stageOffsets)
     },
     "end-transaction": {
@@ -281,6 +285,7 @@ export const TRANSACTIONS: LogFeature<{
       check: assertRequest,
       bytesMax: requestBytesMax,
       writesMarkers: true,
+      isPipelined: always,
       decide: decideBy(endTransaction)
     },
     "abort-transaction": {
@@ -290,6 +295,7 @@ export const TRANSACTIONS: LogFeature<{
       check: assertRequest,
       bytesMax: requestBytesMax,
       writesMarkers: true,
+      isPipelined: always,
       decide: decideBy(abortTransaction)
     },
     "write-abort-marker": {

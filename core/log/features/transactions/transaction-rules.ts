@@ -43,7 +43,7 @@ import {
   type TransactionTableView
 } from "./transaction-table.ts"
 import { hasRoomForOffsets } from "../groups/group-limits.ts"
-import { hasUncheckedRecords, mayHaveLostRecords } from "../risks/lost-copy-rules.ts"
+import { hasUncheckedRecords, mayHaveLostRecords, soleRegionsInFlight } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback } from "../ownership/mirror-rules.ts"
 import { allocateProducerIds } from "../producers/feature.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
@@ -356,8 +356,8 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
     if (hasRange && outcome === "committed" && hasFeature(overlay, "lostCopies")) {
       const range = { topicId, partition: index, baseOffset: startOffset, nextOffset: baseOffset }
       // The log state no longer shows where deleted batches were stored.
-      if (startOffset >= partition.logStartOffset && soleRegionsOf(overlay.applied, range).length === 0)
-        markReplicated(stored)
+      const isKnown = startOffset >= partition.logStartOffset && soleRegionsInFlight(context, range).length === 0
+      if (isKnown && soleRegionsOf(overlay.applied, range).length === 0) markReplicated(stored)
     }
     partition.addMarker(marker)
     const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }

@@ -15,6 +15,7 @@ import { type Moment, OpenTransaction, type StagedOffset } from "./open-transact
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CommittedRun, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 import { type GroupCommit, type GroupLogs } from "../groups/group-log.ts"
+import { OVERLAY_GENERATION } from "#core/log/state/captures.ts"
 import { commitKeptOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -73,12 +74,15 @@ export class TransactionTable {
   /** The transactional id of each current and each previous producer id. In an overlay, an entry may be outdated. */
   private readonly idByProducer = new Map<number, string>()
   private byOwner = new Tally<ProducerOwner>()
+  /** In an overlay, the counts in `below` of the owners in `byOwner`, from before the overlay changed them. */
+  private readonly countsBelow = new Map<ProducerOwner, number>()
   /** In an overlay, these two indexes cover only the ids in its own `byId`. */
   private readonly openIds = new Set<string>()
   private readonly openIdsByGroup = new Map<string, Set<string>>()
 
   /**
-   * If `below` is given, the new object is an overlay on `below`, which must not change while the overlay is in use.
+   * If `below` is given, the new object is an overlay on `below`, which may make only the changes that the
+   * overlay has made before.
    */
   constructor(below?: TransactionTable) {
     this.below = below
@@ -86,7 +90,7 @@ export class TransactionTable {
     this.count = below.count
     this.idBytes = below.idBytes
     this.openBytes = below.openBytes
-    this.generation = below.generation + 1
+    this.generation = OVERLAY_GENERATION
   }
 
   get(transactionalId: string): TransactionalProducer | undefined {
@@ -102,7 +106,7 @@ export class TransactionTable {
 
   /** Returns the number of transactional ids that a principal has created. */
   countOf(owner: ProducerOwner): number {
-    return this.byOwner.of(owner) + (this.below?.countOf(owner) ?? 0)
+    return this.byOwner.of(owner) + (this.countsBelow.get(owner) ?? this.below?.countOf(owner) ?? 0)
   }
 
   /** Returns the number of ids of each owner. It must not be called on an overlay. */
@@ -308,6 +312,7 @@ export class TransactionTable {
     const { transactionalId, producerId, previous, owner, open } = producer
     this.count += sign
     this.idBytes += sign * bytesOfTransactionalId(transactionalId)
+    if (this.below !== undefined && !this.countsBelow.has(owner)) this.countsBelow.set(owner, this.below.countOf(owner))
     this.byOwner.add(owner, sign)
     for (const id of [producerId, previous?.producerId ?? producerId]) {
       if (sign > 0) this.idByProducer.set(id, transactionalId)

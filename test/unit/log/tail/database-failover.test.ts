@@ -34,7 +34,8 @@ const startTail = Effect.fnUntraced(function* (store: Store, appliedSeq: number)
 
 describe("an unconfirmed row", () => {
   const tailWith = Effect.fnUntraced(function* (confirm: Store["confirm"]) {
-    const read = () => Effect.succeed(ROWS.with(2, { ...ROWS[2]!, isUnconfirmed: true }))
+    const read: Store["read"] = ({ after }) =>
+      Effect.succeed(ROWS.with(2, { ...ROWS[2]!, isUnconfirmed: true }).slice(after))
     return yield* startTail({ ...(yield* memoryStore), read, confirm }, 0)
   })
 
@@ -66,7 +67,7 @@ describe("an unconfirmed row", () => {
       const store = yield* storeThrough(1)
       const read: Store["read"] = (options) =>
         Effect.map(store.read(options), (rows) => rows.map((row) => ({ ...row, isUnconfirmed: true })))
-      const confirm: Store["confirm"] = ({ seq }) => Effect.asVoid(store.append(ROWS[seq]!))
+      const confirm: Store["confirm"] = ({ lastSeq }) => Effect.asVoid(store.append(ROWS[lastSeq]!))
       const readNext = (yield* startTail({ ...store, read, confirm }, 0)).catchUp()
       assert.deepEqual([(yield* readNext).isAtEnd, (yield* readNext).isAtEnd], [false, true])
     })

@@ -135,7 +135,7 @@ describe("a row whose append has an unknown outcome", () => {
       const writer = new SlotWriter({ store, tail, entropy: entropyOf(1) })
       const doubts: Array<unknown> = []
       const appending = yield* Effect.forkChild(
-        writer.append(encodeEntry([]), { epoch: 1, onDoubt: (cause) => doubts.push(cause) }),
+        writer.append(encodeEntry([]), { epoch: 1 }, (cause) => doubts.push(cause)),
         { startImmediately: true }
       )
       yield* inTime(Effect.sleep(10_000))

@@ -62,8 +62,8 @@ describe("offset commits during failures", () => {
   it.effect("are not resent if a segment in their entry times out", () =>
     Effect.gen(function* () {
       let isDark = false
-      /** Of the appends after that. */
-      const faults: Array<Fault | undefined> = [undefined, { kind: "delay", delayMs: 2_500 }]
+      /** The first append after the outage has all waiting commands, and is slow. */
+      const faults: Array<Fault> = [{ kind: "delay", delayMs: 2_500 }]
       const { world, log } = yield* withTopic(({ operation, index }) => {
         if (operation !== "append" || index < 3) return undefined
         return isDark ? { kind: "fail-before", reason: "Unavailable", outcome: "definite" } : faults.shift()
