@@ -46,7 +46,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       {
         file: PIPELINE,
         find: "    this.pace.sent(sentAtMs)\n",
-        replace: "    this.pace.sent(sentAtMs)\n    returnResults(this.flights.at(-1)!)\n"
+        replace:
+          "    this.pace.sent(sentAtMs)\n    returnResults({ submissions, decided: { ...decided, seq: tail.state.seq } })\n"
       }
     ],
     scenario: "calm",

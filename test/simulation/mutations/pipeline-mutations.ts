@@ -129,6 +129,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       HOLE_AT_FAILOVER
     ],
     scenario: "pipeline",
+    firstSeed: 2,
     caughtBy: ["liveness", "healthy"]
   },
   {
@@ -139,6 +140,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       HOLE_AT_FAILOVER
     ],
     scenario: "pipeline",
+    firstSeed: 2,
     caughtBy: ["liveness", "healthy"]
   },
   {
