@@ -19,7 +19,7 @@ export interface KeyedWriter {
   readonly reports: readonly WriterReport[]
   /** Waits for the records in flight, and returns the final report. */
   readonly finish: () => Promise<WriterReport | undefined>
-  readonly stop: () => Promise<void>
+  readonly stop: () => Promise<unknown>
 }
 
 export async function startKeyedWriter(options: {
@@ -57,5 +57,5 @@ export async function startKeyedWriter(options: {
     await running.exited
     return reports.at(-1)
   }
-  return { reports, finish, stop: async () => void (await stop(running)) }
+  return { reports, finish, stop: () => stop(running) }
 }

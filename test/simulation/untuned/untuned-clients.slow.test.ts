@@ -27,9 +27,10 @@ const measure = (bench: Bench): number => {
   return (unpacked.appliedBytes - before) / SECONDS
 }
 
-/** The warm-up outlasts the presumption that a new connection waits. */
+/** The other two regions keep the log busy. The warm-up outlasts the presumption that a new connection waits. */
 const latenciesOf = (model: Model): ReadonlyArray<number> => {
   const bench = new Bench()
+  for (const region of REGIONS.slice(1)) bench.start(trickle(20), region)
   const latencies = bench.start(model)
   bench.run(4_000)
   measure(bench)
