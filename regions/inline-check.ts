@@ -2,14 +2,11 @@
  * Determines whether the metadata database is durable enough for inline writes [pure]. Until they are packed, inline
  * records exist only in the database, so it must survive the failures that the topic's buckets survive.
  */
-import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
-import { autoInlineChoiceOf, type ClusterConfigs } from "#core/log/features/inline/inline-mode.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { INLINE_CONFIG, isInline, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type DatabaseDurability } from "#core/ports/database-survival.ts"
 import { type FlushRates, regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
-import { type InlineCheck, type InlineOptions, inlineProblemOf } from "#core/produce/inline/inline-forecast.ts"
+import { type InlineCheck } from "#core/produce/inline/inline-forecast.ts"
 import { bucketClassOf } from "./topology/url.ts"
 import { type BucketSets, type Topology } from "./topology/topology.ts"
 
@@ -54,25 +51,9 @@ const hasLocalBuckets = ({ buckets }: Pick<Topology, "buckets">): boolean =>
 export const hasInstantSegments = (topology: Pick<Topology, "buckets">, settings: FlushRates): boolean =>
   hasLocalBuckets(topology) && regularSegmentsPerSecond(settings) === Infinity
 
-const ENABLE_COMMAND = `kafka-configs.sh --bootstrap-server HOST:PORT --alter --entity-type brokers --entity-default --add-config ${AUTO_INLINE_CONFIG}=true`
-
-/**
- * Returns the notes for the cluster's status. One reports that inline topics are written to segments because of the
- * database. The other recommends automatic inline writes to an upgraded cluster, until its operator has chosen.
- */
-export const inlineWarnings = (
-  options: InlineOptions,
-  state: Pick<LogState, "topics"> & ClusterConfigs
-): ReadonlyArray<string> => {
-  const problem = options.checkInline()
-  if (problem !== undefined) {
-    const isAffected = state.topics().some(({ configs }) => isInline(configs))
-    return isAffected ? [`topics with ${INLINE_CONFIG}=true are written to segments, because ${problem}`] : []
-  }
-  const isUndecided = hasFeature(state, "autoInline") && autoInlineChoiceOf(state) === undefined
-  if (!isUndecided || options.hasInstantSegments === true || inlineProblemOf(state, options) !== undefined) return []
-  return [
-    "producers that wait for their responses are several times faster with automatic inline writes, which keep their " +
-      `records in the metadata database for a while: run \`${ENABLE_COMMAND}\`, or set the config to false to hide this note`
-  ]
+/** Returns the note for the cluster's status, if inline topics are written to segments because of the database. */
+export const inlineWarnings = (checkInline: InlineCheck, state: Pick<LogState, "topics">): ReadonlyArray<string> => {
+  const problem = checkInline()
+  if (problem === undefined || !state.topics().some(({ configs }) => isInline(configs))) return []
+  return [`topics with ${INLINE_CONFIG}=true are written to segments, because ${problem}`]
 }

@@ -169,17 +169,16 @@ const withDerived = (parts: AgentParts) => {
   const checkPlacement = placementCheckOf(topology, bucketSets)
   const durability = parts.databaseDurability ?? (() => LOCAL_DATABASE)
   const checkInline = inlineCheckOf(topology, bucketSets, durability)
-  const inline = { ...settings, checkInline, hasInstantSegments: hasInstantSegments(topology, settings) }
   const warnings: typeof parts.process.warnings = (state) => [
     ...parts.process.warnings(state),
-    ...inlineWarnings(inline, state)
+    ...inlineWarnings(checkInline, state)
   ]
   return {
     ...parts,
     process: { ...parts.process, warnings },
     durability,
     checkInline,
-    hasInstantSegments: inline.hasInstantSegments,
+    hasInstantSegments: hasInstantSegments(topology, settings),
     checkPlacement,
     topology,
     settings,

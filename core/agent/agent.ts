@@ -56,6 +56,7 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import {
   type BlockedLoad,
   forecastInline,
+  isAutoInlineRecommended,
   type InlineCheck,
   type InlineForecast
 } from "#core/produce/inline/inline-forecast.ts"
@@ -110,6 +111,7 @@ export class Agent extends Context.Service<
     readonly writePaths: {
       readonly flushIntervalMs: number
       readonly forecastInline: (load: BlockedLoad) => InlineForecast
+      readonly isAutoInlineRecommended: () => boolean
     }
     /** See `ConnectionSet.endQuiet`. */
     readonly endQuiet: (quietMs: number) => Effect.Effect<void>
@@ -201,7 +203,8 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
 
 const writePathsOf = (options: AgentOptions, { state }: CommitLog["Service"]): Agent["Service"]["writePaths"] => ({
   flushIntervalMs: options.settings.flushIntervalMs,
-  forecastInline: (load) => forecastInline(state, bufferOptionsOf(options), load)
+  forecastInline: (load) => forecastInline(state, bufferOptionsOf(options), load),
+  isAutoInlineRecommended: () => isAutoInlineRecommended(state, bufferOptionsOf(options))
 })
 
 /** Creates the limits on connections: in total, for each address, and for each principal. */

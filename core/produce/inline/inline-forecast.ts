@@ -1,6 +1,6 @@
 /** Answers whether inline writes are possible, and what a blocked producer can expect from them [pure]. */
 import { AUTO_INLINE_CONFIG, inlineRatesOf } from "#core/config/inline-config.ts"
-import { type ClusterConfigs, inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
+import { autoInlineChoiceOf, type ClusterConfigs, inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { INLINE_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
@@ -37,6 +37,13 @@ export const inlineProblemOf = (cluster: ClusterConfigs, options: InlineOptions)
 }
 
 const BEFORE_FORMAT_LEVEL = missingFeatureText("transactions", "an inline write")
+
+/** Returns whether automatic inline writes would help an upgraded cluster whose operator has not chosen yet. */
+export const isAutoInlineRecommended = (cluster: ClusterConfigs, options: InlineOptions): boolean =>
+  hasFeature(cluster, "autoInline") &&
+  autoInlineChoiceOf(cluster) === undefined &&
+  options.hasInstantSegments !== true &&
+  inlineProblemOf(cluster, options) === undefined
 
 /** A producer with a wide window fills segments by itself, so it gains little from inline writes, and costs much. */
 export const isTooLarge = (mode: "always" | "auto", batchBytes: number, windowBytes: number): boolean =>

@@ -10,6 +10,7 @@ export const clients = collectedBy(await import("./clients/view.ts"), () => impo
 export const events = collectedBy(await import("./events/view.ts"), () => import("#sections/events"))
 export const format = collectedBy(await import("./format/view.ts"), () => import("#sections/format"))
 export const groups = collectedBy(await import("./groups/view.ts"), () => import("#sections/groups"))
+export const inline = collectedBy(await import("./inline/view.ts"), () => import("#sections/inline"))
 export const latency = collectedBy(await import("./latency/view.ts"), () => import("#sections/latency"))
 export const limits = collectedBy(await import("./limits/view.ts"), () => import("#sections/limits"))
 export const mirrors = collectedBy(await import("./mirrors/view.ts"), () => import("#sections/mirrors"))

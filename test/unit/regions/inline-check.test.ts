@@ -1,6 +1,9 @@
 // Inline writes are allowed only if the database survives what the buckets survive, and status explains a refusal.
 import { assert, it } from "@effect/vitest"
+import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
+import { isAutoInlineRecommended } from "#core/produce/inline/inline-forecast.ts"
 import { inlineCheckOf, inlineWarnings } from "#regions/inline-check.ts"
+import { section } from "#replication/status/sections/inline/view.ts"
 
 const REGIONS = { failureDomain: "region", writes: 2 }
 const ZONES = { failureDomain: "zone", writes: 2 }
@@ -22,27 +25,25 @@ it.each([
   else assert.include(problem, expected)
 })
 
-const notesOf = ({ problem, topic = "false", cluster = {}, formatLevel = 6, ...options }: Record<string, any>) => {
-  const state = {
-    formatLevel,
-    topics: () => [{ configs: new Map([["meridian.inline", topic]]) }],
-    configsOf: () => new Map(Object.entries(cluster))
-  }
-  return inlineWarnings({ checkInline: () => problem, ...options } as never, state as never)
-}
-
 it("status reports the database's problem only if an inline topic is affected", () => {
-  const problem = "of the database"
-  assert.deepEqual(notesOf({ problem, topic: "true" }), [
+  const notesOf = (inline: string, problem: string | undefined) =>
+    inlineWarnings(() => problem, { topics: () => [{ configs: new Map([["meridian.inline", inline]]) }] } as never)
+  assert.deepEqual(notesOf("true", "of the database"), [
     "topics with meridian.inline=true are written to segments, because of the database"
   ])
-  assert.isEmpty(notesOf({ problem }))
+  assert.isEmpty(notesOf("false", "of the database"))
+  assert.isEmpty(notesOf("true", undefined))
 })
 
-it("status recommends automatic inline writes only where they would help, and until the operator has chosen", () => {
-  assert.include(notesOf({})[0], "--add-config meridian.inline.auto.enable=true")
-  const chosen = { cluster: { "meridian.inline.auto.enable": "false" } }
-  for (const each of [chosen, { formatLevel: 5 }, { hasInstantSegments: true }, { inlineBytesPerSecond: 0 }]) {
-    assert.isEmpty(notesOf(each))
+it("status recommends automatic inline writes where they would help, until the operator has chosen", () => {
+  const shown = ({ cluster = {}, formatLevel = 6, ...options }: Record<string, any>) => {
+    const state = { formatLevel, configsOf: () => new Map<string, string>(Object.entries(cluster)) }
+    const isRecommended = isAutoInlineRecommended(state, { checkInline: () => undefined, ...options } as never)
+    return section.view({ isAutoInlineRecommended: isRecommended })
+  }
+  assert.include(JSON.stringify(shown({})), `--add-config ${AUTO_INLINE_CONFIG}=true`)
+  const unhelped = [{ hasInstantSegments: true }, { inlineBytesPerSecond: 0 }, { checkInline: () => "no standby" }]
+  for (const each of [{ cluster: { [AUTO_INLINE_CONFIG]: "false" } }, { formatLevel: 5 }, ...unhelped]) {
+    assert.isEmpty(shown(each))
   }
 })
