@@ -161,7 +161,9 @@ export class InlineLane implements Lane {
   readonly #submit = (commit: Commit): Effect.Effect<void> =>
     Effect.timed(this.#services.log.submit(commit.command)).pipe(
       Effect.map(([took, result]) => {
-        this.#services.writeTimes.add(COMMIT_STEP, Duration.toMillis(took))
+        const commitMs = Duration.toMillis(took)
+        this.#services.writeTimes.add(COMMIT_STEP, commitMs)
+        this.#services.metrics.record.commitMs(commitMs)
         return result
       }),
       Effect.catch((error) => {
@@ -178,9 +180,12 @@ export class InlineLane implements Lane {
   #resolveInOrder(): void {
     while (this.#commits[0]?.result !== undefined) this.#resolve(this.#commits.shift()!)
     if (this.#isDeclining && this.#commits.length === 0) {
-      const declined = this.#queued.splice(0)
-      this.#budget.bytesInFlight -= sizeOf(declined)
-      for (const pending of declined) this.#resolveBatch(pending, DECLINED)
+      // An outcome can release further batches at once. They are declined too, or they would overtake the queued ones.
+      while (this.#queued.length > 0) {
+        const declined = this.#queued.splice(0)
+        this.#budget.bytesInFlight -= sizeOf(declined)
+        for (const pending of declined) this.#resolveBatch(pending, DECLINED)
+      }
       this.#isDeclining = false
     }
     this.#updateLatch()

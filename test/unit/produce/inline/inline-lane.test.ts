@@ -12,6 +12,7 @@ import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { unavailable } from "#core/log/commit-log.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { forecastInline } from "#core/produce/inline/inline-forecast.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { BATCH, DEFAULTS, pending, type SetUp, setUp, TOPIC } from "../buffer-world.ts"
@@ -162,6 +163,23 @@ describe("automatic inline writes", () => {
       assert.deepEqual([kinds(), writes.length], [[], 1])
       yield* send(fromConnection("a:2"))
       assert.deepEqual(kinds(), ["commit-inline"])
+    })
+  )
+
+  it.effect("a batch that arrives while queued batches are being declined does not overtake them", () =>
+    Effect.gen(function* () {
+      yield* withLimits({ inlineCommitsInFlight: 1 })
+      const { send, append, buffer, commit, kinds, settleNow } = yield* started({ results: ["accepted", "declined"] })
+      yield* send(fromConnection("a:0"), fromConnection("a:1"))
+      yield* commit(0)
+      // A stalled segment lane refuses a declined batch at once, and that outcome releases another request.
+      yield* send({ ...fromConnection("a:2"), batch: Buffer.alloc(300_000) })
+      yield* TestClock.adjust(produceLimits.laneStalledMs)
+      buffer.append([fromConnection("a:3")], () => append(fromConnection("a:4")))
+      yield* settleNow
+      yield* send(fromConnection("a:4"))
+      yield* commit(1)
+      assert.deepEqual(kinds(), ["commit-inline", "commit-inline"])
     })
   )
 
