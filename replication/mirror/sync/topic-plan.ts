@@ -16,7 +16,13 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { INLINE_CONFIG, isClusterSpecific, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import {
+  INLINE_CONFIG,
+  isClusterSpecific,
+  isInlineValue,
+  pinnedRegionOf,
+  PLACEMENT_CONFIG
+} from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "../document/mirror-document.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
@@ -104,7 +110,8 @@ interface FollowedSettings {
  * source.
  *
  * `defaults` holds the cluster-wide dynamic broker configs of this cluster. `existing` holds the configs of the mirror
- * topic, or those that it inherits from a deleted one. The topic keeps its placement, unless the document sets one.
+ * topic, or those that it inherits from a deleted one. The topic keeps its placement and its opt-out from inline
+ * writes, unless the document sets those configs.
  */
 export const followedSettings = (
   mirror: Pick<MirrorDocument, "settings" | "followSettings">,
@@ -117,8 +124,12 @@ export const followedSettings = (
   if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) {
     settings.set(PLACEMENT_CONFIG, placement)
     // The topic may have been pinned between a promotion and a rollback, and a pinned topic cannot be inline.
-    if (existing !== undefined && pinnedRegionOf(existing) !== undefined) settings.delete(INLINE_CONFIG)
+    const isPinned = existing !== undefined && pinnedRegionOf(existing) !== undefined
+    if (isPinned && isInlineValue(settings.get(INLINE_CONFIG))) settings.delete(INLINE_CONFIG)
   }
+  const inline = existing?.get(INLINE_CONFIG)
+  if (inline !== undefined && !isInlineValue(inline) && !settings.has(INLINE_CONFIG))
+    settings.set(INLINE_CONFIG, inline)
   const skipped: Array<string> = []
   for (const { name, value, from } of configs) {
     if (value === null || settings.has(name)) continue

@@ -181,6 +181,16 @@ describe("the configs of a mirror topic", () => {
     assert.deepStrictEqual([inlineOf("local:east"), inlineOf("async")], [undefined, "true"])
   })
 
+  it("keep an opt-out from inline writes, unless the document turns them on", () => {
+    const inlineOf = (settings, existing) =>
+      followedSettings({ settings }, [], new Map(), new Map(Object.entries(existing))).settings.get("meridian.inline")
+    const [on, off] = [{ "meridian.inline": "true" }, { "meridian.inline": "false" }]
+    assert.strictEqual(inlineOf({}, off), "false")
+    assert.strictEqual(inlineOf(off, { "meridian.placement": "local:east" }), "false")
+    assert.strictEqual(inlineOf(on, off), "true")
+    assert.isUndefined(inlineOf({}, on))
+  })
+
   it("can be overridden or excluded by the document", () => {
     const mirror = { settings: { "segment.ms": 7 }, followSettings: { exclude: ["cleanup.*"] } }
     assert.deepStrictEqual(settingsOf(mirror), { "segment.ms": "7" })
