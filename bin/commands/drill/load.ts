@@ -13,7 +13,7 @@ import { leaderIn } from "#core/client/leaders.ts"
 import { makeProducer, type Producer } from "#core/client/producer.ts"
 import { offsetAt, createTopic, deleteTopic } from "#core/client/admin/topics.ts"
 import { type Connector } from "#core/ports/connector.ts"
-import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { failureText } from "../shared/failure-text.ts"
 import { DeliveryCheck } from "./delivery-check.ts"
@@ -325,8 +325,11 @@ export const topicCreator =
     )
   }
 
-/** The cluster's default may be another placement. A cluster that does not know the config has only `quorum`. */
+/**
+ * Creates a topic whose writes depend on a quorum of buckets. By default, the cluster may choose another placement, or
+ * write inline. A cluster that does not know these configs does neither.
+ */
 export const createQuorumTopic = (create: CreateTopic, name: string): ReturnType<CreateTopic> =>
-  Effect.catch(create(name, { [PLACEMENT_CONFIG]: "quorum" }), (error) =>
+  Effect.catch(create(name, { [PLACEMENT_CONFIG]: "quorum", [INLINE_CONFIG]: "false" }), (error) =>
     error.message.includes("INVALID_CONFIG") ? create(name, {}) : Effect.fail(error)
   )
