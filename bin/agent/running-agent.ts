@@ -134,7 +134,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
     yield* databaseSpace.startWatching(opened.store, membership.self.nodeId)
     const parts = { region, buckets, metadataCalls: metadata.calls, database, notReady }
     yield* observeAgent({ ...parts, listener: options.listeners[0].name, logLinesDropped: options.writer.droppedCount })
-    yield* observeCost(region, topology.buckets, buckets, (yield* QuorumStatus).counters.buckets)
+    yield* observeCost(region, topology, buckets, (yield* QuorumStatus).counters.buckets)
     yield* Telemetry.observeProcess
     yield* Telemetry.trackProcessLimits(topology.settings.memoryBytes)
     yield* observeThreads(topology.settings)

@@ -165,14 +165,14 @@ export const OBSERVED = {
   costDollars: counter(
     "meridian_cost_dollars",
     "{USD}",
-    "The cost of this agent's object store requests at list prices, excluding storage, by kind: `put`, `get`, `list`, `transfer`.",
+    "The cost of this agent's object store requests at list prices, excluding storage, by kind: `put`, `get`, `list`, `transfer`. The kind `inline` has no bucket, and estimates the transfer of inline writes between regions.",
     "bucket",
     "kind"
   ),
   costDollarsPerHour: gauge(
     "meridian_cost_dollars_per_hour",
     "{USD}/h",
-    "The hourly cost of this agent's object store requests, at the rate of the last minute.",
+    "The hourly cost of this agent's object store requests and inline writes, at the rate of the last minute.",
     "bucket",
     "kind"
   ),

@@ -131,7 +131,14 @@ export const computeCost = (load: Load, basis: CostBasis): Cost => {
     0
   )
   const betweenRegionsPerHour = wayDollarsPerHour(load, basis)
-  const inlinePerHour = inlineDollarsPerHour(load.inline ?? [], basis)
+  const inlinePerHour = (load.inline ?? []).reduce(
+    (sum, { region, bytes }) =>
+      sum +
+      bytes *
+        SECONDS_PER_HOUR *
+        inlineDollarsPerByte(basis.betweenRegions?.regions ?? [], pricesOfRegion(region, basis)),
+    0
+  )
   const network = { ...NOTHING, transfer: betweenZonesPerHour + betweenRegionsPerHour + inlinePerHour }
   const perHour = buckets.reduce<Dollars>((sum, bucket) => plus(sum, bucket.perHour), network)
   const totalPerHour = total(perHour)
@@ -151,18 +158,17 @@ export const computeCost = (load: Load, basis: CostBasis): Cost => {
 const REMOTE_REPLICAS_MAX = 2
 
 /**
- * Before its pack, an inline byte travels to the sequencer, to the database's replicas, and to each other region that
- * has agents. The sequencer is equally likely to be in each of those regions.
+ * Returns the cost of one byte that an agent with these prices commits inline. Before its pack, the byte travels to the
+ * sequencer, to the database's replicas, and to each other region that has agents. The sequencer is equally likely to
+ * be in each of those regions.
  */
-const inlineDollarsPerHour = (inline: NonNullable<Load["inline"]>, basis: CostBasis): number => {
-  const regions = basis.betweenRegions?.regions ?? []
+export const inlineDollarsPerByte = (
+  regions: ReadonlyArray<{ readonly hasAgents: boolean }>,
+  agent: Prices
+): number => {
   const others = Math.max(0, regions.filter(({ hasAgents }) => hasAgents).length - 1)
   const crossings = others / (others + 1) + Math.min(REMOTE_REPLICAS_MAX, Math.max(0, regions.length - 1)) + others
-  return inline.reduce(
-    (sum, { region, bytes }) =>
-      sum + (bytes / GiB) * SECONDS_PER_HOUR * crossings * pricesOfRegion(region, basis).otherRegion,
-    0
-  )
+  return (crossings * agent.otherRegion) / GiB
 }
 
 export const total = (dollars: Dollars): number => COST_KINDS.reduce((sum, kind) => sum + dollars[kind], 0)

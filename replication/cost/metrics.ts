@@ -1,14 +1,15 @@
 /**
- * Publishes the cost of an agent's requests as metrics, from the counters of its buckets and at list prices. Storage is
- * not included.
+ * Publishes the cost of an agent's bucket requests and inline writes as metrics, from its counters and at list prices.
+ * Storage is not included.
  */
 import { Effect, type Scope } from "effect"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type TopologyBucket } from "#regions/topology/topology.ts"
+import { hasAgents } from "#regions/topology/agent-regions.ts"
+import { type Topology } from "#regions/topology/topology.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
-import { COST_KINDS, type CostKind, pricesOfRegion, requestDollars } from "./cost-model.ts"
+import { COST_KINDS, type CostKind, inlineDollarsPerByte, pricesOfRegion, requestDollars } from "./cost-model.ts"
 import { type BucketCounters } from "#replication/quorum/bucket-state.ts"
 import { LIST_PRICES, priceKindOf } from "./prices.ts"
 import { costLimits } from "./limits.ts"
@@ -19,14 +20,14 @@ const REQUEST_KINDS = COST_KINDS.filter((kind) => kind !== "storage")
 /** Samples the counters until the scope closes. */
 export const observeCost = Effect.fnUntraced(function* (
   region: string,
-  declared: ReadonlyArray<TopologyBucket>,
+  topology: Pick<Topology, "regions" | "buckets">,
   opened: ReadonlyArray<Pick<OpenedBucket, "counters">>,
   relayed: Readonly<Record<string, Pick<BucketCounters, "relayedBytesSent">>>
 ): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
-  const { observe } = yield* Metrics
-  const priced = declared.map((bucket) => ({ ...bucket, kind: priceKindOf(bucket.location) }))
+  const { observe, counters: own } = yield* Metrics
+  const priced = topology.buckets.map((bucket) => ({ ...bucket, kind: priceKindOf(bucket.location) }))
   const agent = pricesOfRegion(region, { buckets: priced, prices: LIST_PRICES })
-  const series = priced.flatMap((bucket) => {
+  const ofBuckets = priced.flatMap((bucket) => {
     const counters = opened.find((candidate) => candidate.counters.bucket === bucket.name)?.counters
     if (counters === undefined) return []
     // The author of a relayed PUT pays for the transfer, and the agent that makes the request pays for the rest.
@@ -49,6 +50,13 @@ export const observeCost = Effect.fnUntraced(function* (
       rate: new CostRate(costLimits.costWindowMs)
     }))
   })
+  const regions = topology.regions.map((each) => ({ hasAgents: hasAgents(each) }))
+  const inline = {
+    attributes: { bucket: "", kind: "inline" },
+    dollars: () => own.inlineBytes * inlineDollarsPerByte(regions, agent),
+    rate: new CostRate(costLimits.costWindowMs)
+  }
+  const series = [...ofBuckets, inline]
   const sample = Effect.map(monotonicMs, (nowMs) => {
     for (const { rate, dollars } of series) rate.sample(nowMs, dollars())
   })

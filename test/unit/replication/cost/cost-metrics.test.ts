@@ -1,6 +1,6 @@
 /**
- * Goal: an agent's metrics of its cost are its counters at list prices. Method: counters by hand, on the test clock, and what
- * observers are told.
+ * Goal: an agent's cost metrics are its counters at list prices.
+ * Method: the test sets the counters, advances the test clock, and reads the metrics.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -22,15 +22,15 @@ const bucketOf = (name: string, region: string): TopologyBucket => ({
 })
 
 describe("an agent's cost", () => {
-  it.effect("is told per bucket and kind, so far and at the pace of the last minute", () =>
+  it.effect("is reported for each bucket and kind, as a total and at the rate of the last minute", () =>
     Effect.gen(function* () {
       const { metrics, observed } = observedMetrics()
       const opened = ["near", "far"].map((bucket) => InstrumentedStore.make(MemoryStore.make({ bucket })))
       const [near, far] = opened.map(({ counters }) => counters)
       const relayed = { far: { relayedBytesSent: 0 } }
-      yield* observeCost("east", [bucketOf("near", "east"), bucketOf("far", "west")], opened, relayed).pipe(
-        Effect.provideService(Metrics, metrics)
-      )
+      const regions = ["east", "west"].map((name) => ({ name, zones: [] }))
+      const topology = { regions, buckets: [bucketOf("near", "east"), bucketOf("far", "west")] }
+      yield* observeCost("east", topology, opened, relayed).pipe(Effect.provideService(Metrics, metrics))
       const told = (name: ObservedName, bucket: string, kind: string): number =>
         observed(name).find(({ attributes }) => attributes?.["bucket"] === bucket && attributes["kind"] === kind)!.value
       yield* TestClock.adjust(60_000)
@@ -41,12 +41,15 @@ describe("an agent's cost", () => {
       near!.put.bytes += GIB
       far!.put.bytes += GIB / 2
       relayed.far.relayedBytesSent += GIB / 2
+      metrics.counters.inlineBytes += GIB
       yield* TestClock.adjust(60_000)
       assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
       assert.closeTo(told("costDollars", "near", "get"), 0.0004, 1e-12)
       assert.strictEqual(told("costDollars", "near", "transfer"), 0)
       assert.closeTo(told("costDollars", "far", "transfer"), 0.02, 1e-12)
-      // All of it in the last minute, so sixty times as much an hour.
+      // An inline byte goes to a replica, to the other region's agents, and half of the time to a remote sequencer.
+      assert.closeTo(told("costDollars", "", "inline"), 2.5 * 0.02, 1e-12)
+      // The whole cost arose in the last minute, so the hourly cost is sixty times as high.
       assert.closeTo(told("costDollarsPerHour", "near", "put"), 0.3, 1e-9)
       assert.closeTo(told("costDollarsPerHour", "far", "transfer"), 1.2, 1e-9)
       yield* TestClock.adjust(120_000)
@@ -55,7 +58,7 @@ describe("an agent's cost", () => {
     }).pipe(Effect.scoped)
   )
 
-  it("has no pace before two looks, and remembers no more than its window", () => {
+  it("has no rate before the second sample, and forgets samples outside its window", () => {
     const rate = new CostRate(60_000)
     assert.strictEqual(rate.perHour(), 0)
     rate.sample(0, 1)
@@ -67,6 +70,6 @@ describe("an agent's cost", () => {
     rate.sample(90_000, 2)
     assert.strictEqual(rate.perHour(), 0)
     rate.sample(1_000_000, 3)
-    assert.isAbove(rate.perHour(), 0, "a look that came late is the end of a longer window")
+    assert.isAbove(rate.perHour(), 0, "a late sample ends a longer window")
   })
 })
