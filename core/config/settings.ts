@@ -29,8 +29,8 @@ const WRITE_SETTINGS = {
     min: 0,
     max: 60_000,
     doc:
-      "The minimum time between two segment writes of a busy agent. An idle agent writes at once. The default is " +
-      "250, or 25 if all buckets are S3 Express."
+      "The minimum time between two segment writes of a busy agent, except for full segments and those of " +
+      "flush.early.percent. An idle agent writes at once. The default is 250, or 25 if all buckets are S3 Express."
   }),
   putBudgetPerSecond: integer({
     name: "put.budget.per.second",
@@ -39,9 +39,10 @@ const WRITE_SETTINGS = {
     min: 0,
     max: 10_000,
     doc:
-      "The maximum number of segments that an agent writes per second, not counting full segments. Each segment " +
-      "costs one PUT per bucket. 0 means no limit. The default is 4, or 40 if all buckets are S3 Express, or no " +
-      "limit for directories. If only flush.interval.ms is set, the default is the rate that the interval allows."
+      "The maximum number of segments that an agent writes per second, not counting full segments and those of " +
+      "flush.early.percent. Each segment costs one PUT per bucket. 0 means no limit. The default is 4, or 40 if " +
+      "all buckets are S3 Express, or no limit for directories. If only flush.interval.ms is set, the default is the " +
+      "rate that the interval allows."
   }),
   flushEarlyPercent: integer({
     name: "flush.early.percent",
