@@ -44,6 +44,8 @@ export const produceLimits = {
   /** The first and the longest pause between attempts to spread a producer that gets no aliases, as from an older agent. */
   spreadPauseMs: 1_000,
   spreadPauseMaxMs: 60_000,
+  /** The agent gives up after this many attempts in a row. */
+  spreadRefusalsMax: 6,
   /** A connection with more bytes in flight does not write inline automatically. */
   inlineWindowBytesMax: 512 * KiB,
   /** Above this fraction of an inline budget, the largest producers have to write a part of their load to segments. */

@@ -55,8 +55,9 @@ export class SpreadProducer {
   countedFromMs = Number.NEGATIVE_INFINITY
   fullAtMs = Number.NEGATIVE_INFINITY
   checksFromMs = Number.NEGATIVE_INFINITY
-  refusals = 0
-  refusedAtMs = Number.NEGATIVE_INFINITY
+  /** The checks in a row that have found the producer without its aliases, and the time of the last one. */
+  unspreadChecks = 0
+  unspreadAtMs = Number.NEGATIVE_INFINITY
 
   constructor(producerId: number) {
     this.producerId = producerId
@@ -122,9 +123,11 @@ export class ProducerSpreading {
     if (nowMs < producer.checksFromMs || nowMs < this.#refusesFromMs) return false
     producer.checksFromMs = nowMs + paceMs
     if (!this.#wouldSeparate(request, producer, batch)) return false
-    if (nowMs - producer.refusedAtMs > 2 * maxMs) producer.refusals = 0
-    producer.refusedAtMs = nowMs
-    producer.checksFromMs = nowMs + pauseAfter(++producer.refusals, { firstMs, maxMs })
+    if (nowMs - producer.unspreadAtMs > 2 * maxMs) producer.unspreadChecks = 0
+    producer.unspreadAtMs = nowMs
+    producer.checksFromMs = nowMs + pauseAfter(++producer.unspreadChecks, { firstMs, maxMs })
+    // Its metadata may come from elsewhere, as behind a load balancer. Its periodic refresh can still get the aliases.
+    if (producer.unspreadChecks > produceLimits.spreadRefusalsMax) return false
     this.#refusesFromMs = nowMs + paceMs
     this.#options.counters.producersSpread++
     return true

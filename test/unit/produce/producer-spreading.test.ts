@@ -52,9 +52,13 @@ it("an agent that has never seen a full window keeps a spread producer's aliases
   assert.deepEqual(connections.map(idsOf), [1, 1, 1])
 })
 
-it("a producer that does not move is refused ever more rarely", () => {
-  const { connect, send } = setUp()
-  assert.deepEqual(send([connect()], { forMs: 20_000 }), [300, 1_300, 3_300, 7_300, 15_300])
+it("a producer that does not move is refused only a few times, until it has had its aliases for a while", () => {
+  const { connect, send, idsOf } = setUp()
+  const connection = connect()
+  assert.deepEqual(send([connection], { forMs: 400_000 }), [300, 1_300, 3_300, 7_300, 15_300, 31_300])
+  assert.equal(idsOf(connection), 16)
+  send([connection], { forMs: 150_000, partitionStep: 16 })
+  assert.lengthOf(send([connection], { forMs: 500 }), 1)
 })
 
 it("an agent spreads its producers one after another", () => {
