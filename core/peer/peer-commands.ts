@@ -16,6 +16,7 @@ import {
   type ResultOf
 } from "#core/agent/cluster-commands.ts"
 import { isObject, parseJson } from "#core/model/json.ts"
+import { limits } from "#core/model/limits.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { PeerCommand } from "./api/10011-peer-command.ts"
@@ -66,6 +67,12 @@ export const queryAllAgents = Effect.fnUntraced(function* <C extends Command, Ac
   return { responses, missing: missing.toSorted((left, right) => (left.agent < right.agent ? -1 : 1)) }
 })
 
+/** A frame beyond the limit would close the connection, which also carries group requests. */
+const encodeResult = (result: unknown): Effect.Effect<Buffer, CommandRefused> => {
+  const bytes = Buffer.from(JSON.stringify(result) ?? "null")
+  return bytes.length <= limits.peerFrameBytesMax / 2 ? Effect.succeed(bytes) : invalid("its response is too large")
+}
+
 export const makeCommandHandler =
   (findHandler: FindHandler): PeerHandlers["command"] =>
   ({ command, arguments: text }, from) => {
@@ -77,8 +84,8 @@ export const makeCommandHandler =
       if (handler.permission !== "Describe") return invalid("an agent may send only requests that change nothing")
       return handler.run(args, { principal: `Agent:${from.peer.name}` })
     }
-    return Effect.match(run(), {
-      onSuccess: (result) => ({ errorMessage: null, result: Buffer.from(JSON.stringify(result) ?? "null") }),
+    return Effect.match(Effect.flatMap(run(), encodeResult), {
+      onSuccess: (result) => ({ errorMessage: null, result }),
       onFailure: ({ message }) => ({ errorMessage: message, result: Buffer.alloc(0) })
     })
   }

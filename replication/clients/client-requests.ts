@@ -3,9 +3,21 @@ import { Schema } from "effect"
 import { declareCommand, reportWith, withDefault } from "#core/agent/cluster-commands.ts"
 import { type AgentPart } from "./applications.ts"
 import { type Application, type ClientList } from "./client-list.ts"
+import { clientListLimits } from "./limits.ts"
+
+const { filterPatternsMax: countMax, filterPatternLengthMax: lengthMax } = clientListLimits
+
+const Pattern = Schema.String.check(
+  Schema.isMaxLength(lengthMax, { message: `is too long: use at most ${lengthMax} characters` })
+)
 
 /** Patterns with `*` and `?`. A connection must match one pattern of each list that is not empty. */
-const Patterns = withDefault(Schema.Array(Schema.String), [])
+const Patterns = withDefault(
+  Schema.Array(Pattern).check(
+    Schema.isMaxLength(countMax, { message: `has too many patterns: give at most ${countMax}` })
+  ),
+  []
+)
 
 const ClientFilter = Schema.Struct({
   clientIds: Patterns,

@@ -7,6 +7,9 @@ export const clientListLimits = {
   applicationsCacheMs: 2_000,
   /** The number of hosts, and of topics, that are listed for an application. */
   applicationNamesMax: 5,
+  /** The number and the length of the patterns in each list of a filter. Every agent matches them against every connection. */
+  filterPatternsMax: 16,
+  filterPatternLengthMax: 256,
   /** A producer is judged only after it has been observed for this long. */
   producerObservedSecondsMin: 5
 } as const

@@ -104,6 +104,11 @@ describe("the list of clients", () => {
     assert.deepEqual(idsOf(listFrom(agents, { needsAttention: true })), ["c"])
   })
 
+  it("refuses a filter whose size would stall the agents", () => {
+    assert.throws(() => listFrom([], { topics: Array.from({ length: 17 }, () => "a") }), /give at most 16/)
+    assert.throws(() => listFrom([], { clientIds: ["*".repeat(257)] }), /use at most 256 characters/)
+  })
+
   it("prints a client's text on one line, without control characters", () => {
     const client = clientOfSoftware("\u001b[2J", "1\u202e")
     const text = clientsText(listFrom([[connection({ clientId: "a\nb\u009b", client })]]), { verbose: true })
