@@ -107,9 +107,10 @@ export class Agent extends Context.Service<
      */
     readonly traffic: Pick<TopicTraffic, "counts" | "produceLatencies">
     readonly clients: Pick<ClientTable, "read">
-    /** What determines the latency of this agent's writes, besides the distances. */
+    /** What determines the speed of this agent's producers, besides the distances. */
     readonly writePaths: {
       readonly flushIntervalMs: number
+      readonly producerBrokerIds: number
       readonly forecastInline: (load: BlockedLoad) => InlineForecast
       readonly isAutoInlineRecommended: () => boolean
     }
@@ -203,6 +204,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
 
 const writePathsOf = (options: AgentOptions, { state }: CommitLog["Service"]): Agent["Service"]["writePaths"] => ({
   flushIntervalMs: options.settings.flushIntervalMs,
+  producerBrokerIds: options.settings.producerBrokerIds,
   forecastInline: (load) => forecastInline(state, bufferOptionsOf(options), load),
   isAutoInlineRecommended: () => isAutoInlineRecommended(state, bufferOptionsOf(options))
 })

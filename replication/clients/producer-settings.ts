@@ -74,7 +74,7 @@ const SETTINGS: ReadonlyMap<string, ProducerSettings> = new Map(
         "request size": "set compression.type=lz4, or divide the records among several producers",
         waiting: "use the delivery callback, instead of calling flush() after each record",
         "requests in flight":
-          "set linger.ms=100, upgrade to librdkafka 2.10 or later, or divide the partitions among several producers"
+          "use librdkafka 2.10 or later, set linger.ms=100, or divide the partitions among several producers"
       }
     ),
     "franz-go": settings(
@@ -121,15 +121,16 @@ const DEFAULT_CLIENT_ID = /^(aiokafka|kafka-python|sarama|kafkajs)(?:$|-)/
 export const libraryOf = ({ client, clientId }: ClientConnection): string =>
   client.library || (DEFAULT_CLIENT_ID.exec(clientId)?.[1] ?? "")
 
+/** Returns whether the producer is blocked, or has a request in flight for at least half of the time. */
+export const isMostlyWaiting = ({ load, latencyMs, isBlocked }: ConnectedProducer): boolean =>
+  isBlocked || load.requestsPerSecond * (latencyMs ?? 0) >= 500
+
 /**
  * Returns whether the application waits for each response. Its requests then neither overlap nor grow. That proves
  * nothing while the responses arrive long before the next request is due.
  */
-export const waitsForEachResponse = (producer: ConnectedProducer): boolean => {
-  const { load, latencyMs, requestsInFlightMax, isBlocked } = producer
-  const isMostlyWaiting = load.requestsPerSecond * (latencyMs ?? 0) >= 500
-  return requestsInFlightMax === 1 && hasFixedRequests(load) && (isBlocked || isMostlyWaiting)
-}
+export const waitsForEachResponse = (producer: ConnectedProducer): boolean =>
+  producer.requestsInFlightMax === 1 && hasFixedRequests(producer.load) && isMostlyWaiting(producer)
 
 export const waitingText = ({ requestRecordsMax: records }: ProduceLoad): string =>
   `it waits for a response after ${records === 1 ? "each record" : `every ${records} records`}`

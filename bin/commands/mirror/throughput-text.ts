@@ -37,7 +37,7 @@ export const throughputParagraphs = (
       ...Array.from(Map.groupBy(latencies, latencyHeading), ([heading, some]) => {
         return `  ${heading}: ${some.map(({ region, lowMs, highMs }) => `${region} ${lowMs} to ${highMs} ms`).join(", ")}`
       }),
-      "  assumed: no producer has lowered the defaults of its library, or waits in several threads or for groups of records",
+      "  assumed: no producer has lowered the defaults of its library, or waits for responses without showing it",
       ...(producers.total > producers.shown.length ? [`  only ${producers.shown.length} are listed: use --topic`] : []),
       ...gaps.map((gap) => `  incomplete: ${gap}`)
     ],

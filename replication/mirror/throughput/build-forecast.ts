@@ -1,9 +1,9 @@
 /** Combines the observations of all agents into producers, and judges each of them [pure]. */
 import { meanBatchBytesOf, sumOfLoads } from "#core/telemetry/produce-load.ts"
 import { roundRate } from "#regions/status/words.ts"
-import { waitsForEachResponse } from "../../clients/producer-settings.ts"
+import { isMostlyWaiting, waitsForEachResponse } from "../../clients/producer-settings.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type ForwardedConnection } from "./agent-observations.ts"
+import { type ForwardedConnection, type OtherWriters } from "./agent-observations.ts"
 import { type DirectLoad } from "./direct-loads.ts"
 import { type ProducerForecast, type ThroughputForecast, type Verdict, VERDICTS } from "./forecast-document.ts"
 import { judgeProducer, type ObservedProducer } from "./producer-model.ts"
@@ -12,6 +12,8 @@ import { WriteLatencies, type WritePaths, type Writer } from "./write-latency.ts
 export interface Evidence {
   readonly forwarded: ReadonlyArray<ForwardedConnection>
   readonly direct: ReadonlyArray<DirectLoad>
+  /** Each agent has one element. */
+  readonly otherWriters: ReadonlyArray<OtherWriters>
   readonly gaps: ReadonlyArray<string>
   readonly paths: WritePaths
   /** Returns the configs that a topic will have after the promotion. */
@@ -20,16 +22,20 @@ export interface Evidence {
 
 type Producer = ObservedProducer & Pick<ProducerForecast, "client" | "producerId">
 
-export const buildForecast = ({ forwarded, direct, gaps, paths, configsOf }: Evidence): ThroughputForecast => {
+export const buildForecast = (evidence: Evidence): ThroughputForecast => {
+  const { forwarded, direct, otherWriters, gaps, paths, configsOf } = evidence
   const all = [...forwardedProducersOf(forwarded), ...directProducersOf(direct, forwarded)]
   const producers = all
     .toSorted((left, right) => right.load.recordsPerSecond - left.load.recordsPerSecond)
     .slice(0, mirrorLimits.mirrorJudgedProducersMax)
   const unjudged = all.length > producers.length ? [`only the ${producers.length} busiest producers were judged`] : []
   const writers = producers.map(({ client, load }): Writer => {
-    return { region: client?.region, topics: load.topics.map(configsOf), bytesPerSecond: load.bytesPerSecond }
+    return { region: client?.region, topics: load.topics.map(configsOf), load }
   })
-  const latencies = new WriteLatencies(paths, writers)
+  const latencies = new WriteLatencies(paths, [
+    ...otherWriters,
+    ...all.map(({ load }) => ({ count: 1, bytesPerSecond: load.bytesPerSecond }))
+  ])
   const forecasts = producers
     .map((producer, index): ProducerForecast => {
       const { client, producerId, load } = producer
@@ -59,7 +65,7 @@ const rankOf = ({ verdict }: ProducerForecast): number => VERDICTS.indexOf(verdi
 const forwardedProducersOf = (connections: ReadonlyArray<ForwardedConnection>): ReadonlyArray<Producer> => {
   const groups = Map.groupBy(connections, ({ client, producer }) => JSON.stringify([client, producer.producerId]))
   return Array.from(groups.values(), (same) => {
-    const { client, producer } = same[0]!
+    const { client, producer, sendsOneBatchPerRequest, brokerIds } = same[0]!
     return {
       client,
       producerId: producer.producerId,
@@ -67,9 +73,12 @@ const forwardedProducersOf = (connections: ReadonlyArray<ForwardedConnection>): 
       load: sumOfLoads(same.map((each) => each.producer.load)),
       connected: {
         library: client.library,
+        sendsOneBatchPerRequest,
+        brokerIds: producer.producerId >= 0 ? brokerIds : 1,
         connections: same.length,
         requestsInFlightMax: same.reduce((most, each) => Math.max(most, each.producer.requestsInFlightMax), 1),
         isBlocked: same.some((each) => each.producer.isBlocked),
+        isMostlyWaiting: same.some((each) => isMostlyWaiting(each.producer)),
         waitsForEachResponse: same.some((each) => waitsForEachResponse(each.producer))
       }
     }

@@ -12,6 +12,8 @@ import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
+import { brokerIdsFor } from "#core/model/client-libraries.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { queryAllAgents } from "#core/peer/peer-commands.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
@@ -76,29 +78,47 @@ const observe = (parts: Parts, selection: Selection): AgentObservations => {
   const names = new Set(selectedTopicsOf(parts, selection).map(({ name }) => name))
   const clients = agent.clients.read(nowMs)
   const copied = mirrors.directLoadsOf(selection.name)
+  const isOfSelection = ({ topics }: ProduceLoad): boolean => topics.some((topic) => names.has(topic))
   const busiest = <Item>(items: ReadonlyArray<Item>, loadOf: (item: Item) => ProduceLoad) => {
     const all = items
-      .filter((item) => loadOf(item).topics.some((topic) => names.has(topic)))
+      .filter((item) => isOfSelection(loadOf(item)))
       .toSorted((left, right) => loadOf(right).recordsPerSecond - loadOf(left).recordsPerSecond)
     const shown = all.slice(0, mirrorLimits.mirrorForecastProducersMax)
     return { shown, isComplete: shown.length === all.length }
   }
-  const forwarded = busiest(clients.connections.flatMap(forwardedConnectionOf), ({ producer }) => producer.load)
+  const open = clients.connections.flatMap((each) => forwardedConnectionOf(each, agent.writePaths))
+  const closed = clients.connections.filter(
+    ({ isOpen, producer }) => !isOpen && producer && isOfSelection(producer.load)
+  )
+  const others = open.flatMap(({ producer: { load } }) => (isOfSelection(load) ? [] : load.bytesPerSecond))
+  const forwarded = busiest(open, ({ producer }) => producer.load)
   const direct = busiest(copied?.loads ?? [], ({ load }) => load)
   return {
     writeTimes: writeTimes.ranges(),
     forwarded: forwarded.shown,
     direct: direct.shown,
+    closedConnections: closed.length,
+    otherWriters: { count: others.length, bytesPerSecond: others.reduce((sum, rate) => sum + rate, 0) },
     watched: [...(copied?.watched ?? [])].filter(([topic]) => names.has(topic)),
     isComplete: [clients, copied, forwarded, direct].every((part) => part?.isComplete !== false)
   }
 }
 
-const forwardedConnectionOf = (connection: ClientConnection): ReadonlyArray<ForwardedConnection> => {
+const forwardedConnectionOf = (
+  connection: ClientConnection,
+  settings: { readonly producerBrokerIds: number }
+): ReadonlyArray<ForwardedConnection> => {
   const { clientId, principal, host, region, client, isOpen, producer } = connection
   if (!isOpen || producer === undefined) return []
   const library = libraryOf(connection)
-  return [{ client: { clientId, principal, host, region, library, version: client.version }, producer }]
+  return [
+    {
+      client: { clientId, principal, host, region, library, version: client.version },
+      producer,
+      sendsOneBatchPerRequest: client.traits.has("sendsOneBatchPerRequest"),
+      brokerIds: brokerIdsFor(client, settings)
+    }
+  ]
 }
 
 const collectEvidence = Effect.fnUntraced(function* (parts: Parts, selection: Selection): Effect.fn.Return<Evidence> {
@@ -118,11 +138,15 @@ const collectEvidence = Effect.fnUntraced(function* (parts: Parts, selection: Se
     return count < partitions.length ? name : []
   })
   const behind = `the mirror has not kept up with ${namesText(unwatched)} in the last minute, so it cannot measure the producers at the source`
+  const closedCount = responses.reduce((sum, { result }) => sum + result.closedConnections, 0)
+  const closed = `the forecast omits the writes of ${plural(closedCount, "connection")} that closed in the last minute`
   return {
+    otherWriters: responses.map(({ result }) => result.otherWriters),
     forwarded: responses.flatMap(({ result }) => result.forwarded),
     direct: responses.flatMap(({ result }) => result.direct),
     gaps: [
       ...(unwatched.length > 0 ? [behind] : []),
+      ...(closedCount > 0 ? [closed] : []),
       ...missing.map(({ agent, why }) => `the producers that agent ${agent} sees are unknown: ${why}`),
       ...responses.flatMap(({ agent, result }) =>
         result.isComplete ? [] : `agent ${agent.name} sees too many producers to report all of them`

@@ -19,7 +19,7 @@
  */
 import { bytesText, plural } from "#core/model/text/formatting.ts"
 import { type TimeRange } from "#core/produce/write-times.ts"
-import { hasFixedRequests, meanBatchBytesOf, type ProduceLoad } from "#core/telemetry/produce-load.ts"
+import { meanBatchBytesOf, type ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { roundRate } from "#regions/status/words.ts"
 import { clientListLimits } from "../../clients/limits.ts"
 import {
@@ -40,9 +40,13 @@ export interface ObservedProducer {
 
 export interface Connected {
   readonly library: string
+  readonly sendsOneBatchPerRequest: boolean
+  /** The number of broker ids that the producer gets when it is busy. */
+  readonly brokerIds: number
   readonly connections: number
   readonly requestsInFlightMax: number
   readonly isBlocked: boolean
+  readonly isMostlyWaiting: boolean
   readonly waitsForEachResponse: boolean
 }
 
@@ -53,6 +57,9 @@ export type LatencyOf = (writes: { readonly batchBytes: number; readonly windowB
 const KEEPS_UP_USAGE = 0.8
 /** A producer falls behind if it needs at least this much of one limit. */
 const FALLS_BEHIND_USAGE = 1.1
+
+/** Requests have grown if the largest had this many times the mean number of records. */
+const GROWTH_MIN = 1.25
 
 /** A transaction of an older client waits for its batches and for three commits. */
 const WRITES_PER_TRANSACTION = 4
@@ -67,7 +74,7 @@ interface Usage {
 
 export const judgeProducer = (producer: ObservedProducer, latencyOf: LatencyOf): Judgement => {
   const { load, connected } = producer
-  const usages = [batchUsageOf, requestUsageOf, waitingUsageOf, transactionUsageOf].flatMap(
+  const usages = [batchUsageOf, requestUsageOf, turnsUsageOf, waitingUsageOf, transactionUsageOf].flatMap(
     (usageOf) => usageOf(producer, latencyOf) ?? []
   )
   const highest = (field: "best" | "worst"): Usage =>
@@ -146,17 +153,53 @@ const requestUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage
   return { cause: "request size", best: 0, worst, why: `its requests may be limited to ${bytesText(requestBytes)}` }
 }
 
+/**
+ * The limit of librdkafka, whose partitions take turns in the window of each broker id. Aliases add broker ids
+ * (docs/internals/decisions/0060), but the partitions may be divided unevenly among them.
+ */
+const turnsUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage | undefined => {
+  const { load, connected } = producer
+  if (connected?.sendsOneBatchPerRequest !== true) return undefined
+  const { connections, brokerIds } = connected
+  const [window, batchBytes] = [windowOf(producer), batchBytesOf(producer)]
+  const fewestIds = Math.max(connections, Math.min(brokerIds, load.partitions) / 2)
+  const mostIds = connections + brokerIds - 1
+  const slowest = latencyOf({ batchBytes: batchBytes.low, windowBytes: window.low * batchBytes.low })
+  return {
+    cause: load.batchBytesLimit === null ? "requests in flight" : "batch size",
+    best: usageOf(
+      load.bytesPerSecond,
+      presentLatencyOf(load, latencyOf).lowMs,
+      mostIds * window.high * batchBytes.high
+    ),
+    worst: usageOf(load.bytesPerSecond, slowest.highMs, fewestIds * window.low * batchBytes.low),
+    why: `each request has only one batch, which may be limited to ${bytesText(batchBytes.low)}`
+  }
+}
+
+/**
+ * An application that waits for its responses, in any number of threads, never has more records in flight than it has
+ * today. A producer may be of that kind if its requests do not grow, or if it mostly waits although its batches have room.
+ */
 const waitingUsageOf = ({ load, connected }: ObservedProducer, latencyOf: LatencyOf): Usage | undefined => {
-  if (!hasFixedRequests(load) || (connected?.requestsInFlightMax ?? 1) > 1) return undefined
+  const { recordsPerSecond, requestsPerSecond, requestRecordsMax } = load
+  const requestsInFlight = connected?.requestsInFlightMax ?? 1
+  const hasGrown =
+    requestRecordsMax === 1
+      ? requestsInFlight > 1
+      : requestRecordsMax > (GROWTH_MIN * recordsPerSecond) / requestsPerSecond
+  if (load.batchBytesLimit !== null || (hasGrown && connected?.isMostlyWaiting !== true)) return undefined
   const { lowMs, highMs } = presentLatencyOf(load, latencyOf)
-  const records = plural(load.requestRecordsMax, "record")
   const cause = load.isTransactional ? "transactions" : "waiting"
-  const worst = (load.requestsPerSecond * highMs) / 1_000
-  if (connected?.waitsForEachResponse !== true)
-    return { cause, best: 0, worst, why: `it always sends ${records} at a time, and may wait for each response` }
+  const recordsInFlight = requestsInFlight * requestRecordsMax
+  const worst = (recordsPerSecond * highMs) / 1_000 / recordsInFlight
+  if (connected?.waitsForEachResponse !== true) {
+    const why = `it has sent at most ${plural(recordsInFlight, "record")} at a time, and may wait for the responses`
+    return { cause, best: 0, worst, why }
+  }
   // The connections may belong to several instances, each of which waits on its own.
-  const best = (load.requestsPerSecond * lowMs) / 1_000 / connected.connections
-  return { cause, best, worst, why: waitingText(load) }
+  const best = (requestsPerSecond * lowMs) / 1_000 / connected.connections
+  return { cause, best, worst: Math.max(best, worst), why: waitingText(load) }
 }
 
 /** A transaction has at least one batch. Whether it grows while the producer is behind depends on the application. */

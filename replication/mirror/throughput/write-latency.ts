@@ -3,11 +3,14 @@
  *
  * An inline write takes one commit. A segment takes its write and its commit, and may first wait for a flush interval.
  * The agents measure both (core/produce/write-times.ts). For a region that has not written yet, the estimate is a
- * wide assumption, which starts from the region's distance to the database. The result lists every latency that was used, so that the user can judge it.
+ * wide assumption, which starts from the region's distance to the database. The result lists every latency that was
+ * used, so that the user can judge it.
  */
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type BlockedLoad, type InlineForecast } from "#core/produce/inline/inline-forecast.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { COMMIT_STEP, RENEWAL_STEP, type TimeRange } from "#core/produce/write-times.ts"
+import { type ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { type UsedLatency } from "./forecast-document.ts"
 import { type LatencyOf } from "./producer-model.ts"
 
@@ -26,7 +29,7 @@ export interface Writer {
   /** Undefined if it is unknown where the producer will run. */
   readonly region: string | undefined
   readonly topics: ReadonlyArray<Configs>
-  readonly bytesPerSecond: number
+  readonly load: ProduceLoad
 }
 
 /** This range covers a database from next door to another continent. */
@@ -41,10 +44,10 @@ export class WriteLatencies {
   readonly #totalBytesPerSecond: number
   readonly #used = new Map<string, UsedLatency>()
 
-  /** All writers share the budget of inline writes. */
-  constructor(paths: WritePaths, writers: ReadonlyArray<Writer>) {
+  /** `writers` are all producers of the cluster, in groups. They share the budget of inline writes. */
+  constructor(paths: WritePaths, writers: ReadonlyArray<{ readonly count: number; readonly bytesPerSecond: number }>) {
     this.#paths = paths
-    this.#writerCount = writers.length
+    this.#writerCount = writers.reduce((sum, { count }) => sum + count, 0)
     this.#totalBytesPerSecond = writers.reduce((sum, { bytesPerSecond }) => sum + bytesPerSecond, 0)
   }
 
@@ -61,19 +64,21 @@ export class WriteLatencies {
       spanOf(candidates.map(({ topicConfigs, region }) => this.#rangeOf(writer, region, { ...writes, topicConfigs })))
   }
 
-  #rangeOf({ bytesPerSecond }: Writer, region: string, load: BlockedLoad): TimeRange {
+  #rangeOf({ load: { bytesPerSecond, batchesPerSecond } }: Writer, region: string, load: BlockedLoad): TimeRange {
     const segment = (): TimeRange => this.#timeOf(region, placementText(placementOf(load.topicConfigs)))
     const forecast = this.#paths.forecastInline(load)
     if (forecast.lane === "segment") return segment()
     const inline = this.#timeOf(region, "inline")
+    // The hourly allowance does not apply to a small producer.
+    const chargedRate = bytesPerSecond + batchesPerSecond * produceLimits.inlineBatchOverheadBytes
+    const budget = chargedRate <= produceLimits.smallProducerRate ? forecast.peakRate : forecast.sustainedRate
     // At best the producer has the whole budget, and at worst an equal share. The excess goes to segments.
-    const { sustainedRate } = forecast
-    const fairRate = this.#totalBytesPerSecond <= sustainedRate ? sustainedRate : sustainedRate / this.#writerCount
+    const fairRate = this.#totalBytesPerSecond <= budget ? budget : budget / this.#writerCount
     const mixed = (inlineRate: number, end: keyof TimeRange): number => {
       const inlineShare = inlineRate / bytesPerSecond
       return inlineShare >= 1 ? inline[end] : inlineShare * inline[end] + (1 - inlineShare) * segment()[end]
     }
-    return { lowMs: mixed(sustainedRate, "lowMs"), highMs: mixed(fairRate, "highMs") }
+    return { lowMs: mixed(budget, "lowMs"), highMs: mixed(fairRate, "highMs") }
   }
 
   #timeOf(region: string, path: string): TimeRange {

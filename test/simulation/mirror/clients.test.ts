@@ -47,3 +47,16 @@ it("lists and forecasts the clients of another agent, and hides their ids on an 
   assert.deepInclude(list.applications.shown[0], { clientId, topics: { shown: ["orders"], hasMore: false } })
   assert.match(list.gaps.join(), /^the clients of agent \S+ are unknown: /)
 })
+
+it("reports a gap for a producer that has closed its connection, because it may connect again for each record", () => {
+  const mirror = new ScriptedMirror()
+  mirror.topic("orders")
+  mirror.apply({ forward: true })
+  mirror.untilCopied()
+  assert.equal(mirror.produce("orders").error, "NONE")
+  mirror.produceAndDisconnect("orders", [{}])
+  mirror.pass(2_000)
+  assert.deepEqual(mirror.ask("plan").throughput!.gaps, [
+    "the forecast omits the writes of 1 connection that closed in the last minute"
+  ])
+})

@@ -24,7 +24,15 @@ const PATHS: Evidence["paths"] = {
 }
 
 const forecastOf = (evidence: Partial<Evidence>) =>
-  buildForecast({ forwarded: [], direct: [], gaps: [], paths: PATHS, configsOf: () => new Map(), ...evidence })
+  buildForecast({
+    forwarded: [],
+    direct: [],
+    otherWriters: [],
+    gaps: [],
+    paths: PATHS,
+    configsOf: () => new Map(),
+    ...evidence
+  })
 
 const connection = (
   library: string,
@@ -32,7 +40,9 @@ const connection = (
   changes: Partial<ForwardedConnection["producer"]> = {}
 ): ForwardedConnection => ({
   client: { clientId: "shop", principal: "User:shop", host: "10.0.0.1", region: "home", library, version: "" },
-  producer: { load, producerId: 7, latencyMs: 2, requestsInFlightMax: 1, isBlocked: false, ...changes }
+  producer: { load, producerId: 7, latencyMs: 2, requestsInFlightMax: 1, isBlocked: false, ...changes },
+  sendsOneBatchPerRequest: library === "librdkafka",
+  brokerIds: 1
 })
 
 const verdictsOf = (evidence: Partial<Evidence>): ReadonlyArray<string> =>
@@ -41,20 +51,44 @@ const verdictsOf = (evidence: Partial<Evidence>): ReadonlyArray<string> =>
 /** 16 records fill a batch of 16 KiB. */
 const full = (requestsPerSecond: number, partitions = 1) =>
   loadOf({ requestsPerSecond, records: [16, 16, 9], partitions })
-const small = (requestsPerSecond: number) => loadOf({ requestsPerSecond, records: [4, 6] })
+const small = (requestsPerSecond: number) => loadOf({ requestsPerSecond, records: [2, 8] })
 const single = (requestsPerSecond: number) => loadOf({ requestsPerSecond, records: [1] })
 
 describe("a forwarded producer", () => {
   it.each<[string, ForwardedConnection, RegExp]>([
     ["Java with full batches", connection("java", full(200)), /^falls-behind: set batch.size=1000000/],
     ["the same rate on ten partitions", connection("java", full(200, 10)), /^keeps-up/],
-    ["Java with small batches and an unknown limit", connection("java", small(500)), /^unknown: set batch.size/],
-    ["librdkafka with the same small batches", connection("librdkafka", small(500)), /^keeps-up/],
+    [
+      "Java with small batches and an unknown limit",
+      connection("java", small(500), { latencyMs: 0.5 }),
+      /^unknown: set batch.size/
+    ],
+    ["librdkafka with the same small batches", connection("librdkafka", small(500), { latencyMs: 0.5 }), /^keeps-up/],
     ["Java at a rate that its defaults allow", connection("java", small(100)), /^keeps-up/],
     ["the same without idempotence", connection("java", small(100), { producerId: -1 }), /^unknown/],
     ["aiokafka with full batches", connection("aiokafka", full(40)), /^falls-behind: set max_batch_size=/],
     ["an unknown library at that rate", connection("other", full(40)), /^unknown/],
     ["a loop that waits", connection("kafka-python", single(300)), /^falls-behind: use add_callback/],
+    [
+      "a loop that waits after a varying number of records",
+      connection("java", small(100), { latencyMs: 9 }),
+      /^unknown: pass a/
+    ],
+    [
+      "threads that wait",
+      connection("java", small(100), { latencyMs: 20, requestsInFlightMax: 3 }),
+      /^unknown: pass a/
+    ],
+    [
+      "threads that share each request",
+      connection("java", loadOf({ requestsPerSecond: 50, records: [8, 7] })),
+      /^unknown: pass a/
+    ],
+    [
+      "a producer that already waits as long",
+      connection("java", small(20), { latencyMs: 70, requestsInFlightMax: 3 }),
+      /^keeps-up/
+    ],
     ["single records with long pauses", connection("java", single(50)), /^unknown: pass a callback/],
     ["single records that overlap", connection("java", single(50), { requestsInFlightMax: 2 }), /^keeps-up/],
     ["single records that are rare", connection("java", single(5)), /^keeps-up/],
@@ -74,6 +108,26 @@ describe("a forwarded producer", () => {
   it("is judged by all of its connections, because it may wait for each of them in turn", () => {
     const part = connection("librdkafka", single(5))
     assert.match(verdictsOf({ forwarded: [part, part, part, part] }).join(), /^unknown[^:]*:[^:]*$/)
+  })
+
+  it("has one window for all partitions of a broker id if it is librdkafka, so that aliases help", () => {
+    const keyed = connection("librdkafka", full(100, 64))
+    assert.match(verdictsOf({ forwarded: [keyed] }).join(), /^falls-behind: set batch.size=1000000 and/)
+    assert.match(verdictsOf({ forwarded: [{ ...keyed, brokerIds: 16 }] }).join(), /^keeps-up/)
+  })
+
+  it("shares the hourly allowance with the producers of other topics, unless it is small", () => {
+    const forecast: InlineForecast = { lane: "inline", peakRate: 6e6, sustainedRate: 1e6 }
+    const paths = { ...PATHS, forecastInline: () => forecast }
+    const verdictOf = (load: ProduceLoad, bytesPerSecond: number) =>
+      verdictsOf({
+        forwarded: [connection("java", load)],
+        otherWriters: [{ count: 500, bytesPerSecond }],
+        paths
+      }).join()
+    assert.match(verdictOf(full(50), 1e5), /^keeps-up/)
+    assert.match(verdictOf(full(50), 2e6), /^unknown/)
+    assert.match(verdictOf(single(8), 2e6), /^keeps-up/)
   })
 
   it("has the latency of segments beyond the budget of inline writes, or without them", () => {
