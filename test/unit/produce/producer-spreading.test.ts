@@ -11,13 +11,17 @@ const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], ha
   const routesFor = ({ brokerIds }) => ({ replicasOf: (_topicId, partition) => ({ leader: partition % brokerIds }) })
   const spreading = new ProducerSpreading({
     settings: { producerBrokerIds },
-    cluster: { routesFor },
+    cluster: { routesFor: routesFor as never },
     hasRoom: () => hasRoom,
     counters: { producersSpread: 0 },
     nowMs: () => clock.nowMs
   })
   let port = 0
-  const connect = () => ({ client: clientOfSoftware(...software), peer: `10.0.0.1:${++port}`, history: {} })
+  const connect = () => ({
+    client: clientOfSoftware(software[0]!, software[1]!),
+    peer: `10.0.0.1:${++port}`,
+    history: {}
+  })
   /** Sends batches on the connections in turn, and returns the times of the refused ones. */
   const send = (connections, { forMs, gapMs = 50, inFlight = 4, partitionStep = 1, ...summary }) => {
     const refusedAtMs: Array<number> = []

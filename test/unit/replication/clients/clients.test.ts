@@ -39,7 +39,7 @@ const producing = (load: ProduceLoad, changes: Partial<ConnectedProducer> = {}) 
 const listFrom = (agents: ReadonlyArray<ReadonlyArray<ClientConnection>>, args: object = {}) => {
   const filter = Schema.decodeUnknownSync(ClientsCommand.actions.list.arguments)(args)
   const responses = agents.map((connections, index) => ({
-    agent: { name: `a${index}` },
+    agent: { name: `a${index}`, region: "home" },
     result: ownPartOf({ connections, isComplete: true }, filter)
   }))
   return listOf({ responses, missing: [] }, filter)

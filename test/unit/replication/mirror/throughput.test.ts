@@ -160,7 +160,11 @@ describe("a producer at the source", () => {
     const records = Array.from({ length: 10 }, () => ({ key: null, value: null }))
     const batches = Buffer.concat([7, 7, 7, 8].map((producerId) => buildBatch({ producerId, timestampMs: 0, records })))
     const sample = { topic: "orders", partition: 0, offset: 0, nextOffset: 40, batches, hasOpenTransaction: false }
-    const loads = loadsOfSample({ clusterId: "new", nextProducerId: 0, configsOf: () => new Map() }, sample, 4_000)
+    const loads = loadsOfSample(
+      { clusterId: "new", formatLevel: 6, nextProducerId: 0, configsOf: () => new Map() },
+      sample,
+      4_000
+    )
     assert.deepEqual(
       loads.map(({ load }) => load.recordsPerSecond),
       [300, 100]
