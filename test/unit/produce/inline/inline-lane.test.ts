@@ -175,7 +175,7 @@ describe("automatic inline writes", () => {
       // A stalled segment lane refuses a declined batch at once, and that outcome releases another request.
       yield* send({ ...fromConnection("a:2"), batch: Buffer.alloc(300_000) })
       yield* TestClock.adjust(produceLimits.laneStalledMs)
-      buffer.append([fromConnection("a:3")], () => append(fromConnection("a:4")))
+      buffer.append([fromConnection("a:3") as never], () => append(fromConnection("a:4")))
       yield* settleNow
       yield* send(fromConnection("a:4"))
       yield* commit(1)
