@@ -20,7 +20,8 @@ import {
   type RowSpan,
   type ProgressNote,
   type SegmentList,
-  type ShardNote
+  type ShardNote,
+  type StrayRows
 } from "#core/ports/metadata-store.ts"
 import { anchorOf } from "./row-anchor.ts"
 
@@ -29,7 +30,7 @@ export const checkingArguments = (store: MetadataCalls): MetadataCalls => ({
   append: asserting(assertRow, store.append),
   read: asserting(({ limit }) => assertListLimit(limit, portLimits.logRowsPerRead), store.read),
   confirm: asserting(assertSpan, store.confirm),
-  discard: asserting(({ rows }) => assertListLimit(rows.length, portLimits.logRowsAhead), store.discard),
+  discard: asserting(assertStrays, store.discard),
   writeCheckpointChunk: asserting(assertChunk, store.writeCheckpointChunk),
   writeIndexPages: asserting(assertPages, store.writeIndexPages),
   readIndexPages: asserting(assertRanges, store.readIndexPages),
@@ -74,6 +75,11 @@ const assertRow = (row: NewRow): void => {
 const assertSpan = ({ lastSeq, nonces }: RowSpan): void => {
   assertListLimit(nonces.length, Math.min(lastSeq, portLimits.logRowsAhead))
   assert(nonces.every(isUuid), "nonces must be UUIDs")
+}
+
+const assertStrays = ({ anchor, rows }: StrayRows): void => {
+  assertSpan(anchor)
+  assertListLimit(rows.length, portLimits.logRowsAhead)
 }
 
 const assertListLimit = (limit: number, max: number): void =>

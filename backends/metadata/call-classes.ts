@@ -25,7 +25,6 @@ export const POOL_SIZES: Readonly<Record<CallClass, number>> = {
 
 const CALL_CLASSES: Partial<Record<Operation, CallClass>> = {
   append: "append",
-  discard: "append",
   register: "member",
   renew: "member",
   deregister: "member",

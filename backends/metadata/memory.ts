@@ -18,6 +18,7 @@ import {
   type MetadataStore,
   type MissingCopy,
   type NewRow,
+  type RowSpan,
   type StrayRows
 } from "#core/ports/metadata-store.ts"
 import { metadataStoreLimits } from "./limits.ts"
@@ -144,13 +145,14 @@ const hasRow = (rows: Rows, { seq, nonce }: LogTail): boolean => {
   return found?.seq === seq && found.nonce === nonce
 }
 
+const hasRows = (rows: Rows, span: RowSpan): boolean =>
+  span.nonces.every((nonce, index) => hasRow(rows, { seq: firstSeqOf(span) + index, nonce }))
+
 const append = (tables: Tables, row: NewRow): "appended" | "taken" => {
   const { shard, seq, epoch, nonce, prevNonce, isKept } = row
   const rows = rowsOf(tables, shard)
-  const anchor = anchorOf(row)
-  const isAnchored = anchor.nonces.every((each, at) => hasRow(rows, { seq: firstSeqOf(anchor) + at, nonce: each }))
   const index = indexOf(rows, seq)
-  if (!isAnchored || rows[index]?.seq === seq) return "taken"
+  if (!hasRows(rows, anchorOf(row)) || rows[index]?.seq === seq) return "taken"
   const entry = Uint8Array.prototype.slice.call(row.entry)
   rows.splice(index, 0, { shard, seq, epoch, nonce, prevNonce, isKept, entry })
   return "appended"
@@ -179,7 +181,7 @@ const tailOf = (tables: Tables, shard: number): LogTail => {
 
 const discard = (tables: Tables, strays: StrayRows): void => {
   const rows = rowsOf(tables, strays.shard)
-  if (!hasRow(rows, strays.after)) return
+  if (!hasRows(rows, strays.anchor)) return
   for (const stray of strays.rows) if (hasRow(rows, stray)) rows.splice(indexOf(rows, stray.seq), 1)
 }
 

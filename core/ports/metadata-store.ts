@@ -90,10 +90,10 @@ export interface NewRow extends LogRow {
   readonly anchor?: RowSpan
 }
 
-/** Rows that can never become part of a log that contains the row `after`. */
+/** Rows that can never become part of a log that contains the rows of `anchor`. */
 export interface StrayRows {
   readonly shard: number
-  readonly after: LogTail
+  readonly anchor: RowSpan
   readonly rows: ReadonlyArray<LogTail>
 }
 
@@ -322,7 +322,7 @@ export interface MetadataCalls {
   }) => Effect.Effect<ReadonlyArray<LogRow>, MetadataError>
   /** Waits until no failover can lose these rows, which `read` marked as unconfirmed. Fails if any of them is gone. */
   readonly confirm: (rows: RowSpan & { readonly shard: number }) => Effect.Effect<void, MetadataError>
-  /** Deletes those of the listed rows that exist, provided that the row `after` exists. It is idempotent. */
+  /** Deletes those of the listed rows that exist, provided that all rows of the anchor exist. It is idempotent. */
   readonly discard: (strays: StrayRows) => Effect.Effect<void, MetadataError>
   /**
    * Makes sure that later calls do not reach a primary that has already been replaced. Such a server may respond to

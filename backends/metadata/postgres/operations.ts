@@ -69,9 +69,9 @@ const logOperations = ({ servers }: PostgresDatabase) =>
       )
     },
     confirm: confirmRows,
-    discard: async (run, { shard, after, rows }) => {
+    discard: async (run, { shard, anchor, rows }) => {
       const columns = [rows.map(({ seq }) => seq), rows.map(({ nonce }) => nonce)]
-      await run(logStatements.discard, shard, after.seq, after.nonce, ...columns)
+      await run(logStatements.discard, shard, ...columns, firstSeqOf(anchor), anchor.lastSeq, anchor.nonces)
     },
     // The new primary may be unreachable. But it has taken the standbys with it, so the old one cannot commit.
     verifyPrimary: async (run) => {

@@ -58,9 +58,11 @@ const PAGE = `topic_id AS "topicId", partition_index AS "partition", base_offset
 
 const APPEND = "INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry)"
 const APPENDED = "$1::INT4, $2::INT8, $3::INT8, $4::UUID, $5::UUID, $6::BOOL, $7::BYTEA"
-/** The SQL condition that the slots from $8 to $9 hold the rows of the anchor, whose nonces are $10. */
-const IS_ANCHORED = `$9::INT8 - $8::INT8 + 1 = (SELECT count(*) FROM commit_log
-  WHERE shard = $1::INT4 AND seq BETWEEN $8::INT8 AND $9::INT8 AND nonce = ANY($10::UUID[]))`
+/** Returns the SQL condition that the slots from `first` to `last` hold the rows of an anchor, which has these nonces. */
+const hasAnchor = (first: string, last: string, nonces: string): string =>
+  `${last}::INT8 - ${first}::INT8 + 1 = (SELECT count(*) FROM commit_log
+  WHERE shard = $1::INT4 AND seq BETWEEN ${first}::INT8 AND ${last}::INT8 AND nonce = ANY(${nonces}::UUID[]))`
+const IS_ANCHORED = hasAnchor("$8", "$9", "$10")
 
 /**
  * Turns on `synchronous_commit` if it is `off` or `local`. The server, the role or the session's previous user may have
@@ -96,8 +98,8 @@ export const logStatements = {
   /** It names each slot, so that CockroachDB does not scan the slots of other rows that are in flight. */
   discard: write(
     "discard",
-    `DELETE FROM commit_log WHERE shard = $1::INT4 AND seq = ANY($4::INT8[]) AND nonce = ANY($5::UUID[])
-       AND EXISTS (SELECT 1 FROM commit_log WHERE shard = $1::INT4 AND seq = $2::INT8 AND nonce = $3::UUID)`
+    `DELETE FROM commit_log WHERE shard = $1::INT4 AND seq = ANY($2::INT8[]) AND nonce = ANY($3::UUID[])
+       AND ${hasAnchor("$4", "$5", "$6")}`
   ),
   read: {
     ...read("read", `SELECT ${LOG_ROW} ${FROM_NEXT_ROWS}`),

@@ -44,8 +44,9 @@ const prepare = (database: DatabaseSync) => {
        ON CONFLICT (shard, seq) DO NOTHING`
     ),
     discard: statement(
-      `DELETE FROM commit_log WHERE shard = ?1 AND seq = ?4 AND nonce = ?5
-       AND EXISTS (SELECT 1 FROM commit_log WHERE shard = ?1 AND seq = ?2 AND nonce = ?3)`
+      `DELETE FROM commit_log WHERE shard = ?1 AND seq = ?2 AND nonce = ?3
+       AND ?5 - ?4 + 1 = (SELECT count(*) FROM commit_log
+         WHERE shard = ?1 AND seq BETWEEN ?4 AND ?5 AND nonce IN (SELECT value FROM json_each(?6)))`
     ),
     read: statement(
       `SELECT shard, seq, epoch, nonce, prev_nonce AS prevNonce, is_kept AS isKept, entry FROM commit_log
@@ -96,9 +97,10 @@ const makeOperations = (database: DatabaseSync, statements: Statements): Operati
     const { changes } = statements.append.run(shard, seq, epoch, nonce, prevNonce, isKept ? 1 : 0, entry, ...condition)
     return changes === 1 ? "appended" : "taken"
   },
-  discard: ({ shard, after, rows }) =>
+  discard: ({ shard, anchor, rows }) =>
     inTransaction(database, () => {
-      for (const { seq, nonce } of rows) statements.discard.run(shard, after.seq, after.nonce, seq, nonce)
+      const condition = [firstSeqOf(anchor), anchor.lastSeq, JSON.stringify(anchor.nonces)]
+      for (const { seq, nonce } of rows) statements.discard.run(shard, seq, nonce, ...condition)
     }),
   read: (options) => read(statements, options),
   // SQLite has no replicas, so every visible row is final.

@@ -101,6 +101,7 @@ export class Pipeline {
   private waitMs(): number {
     const { flights, lookahead } = this
     if (lookahead === undefined || flights.at(-1)?.slot.outcome !== "unknown") return Infinity
+    if (!this.parts.tail.slots.isAnchorTrimmable) return Infinity
     const bytes = flights.reduce((sum, { slot }) => sum + slot.row.entry.length, 0)
     const runCount = flights.reduce((sum, flight) => sum + flight.runCount, 0)
     const hasRoom = bytes < logLimits.pipelineBytes && this.parts.queue.hasRoomAfter(runCount)

@@ -14,6 +14,7 @@ import { CommitLogError } from "#core/log/commit-log.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import {
   hasLostRows,
+  isBeforeHole,
   isOpen,
   lossError,
   lostAfter,
@@ -68,7 +69,7 @@ const reportLoss = Effect.fnUntraced(function* (tail: LogTail, store: Store, kno
     const [isLost, { seq }] = yield* Effect.all([hasLostRows(store, tail.anchorRows()), store.tail(state.shard)], {
       concurrency: "unbounded"
     })
-    if (!isLost && seq >= knownSeq) return
+    if (!isLost && seq >= knownSeq && !(yield* lacksReportedRow(tail))) return
     const facts = { shard: state.shard, seq: knownSeq, endsAt: seq, lost: lostAfter(state, seq), fix: LOSS_FIX }
     if (!isLogged) yield* logEvent("database.rows_lost", facts)
     isLogged = true
@@ -76,6 +77,13 @@ const reportLoss = Effect.fnUntraced(function* (tail: LogTail, store: Store, kno
   })
   yield* untilSuccess(attempt)
 })
+
+/** Returns whether the next slot is a hole, although another agent has applied a row there. */
+const lacksReportedRow = (tail: LogTail): Effect.Effect<boolean, MetadataError> =>
+  Effect.suspend(() => {
+    const { shard, seq, nonce, formatLevel } = tail.state
+    return tail.reportedSeq > seq ? isBeforeHole(tail.store, { shard, seq, nonce, formatLevel }) : Effect.succeed(false)
+  })
 
 /**
  * Stops the sequencer's log when another agent has recorded a loss. The sequencer runs this until it is interrupted.
@@ -89,7 +97,7 @@ export const watchLosses = Effect.fnUntraced(function* (tail: LogTail): Effect.f
 
 /**
  * Returns whether it is safe for this agent to become the sequencer. There are two unsafe cases:
- * - Another agent has applied more rows than the database now has. Rows have been lost, and this agent stops.
+ * - Another agent has applied more rows than the log in the database now has. Rows have been lost, and this agent stops.
  * - Another agent has a different last row at the same seq. That agent will detect the problem itself.
  */
 export const isHistoryIntact = Effect.fnUntraced(function* (
@@ -102,7 +110,12 @@ export const isHistoryIntact = Effect.fnUntraced(function* (
   // Every row that another agent reported before this query must exist in the database.
   const { reportedSeq } = tail
   const catchUp = readVerified(tail.store, tail.ownBarrier, () => state.seq < reportedSeq)
-  yield* Effect.all([catchUp, tail.checkLosses], { concurrency: "unbounded", discard: true })
+  // A barrier does not end at a hole whose row was reported, so that loss needs its own check.
+  const checkHole = Effect.map(
+    readVerified(tail.store, lacksReportedRow(tail), (isLost) => isLost),
+    (isLost) => isLost && tail.stop(lossError(state))
+  )
+  yield* Effect.all([catchUp, checkHole, tail.checkLosses], { concurrency: "unbounded", discard: true })
   if (state.seq < reportedSeq) tail.stop(lossError(state))
   const isOther = ends.some(
     ({ tailSeq, tailNonce }) => tailSeq === state.seq && tailNonce !== state.nonce && tailNonce !== UUID_ZERO

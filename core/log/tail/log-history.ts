@@ -13,7 +13,7 @@
 import { Effect } from "effect"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type MutableLogState, type LogState, LogStopped, type PartitionState } from "#core/log/state/log-state.ts"
-import { isNearEnd } from "./row-chain.ts"
+import { chainAfter, isNearEnd } from "./row-chain.ts"
 
 type Store = Pick<MetadataStore["Service"], "progress" | "noteProgress" | "read" | "tail" | "verifyPrimary">
 
@@ -97,6 +97,16 @@ export const hasLostRows = Effect.fnUntraced(function* (
     if (row.seq === seq ? row.nonce !== nonce : isNearEnd(applied, (yield* store.tail(shard)).seq)) return true
   }
   return false
+})
+
+/** Returns whether the log ends with this row, although its table has later rows. */
+export const isBeforeHole = Effect.fnUntraced(function* (
+  store: Store,
+  last: AppliedRow
+): Effect.fn.Return<boolean, MetadataError> {
+  const rows = yield* store.read({ shard: last.shard, after: last.seq, limit: 1 })
+  if (rows.length === chainAfter(last, rows).length) return false
+  return isNearEnd(last, (yield* store.tail(last.shard)).seq)
 })
 
 const firstOffsetAfter = (partition: PartitionState, seq: number): number => {

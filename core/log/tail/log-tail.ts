@@ -166,8 +166,8 @@ export class LogTail {
       const read = yield* this.readRows
       if (read.chain.length > 0) return yield* this.applyChain(read)
       if (read.rows.length === 0) return mayWaitInVain(read).length === 0 ? AT_END : yield* this.reachEnd(read)
-      // The first row does not follow the log state. A newest row that is far ahead proves that this is no hole, but
-      // only if it was there before the read. One that is near proves a hole only if it is still the newest afterwards.
+      // The first row does not follow the log state. A newest row that was far ahead before the read proves that the log
+      // continues. A newest row that is still near after the read proves that the log ends here.
       if (!isNearEnd(read.after, newestSeq)) return yield* this.crossGap(read)
       newestSeq = (yield* this.store.tail(this.state.shard)).seq
       if (isNearEnd(read.after, newestSeq)) return yield* this.reachEnd(read)
@@ -214,7 +214,9 @@ export class LogTail {
     if (reportedSeq > after.seq) return { ...AT_END, rowCount: rows.length, missing: this.missingBefore(rows[0]) }
     for (const wait of mayWaitInVain(read)) Deferred.doneUnsafe(wait.done, Exit.void)
     const strays = straysAfter(after, rows)
-    return strays.length === 0 ? AT_END : { ...AT_END, strays: { shard: after.shard, after, rows: strays } }
+    if (strays.length === 0) return AT_END
+    // The last applied row alone is no proof. On a promoted standby that lacks its predecessor, it is a stray itself.
+    return { ...AT_END, strays: { shard: after.shard, anchor: this.slots.anchor, rows: strays } }
   })
 
   /** Handles a read whose first row does not follow the log state, although the log continues. */

@@ -6,6 +6,8 @@
  *   because their rows descend from a row that is not in the log.
  * - A database that has all rows of the anchor has all applied rows. Each row was inserted only after its own anchor was
  *   found, so it vouches for the rows up to that anchor, but not for the rows that were in flight with it.
+ * - A row runs ahead only of an anchor that is trimmed before the row's slot is. However late its INSERT arrives, it
+ *   cannot leave a stray among trimmed rows, which a lagging agent would take for a loss of its own rows.
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow, type RowSpan } from "#core/ports/metadata-store.ts"
@@ -27,6 +29,8 @@ export class OpenSlots {
   private slots: Array<OpenSlot> = []
   /** The nonces of the anchor's rows before the last applied row. */
   private earlier: ReadonlyArray<Uuid> = []
+  /** True if the last applied row is known to be one that trimming deletes. Otherwise only one row may be in flight. */
+  isAnchorTrimmable = false
 
   constructor(state: Pick<BaseState, "seq" | "nonce" | "formatLevel">) {
     this.state = state
@@ -52,6 +56,7 @@ export class OpenSlots {
     const isMine = slot?.row.nonce === row.nonce && at.isValid
     const inFlightCount = isMine ? row.seq - slot.anchor.lastSeq : rowsAheadAt(at)
     this.earlier = inFlightCount === 1 ? [] : [...this.earlier, row.prevNonce].slice(1 - inFlightCount)
+    this.isAnchorTrimmable = !row.isKept
     if (!isMine) return this.loseAll()
     slot.outcome = "mine"
     return this.slots.splice(0, 1)
@@ -64,6 +69,7 @@ export class OpenSlots {
    */
   skipped(): ReadonlyArray<OpenSlot> {
     this.earlier = []
+    this.isAnchorTrimmable = false
     return this.loseAll()
   }
 

@@ -50,15 +50,15 @@ export const rowsInFlight = (make: Make): void => {
   })
 
   describe("discard", () => {
-    it.live("deletes only the listed rows, and only while the row before them exists", () =>
+    it.live("deletes only the listed rows, and only while all rows of the anchor exist", () =>
       Effect.gen(function* () {
         const store = yield* make
         yield* fill(store, 5)
         yield* fill(store, 5, 1)
         const rows = [idOf(3), { seq: 4, nonce: nonceOf(99) }, idOf(5), idOf(6)]
-        yield* store.discard({ shard: 0, after: { seq: 2, nonce: nonceOf(99) }, rows })
+        yield* store.discard({ shard: 0, anchor: { lastSeq: 2, nonces: [nonceOf(99), nonceOf(2)] }, rows })
         assert.deepEqual(yield* seqsOf(store), [1, 2, 3, 4, 5])
-        for (const _attempt of [1, 2]) yield* store.discard({ shard: 0, after: idOf(2), rows })
+        for (const _attempt of [1, 2]) yield* store.discard({ shard: 0, anchor: spanOf(1, 2), rows })
         assert.deepEqual([yield* seqsOf(store), yield* store.tail(1)], [[1, 2, 4], idOf(5)])
         assert.equal(yield* store.append(rowOf(3, { nonce: nonceOf(33) })), "appended")
       })

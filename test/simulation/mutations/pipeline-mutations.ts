@@ -1,6 +1,6 @@
 /** Mutations of the rules that make several entries in flight safe (docs/internals/decisions/0061). */
-import { type Schedule } from "../faults/fault.ts"
-import { type DatabaseFault } from "../outside/database.ts"
+import type { Schedule } from "../faults/fault.ts"
+import type { DatabaseFault } from "../outside/database.ts"
 import { AGENTS_LAG, THROUGHOUT, withOnlyFaults, WITHOUT_FAULTS } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
@@ -120,6 +120,13 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "pipeline",
     caughtBy: ["acknowledged-before-log", "chain", "high-watermark", "healthy"]
+  },
+  {
+    name: "anchor-not-required",
+    doc: "the database inserts a row although it has lost the rows of the anchor",
+    edits: [{ file: "backends/metadata/memory.ts", find: "!hasRows(rows, anchorOf(row)) || ", replace: "" }],
+    scenario: "failover",
+    caughtBy: ["lost-rows"]
   },
   {
     name: "strays-stay",

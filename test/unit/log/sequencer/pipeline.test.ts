@@ -4,13 +4,27 @@
  * Method: agents on a memory store in test time. Each append takes 65 ms, unless the test decides its fate.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber, Latch } from "effect"
+import { Clock, Effect, Fiber, Latch } from "effect"
+import { encodeEntry } from "#core/log/format/entry.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
+import { guardHistory, isHistoryIntact } from "#core/log/tail/history-guard.ts"
+import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
+import { LogTail } from "#core/log/tail/log-tail.ts"
 import { type LogRow, MetadataError } from "#core/ports/metadata-store.ts"
 import { batchOf, commitOf, createTopicOf, idOf, rowAfter, runOf } from "../log-builders.ts"
-import { type AgentOptions, agentOf, allRows, inTime, makeWorld, nowMs, setClock, type Store } from "../log-harness.ts"
+import {
+  type AgentOptions,
+  agentOf,
+  allRows,
+  HOME,
+  inTime,
+  makeWorld,
+  nowMs,
+  setClock,
+  type Store
+} from "../log-harness.ts"
 
 type Fate = (insert: ReturnType<Store["append"]>) => ReturnType<Store["append"]>
 
@@ -88,6 +102,22 @@ describe("the number of entries in flight", () => {
   )
 })
 
+it.effect(
+  "no row runs ahead of a row that is never trimmed, because a late INSERT could then fill a trimmed slot",
+  () =>
+    Effect.gen(function* () {
+      const { world, log, inFlight, submit } = yield* start()
+      const [last] = yield* world.store.read({ shard: 0, after: log.state.seq - 1, limit: 1 })
+      const direct = { seq: last!.seq + 1, nonce: idOf("nonce", 999), prevNonce: last!.nonce, entry: encodeEntry([]) }
+      yield* world.store.append({ ...last!, ...direct, isKept: true })
+      yield* inTime(log.barrier)
+      const commits = yield* submit(3)
+      assert.equal(inFlight.most, 1)
+      yield* inTime(Fiber.joinAll([...commits, ...(yield* submit(6))]))
+      assert.isAbove(inFlight.most, 1)
+    })
+)
+
 describe("while a row in the middle is missing", () => {
   it.effect("no later result is returned, and barriers and starting agents stop at the hole", () =>
     Effect.gen(function* () {
@@ -142,6 +172,24 @@ describe("while a row in the middle is missing", () => {
     })
   )
 })
+
+it.effect("a successor records the loss if another agent has applied the row of a hole", () =>
+  Effect.gen(function* () {
+    const { world, log, submit } = yield* start()
+    yield* inTime(Fiber.joinAll(yield* submit(2)))
+    const [before, lost] = yield* world.store.read({ shard: 0, after: log.state.seq - 3, limit: 2 })
+    yield* world.store.discard({ shard: 0, anchor: { lastSeq: before!.seq, nonces: [before!.nonce] }, rows: [lost!] })
+    const tail = new LogTail({ store: world.store, shard: 0, pollIntervalMs: 100, clock: yield* Clock.Clock })
+    yield* tail.readOnce
+    yield* guardHistory(tail, world.store)
+    yield* Effect.forkScoped(Effect.all([tail.poll, tail.serveBarriers], { concurrency: "unbounded" }))
+    tail.noteTailSeq(log.state.seq)
+    const { peers } = world.peers.enter({ name: "successor", session: idOf("nonce", 999), nodeId: 9, region: HOME })
+    yield* inTime(Effect.ignore(isHistoryIntact(tail, peers)))
+    yield* inTime(Effect.sleep(10))
+    assert.deepEqual([tail.ended?.reason, isOpen(yield* readLosses(world.store, 0))], ["LogStopped", true])
+  })
+)
 
 it.effect("nothing is acknowledged after a lagging standby has kept the newest row, but not the one before it", () =>
   Effect.gen(function* () {

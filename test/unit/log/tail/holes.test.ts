@@ -32,7 +32,8 @@ const buildLog = Effect.fnUntraced(function* (lastSeq: number) {
     tail.applyRows(rows.slice(0, seq))
     return tail
   })
-  const remove = (seq: number) => store.discard({ shard: 0, after: rows[0]!, rows: [rows[seq - 1]!] })
+  const remove = (seq: number) =>
+    store.discard({ shard: 0, anchor: { lastSeq: 1, nonces: [rows[0]!.nonce] }, rows: [rows[seq - 1]!] })
   return { store, state, rows, tailAt, remove }
 })
 
@@ -87,6 +88,21 @@ it.effect("an agent whose last row was replaced stops, and takes the rows after 
     tail.applyRows([{ ...rows[7]!, nonce: idOf("nonce", 99) }])
     yield* tail.discard(yield* tail.readOnce)
     assert.deepEqual([tail.ended?.reason, (yield* store.tail(0)).seq], ["LogStopped", 10])
+  })
+)
+
+it.effect("an agent whose last row has become a stray on a promoted standby deletes no row of the new sequencer", () =>
+  Effect.gen(function* () {
+    const { store, rows, tailAt, remove } = yield* buildLog(10)
+    const tail = yield* tailAt(10)
+    yield* remove(9)
+    const epochRow = { ...rows[8]!, epoch: 1, nonce: idOf("nonce", 109) }
+    yield* store.append(epochRow)
+    // Row 10 still occupies the slot of this row's predecessor. The new sequencer will discard it and resend its own.
+    const ahead = { ...epochRow, seq: 11, nonce: idOf("nonce", 111), prevNonce: idOf("nonce", 110) }
+    yield* store.append({ ...ahead, anchor: { lastSeq: 9, nonces: [epochRow.nonce] } })
+    yield* tail.discard(yield* tail.readOnce)
+    assert.equal((yield* store.tail(0)).nonce, ahead.nonce)
   })
 )
 
