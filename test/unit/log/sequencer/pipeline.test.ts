@@ -5,6 +5,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Latch } from "effect"
+import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -66,8 +67,12 @@ const start = Effect.fnUntraced(function* ({ commitMs = 65, ...options }: AgentO
   yield* inTime(log.submit({ kind: "allocate-producer-ids" }))
   let count = 0
   /** Submits commits of one record at this interval. Each fiber returns the record's offset. */
-  const submit = Effect.fnUntraced(function* (commits: number, intervalMs = 15, through = log) {
-    const fibers = []
+  const submit = Effect.fnUntraced(function* (
+    commits: number,
+    intervalMs: number = 15,
+    through: CommitLog["Service"] = log
+  ) {
+    const fibers: Array<Fiber.Fiber<number, CommitLogError>> = []
     for (let left = commits; left > 0; left -= 1) {
       const command = commitOf((count += 1), [runOf([batchOf()])], { createdAtMs: Math.floor(yield* nowMs) })
       const offset = Effect.map(through.submit(command), ({ runs }) => runs[0]![0]!.baseOffset)
