@@ -13,6 +13,10 @@
  * Two segments can depend on each other, because a segment also contains the batches that the lost log rejected. In
  * that case the older segment is committed first.
  *
+ * The retry of a rejected batch can be lost, for example if it was written inline and is in no pack. The rejected
+ * attempt is then restored instead (sequence-check.ts), so its segment also waits for the newer segments with the
+ * sequences that it would skip. The lost log did not use that order, so this rule yields to all the others.
+ *
  * A segment is due for its commit when the caller has added all segments that the lost log could have committed before
  * that segment. To limit memory, the oldest segments are also due while too many batches are waiting.
  */
@@ -168,8 +172,40 @@ export class CommitOrder<S extends Ordered = Ordered> {
       if (tried.has(other)) continue
       if (other.createdAtMs < segment.createdAtMs || !this.#needs(other, segment)) return other
     }
-    if (tried.size === 1) return undefined
-    return this.#overtaken(segment).find((other) => this.#continuesAll(other) && !this.#followsAny(other, tried))
+    const mayGoFirst = (other: S): boolean => this.#continuesAll(other) && !this.#followsAny(other, tried)
+    const overtaken = tried.size === 1 ? undefined : this.#overtaken(segment).find(mayGoFirst)
+    return overtaken ?? new Set(this.#skipped(segment)).values().find(mayGoFirst)
+  }
+
+  /**
+   * Yields the waiting segments with sequences that a batch of this segment would skip if it were restored now. A
+   * transaction is not restored without all its batches, so transactional batches need no such rule.
+   */
+  *#skipped({ runs }: S): Iterable<S> {
+    for (const run of runs) {
+      const partition = this.#state.topicById(run.topicId)?.partitions[run.partition]
+      /** The next sequence of each producer and epoch, after the batches of this run that the log would accept. */
+      const advanced = new Map<string, number>()
+      for (const batch of run.batches) {
+        const { producerId, producerEpoch, baseSequence } = batch
+        if (producerId < 0 || batch.transaction !== undefined) continue
+        const key = `${producerId}/${producerEpoch}`
+        const expected = advanced.get(key) ?? partition?.expectedSequence(producerId, producerEpoch)
+        if (expected === undefined || expected === baseSequence) advanced.set(key, sequenceAfter(batch))
+        if (expected !== undefined && !isSequenceAfter(baseSequence, expected)) continue
+        if (this.#isLeftToRetry(run, batch, partition)) continue
+        const isSkipped = (other: BatchSummary): boolean =>
+          isSequenceAfter(baseSequence, other.baseSequence) &&
+          (expected === undefined || isSequenceAfter(sequenceAfter(other), expected))
+        yield* this.#holding(run, batch, isSkipped)
+      }
+    }
+  }
+
+  /** Returns whether the log would reject this early batch, and another waiting segment has a batch to take its place. */
+  #isLeftToRetry(run: RunSummary, batch: BatchSummary, partition: PartitionState | undefined): boolean {
+    if (maySkipSequences(partition, batch.producerId)) return false
+    return this.#holding(run, batch, (other) => other.baseSequence === batch.baseSequence).length > 1
   }
 
   /** Yields the older waiting segments whose order relative to this one matters, although no sequence shows it. */
@@ -228,8 +264,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
         const ending = this.#holding(run, batch, (other) => sequenceAfter(other) === baseSequence)
         if (ending.length === 0) yield* notNewerThan(segment, this.#beforeHole(run, batch))
         if (ending.length === 0 || ending.includes(segment)) continue
-        const isResent = this.#holding(run, batch, (other) => other.baseSequence === baseSequence).length > 1
-        if (!isResent || maySkipSequences(partition, producerId)) yield ending[0]!
+        if (!this.#isLeftToRetry(run, batch, partition)) yield ending[0]!
       }
     }
   }

@@ -351,6 +351,40 @@ it.live("a segment that is needed early does not overtake its producer's batches
   })
 )
 
+describe("a rejected batch whose retry is lost does not overtake its producer's earlier batches", () => {
+  const cases = [
+    { name: "the batch before it is lost too", segments: [[0], [4], [1], [2]], restored: [0, 1, 2, 4] },
+    { name: "its segment has a batch that was retried", segments: [[0], [2, 3], [1], [2]], restored: [0, 1, 2, 3] },
+    { name: "that retry follows a lost batch", segments: [[0], [2, 3], [2]], restored: [0, 2, 3] },
+    { name: "it is the producer's first batch in the buckets", segments: [[3], [0], [1]], restored: [0, 1, 3] }
+  ]
+  for (const { name, segments, restored } of cases) {
+    it.live(`if ${name}`, () =>
+      Effect.gen(function* () {
+        const { put, recover, read } = yield* makeRecoveryWorld()
+        const batchOf = (sequence: number) => sequenced(`v${sequence}`, sequence)
+        for (const [second, sequences] of segments.entries()) yield* put(second, sequences.map(batchOf))
+        yield* recover(ACCEPT)
+        const expected = restored.map((sequence, offset) => `${offset} v${sequence}`)
+        assert.deepEqual(yield* read(), expected)
+      })
+    )
+  }
+
+  it.live(
+    "unless waiting would reorder the batches of a producer without idempotence, which no report could show",
+    () =>
+      Effect.gen(function* () {
+        const { put, recover, read } = yield* makeRecoveryWorld()
+        yield* put(1, [sequenced("v0", 0)])
+        yield* put(2, [sequenced("v3", 3), produced("a")])
+        yield* put(3, [sequenced("v1", 1), produced("b")])
+        assert.include(yield* recover(ACCEPT), "producer 1 is out of sequence at 3")
+        assert.deepEqual(yield* read(), ["0 v0", "1 v3", "2 a", "3 v1", "4 b"])
+      })
+  )
+})
+
 describe("a later invocation repeats no batch that an earlier one has restored", () => {
   const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
   const CONSENT = { ...ACCEPT, acceptGaps: true }
