@@ -98,6 +98,10 @@ const inWritten: ReadonlyArray<Allowed> = [
     reason: "the default placement applies to the whole cluster, and Kafka accepts any name that it does not know"
   },
   {
+    where: /^IncrementalAlterConfigs v\d decided of \w+: meridian\.inline\.(auto|max)\.bytes\.per\.second=/,
+    reason: "the inline rates are numbers for the whole cluster, and Kafka accepts any name that it does not know"
+  },
+  {
     where: /^DescribeConfigs v\d twice the same\/results/,
     reason: "a resource that is named twice is described once, so that an answer stays in proportion to its question"
   },
