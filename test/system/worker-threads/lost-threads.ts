@@ -7,7 +7,7 @@
 import { strict as assert } from "node:assert"
 import { MiB } from "#core/model/byte-units.ts"
 import { type ProductionAgent } from "../../bench/throughput/production-agent.ts"
-import { runLoad } from "../../peers/load/load.ts"
+import { type LoadTarget, runLoad } from "../../peers/load/load.ts"
 import { until } from "../../support/until.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { type LoadedCluster, readMetrics, startLoadedCluster, startVerifiedLoad } from "./loaded-cluster.ts"
@@ -34,8 +34,11 @@ export const lostThreads: SystemTest = {
     context.onEnd(async () => await cluster[Symbol.asyncDispose]())
     const { agents, faults, target } = cluster
     await runLoad("create", { ...target, partitions: 4 })
+    const visits = { ...target, topic: "visits" }
+    await runLoad("create", { ...visits, partitions: 1 })
     const load = await startVerifiedLoad(context.dir, target, PRODUCERS)
-    const lost = await Promise.race([load.failure, Promise.all(ALL_WORK.map((work) => injectAll(faults, work)))])
+    const injected = Promise.all(ALL_WORK.map((work) => injectAll(faults, work)))
+    const lost = await withNewClients(visits, Promise.race([load.failure, injected]))
     const records = await load.finish()
 
     await until("a merge has completed", async () => (await sumOf(agents, "meridian_rewrites_total", "swapped")) > 0)
@@ -53,6 +56,19 @@ async function injectAll(faults: ThreadFaults, work: Work): Promise<string[]> {
   const successor = await faults.inject(work, { kind: "none", moment: "after" })
   assert.equal(new Set([...lost, successor]).size, lost.length + 1, "a lost thread must not get more work")
   return lost
+}
+
+/**
+ * Runs one short-lived producer after another until `done` settles. A client that reconnects while no thread is available
+ * stays on the main thread, so the other clients alone may leave the new threads without connections.
+ */
+async function withNewClients<A>(target: LoadTarget, done: Promise<A>): Promise<A> {
+  const ended = new AbortController()
+  const produce = async (): Promise<void> => {
+    while (!ended.signal.aborted) await runLoad("produce", { ...target, rate: 100, duration: "3s" })
+  }
+  const [result] = await Promise.all([done.finally(() => ended.abort()), produce()])
+  return result
 }
 
 async function checkLosses({ say }: Context, { agents }: LoadedCluster, injected: number): Promise<void> {
