@@ -187,7 +187,7 @@ export class LogTail {
     return { after, reportedSeq, waiting, rows, chain: chainAfter(after, rows), isFull: rows.length >= limit }
   })
 
-  /** Applies the rows that continue the log. Those that a failover can still lose are confirmed first. */
+  /** Applies the rows that continue the log. Rows that a failover can still lose are confirmed first. */
   private readonly applyChain = Effect.fnUntraced(function* (this: LogTail, read: RowsRead) {
     const { rows, chain, waiting } = read
     const last = rows.at(-1)!
