@@ -11,12 +11,14 @@
  * read (`PartialCheckpoint`), and finishes that checkpoint even if a newer one has appeared.
  */
 import { Effect } from "effect"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type CheckpointInfo, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { nonceOfCheckpoint, type StateImage } from "#core/log/checkpoint/checkpoint-body.ts"
 import { CheckpointError, decodeCheckpoint, type StateCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { inSlices } from "#core/runtime/slices.ts"
+import { isNearEnd } from "./row-chain.ts"
 
 type Store = MetadataStore["Service"]
 
@@ -94,12 +96,11 @@ const loadFirstValid = Effect.fnUntraced(function* (
  */
 const isOfThisLog = Effect.fnUntraced(function* (store: Store, shard: number, seq: number, first: Uint8Array) {
   const [row] = yield* store.read({ shard, after: seq - 1, limit: 1 })
-  const nonce = nonceOfCheckpoint(first)
-  // If both the checkpoint's row and the next row have been trimmed, no nonce can be compared, and the check passes.
-  const isOfLog =
-    row !== undefined && (row.seq === seq ? row.nonce : row.seq === seq + 1 ? row.prevNonce : nonce) === nonce
-  if (!isOfLog) yield* logEvent("checkpoint.skipped", { shard, seq })
-  return isOfLog
+  if (row === undefined) return false
+  if (row.seq <= seq + 1) return (row.seq === seq ? row.nonce : row.prevNonce) === nonceOfCheckpoint(first)
+  // No nonce can be compared. Near the end of the log, the missing rows are a hole, and elsewhere they were trimmed.
+  // An earlier format level can trim rows near the end too, but only if a newer checkpoint replaces this one.
+  return !isNearEnd({ seq, formatLevel: FORMAT_LEVEL }, (yield* store.tail(shard)).seq)
 })
 
 /**
@@ -133,6 +134,7 @@ const readChunks = Effect.fnUntraced(function* (
     }
     if (chunk === 0 && !(yield* isOfThisLog(store, shard, seq, bytes))) {
       partial.forget()
+      yield* logEvent("checkpoint.skipped", { shard, seq })
       return "lost"
     }
     chunks.push(bytes)

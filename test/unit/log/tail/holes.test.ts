@@ -7,6 +7,7 @@ import { Clock, Effect, Fiber } from "effect"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
+import { loadNewestCheckpoint } from "#core/log/tail/load-checkpoint.ts"
 import { LogTail } from "#core/log/tail/log-tail.ts"
 import { LogTrimmer } from "#core/log/upkeep/log-trimmer.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
@@ -68,6 +69,19 @@ it.effect.each([
     yield* remove(seq + 1)
     const read = yield* (yield* tailAt(seq)).catchUp()
     assert.deepEqual([read.missing, read.isAtEnd, read.strays], [missing, missing === undefined, undefined])
+  })
+)
+
+it.effect.each([
+  ["is skipped if they are a hole", 24, undefined],
+  ["is loaded if they may have been trimmed", 23, 23]
+] as const)("a checkpoint whose row and next row are missing %s", ([_name, seq, loaded]) =>
+  Effect.gen(function* () {
+    const { store, tailAt, remove } = yield* buildLog(40)
+    const [body] = encodeCheckpoint((yield* tailAt(seq)).state)
+    yield* store.writeCheckpointChunk({ shard: 0, seq, chunk: 0, chunkCount: 1, body: body! })
+    yield* Effect.forEach([seq, seq + 1], remove)
+    assert.equal((yield* loadNewestCheckpoint({ store, shard: 0, after: 0 }))?.seq, loaded)
   })
 )
 
