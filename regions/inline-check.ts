@@ -6,7 +6,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { INLINE_CONFIG, isInline, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type DatabaseDurability } from "#core/ports/database-survival.ts"
 import { type FlushRates, regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
-import { type InlineCheck } from "#core/produce/inline/inline-forecast.ts"
+import { type InlineCheck } from "#core/produce/inline/inline-conditions.ts"
 import { bucketClassOf } from "./topology/url.ts"
 import { type BucketSets, type Topology } from "./topology/topology.ts"
 

@@ -53,13 +53,8 @@ import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import {
-  type BlockedLoad,
-  forecastInline,
-  isAutoInlineRecommended,
-  type InlineCheck,
-  type InlineForecast
-} from "#core/produce/inline/inline-forecast.ts"
+import { type InlineCheck, isAutoInlineRecommended } from "#core/produce/inline/inline-conditions.ts"
+import { type BlockedLoad, forecastInline, type InlineForecast } from "#core/produce/inline/inline-forecast.ts"
 import { type AgentServices } from "./handler.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"

@@ -15,6 +15,7 @@
  * All times are monotonic. Requests with acks=0 have no response, and must not be reported.
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { hostOfPeer } from "#core/model/host.ts"
 import { produceLimits } from "./limits.ts"
 
 export interface WindowRequest {
@@ -126,8 +127,7 @@ export class ProducerWindows {
     readonly peer: string
   }): ProducerWindow {
     const { principal, clientId, peer } = origin
-    const host = peer.slice(0, peer.lastIndexOf(":"))
-    const key = `${host} ${principal} ${clientId?.slice(0, produceLimits.clientIdLengthCompared)}`
+    const key = `${hostOfPeer(peer)} ${principal} ${clientId?.slice(0, produceLimits.clientIdLengthCompared)}`
     const client = this.#clients.get(key) ?? new ProducerWindow()
     this.#clients.set(key, client)
     return new ProducerWindow(client)

@@ -24,7 +24,7 @@ import { RateMeter } from "#core/model/rate-meter.ts"
 import { produceLimits } from "../limits.ts"
 import { type ClientBatch, senderOf } from "../produced-batch.ts"
 import { DatabaseCapacity } from "./database-capacity.ts"
-import { type InlineOptions, isTooLarge } from "./inline-forecast.ts"
+import { type InlineOptions, isTooLarge } from "./inline-conditions.ts"
 
 export type BudgetMode = "always" | "auto"
 

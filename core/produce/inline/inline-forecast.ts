@@ -1,22 +1,10 @@
-/** Answers whether inline writes are possible, and what a blocked producer can expect from them [pure]. */
+/** Forecasts what a blocked producer can expect from inline writes [pure]. */
 import { AUTO_INLINE_CONFIG, inlineRatesOf } from "#core/config/inline-config.ts"
-import { autoInlineChoiceOf, type ClusterConfigs, inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
+import { type ClusterConfigs, inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { INLINE_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { produceLimits } from "../limits.ts"
-
-/** Returns the reason why the database must not hold the only copy of records, with the fix, or undefined if it may. */
-export type InlineCheck = () => string | undefined
-
-/** What an agent contributes to the decision. */
-export interface InlineOptions {
-  readonly inlineBytesPerSecond: number
-  readonly inlineBatchesPerSecond: number
-  readonly checkInline: InlineCheck
-  /** True if segments are as fast as inline writes, because the buckets are directories and have no flush interval. */
-  readonly hasInstantSegments?: boolean | undefined
-}
+import { type InlineOptions, inlineProblemOf, isTooLarge } from "./inline-conditions.ts"
 
 export interface BlockedLoad {
   readonly topicConfigs: ReadonlyMap<string, string>
@@ -29,26 +17,6 @@ export type InlineForecast =
   | { readonly lane: "segment"; readonly reason: string }
   /** The rates are in bytes per second, and all producers of the cluster share them. The excess goes to segments. */
   | { readonly lane: "inline"; readonly peakRate: number; readonly sustainedRate: number }
-
-/** Returns the reason why the agent writes nothing inline, or undefined if it can. */
-export const inlineProblemOf = (cluster: ClusterConfigs, options: InlineOptions): string | undefined => {
-  if (options.inlineBytesPerSecond === 0) return "inline.bytes.per.second is 0"
-  return hasFeature(cluster, "transactions") ? options.checkInline() : BEFORE_FORMAT_LEVEL
-}
-
-const BEFORE_FORMAT_LEVEL = missingFeatureText("transactions", "an inline write")
-
-/** Returns whether automatic inline writes would help an upgraded cluster whose operator has not chosen yet. */
-export const isAutoInlineRecommended = (cluster: ClusterConfigs, options: InlineOptions): boolean =>
-  hasFeature(cluster, "autoInline") &&
-  autoInlineChoiceOf(cluster) === undefined &&
-  options.hasInstantSegments !== true &&
-  inlineProblemOf(cluster, options) === undefined
-
-/** A producer with a wide window fills segments by itself, so it gains little from inline writes, and costs much. */
-export const isTooLarge = (mode: "always" | "auto", batchBytes: number, windowBytes: number): boolean =>
-  batchBytes > produceLimits.inlineBatchBytesMax ||
-  (mode === "auto" && windowBytes > produceLimits.inlineWindowBytesMax)
 
 /** Returns the lane of a blocked producer's batches once this cluster owns their topic. */
 export const forecastInline = (cluster: ClusterConfigs, options: InlineOptions, load: BlockedLoad): InlineForecast => {

@@ -4,7 +4,7 @@
  *
  * A batch takes this lane unless:
  * - its topic is never inline, or only for producers that wait (core/log/features/inline/inline-mode.ts),
- * - inline writes are turned off, or the format level or the database does not allow them (inline-forecast.ts),
+ * - inline writes are turned off, or the format level or the database does not allow them (inline-conditions.ts),
  * - its producer's load is large, or exceeds its share of the budget (inline-budget.ts), or
  * - the sequencer declines its command (core/log/features/inline/inline-commit-rules.ts).
  *
@@ -32,7 +32,7 @@ import { behindLost, type ClientBatch, DECLINED } from "../produced-batch.ts"
 import { COMMIT_STEP } from "../write-times.ts"
 import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { type Admission, InlineBudget } from "./inline-budget.ts"
-import { type InlineOptions, inlineProblemOf } from "./inline-forecast.ts"
+import { type InlineOptions, inlineProblemOf } from "./inline-conditions.ts"
 
 /** A command that has been submitted. */
 interface Commit extends SealedInline {
@@ -145,8 +145,7 @@ export class InlineLane implements Lane {
     this.#queued.splice(0, waiting.length + refused.length)
     const commit = builder.isEmpty ? undefined : { waiting, submittedAtMs: nowMs, ...this.#seal(builder) }
     if (commit !== undefined) this.#commits.push(commit)
-    this.#budget.bytesInFlight -= sizeOf(refused)
-    for (const pending of refused) pending.resolve(behindLost())
+    for (const pending of this.#leave(refused)) pending.resolve(behindLost())
     return commit
   }
 
@@ -182,9 +181,7 @@ export class InlineLane implements Lane {
     if (this.#isDeclining && this.#commits.length === 0) {
       // An outcome can release further batches at once. They are declined too, or they would overtake the queued ones.
       while (this.#queued.length > 0) {
-        const declined = this.#queued.splice(0)
-        this.#budget.bytesInFlight -= sizeOf(declined)
-        for (const pending of declined) this.#resolveBatch(pending, DECLINED)
+        for (const pending of this.#leave(this.#queued.splice(0))) this.#resolveBatch(pending, DECLINED)
       }
       this.#isDeclining = false
     }
@@ -193,16 +190,21 @@ export class InlineLane implements Lane {
 
   #resolve({ waiting, slotOf, result, submittedAtMs }: Commit): void {
     const { log, clock } = this.#services
-    this.#budget.bytesInFlight -= sizeOf(waiting)
     // Other results may have needed no INSERT, and would set a false baseline.
     if (!(result instanceof CommitLogError) && result!.runs[0]![0]!.result === "accepted") {
       const nowMs = monotonicMsOf(clock)
       this.#budget.capacity.noteCommit({ latencyMs: nowMs - submittedAtMs, epoch: log.state.epoch }, nowMs)
     }
-    for (const [ticket, pending] of waiting.entries()) {
+    for (const [ticket, pending] of this.#leave(waiting).entries()) {
       const slot = slotOf(ticket)
       this.#resolveBatch(pending, result instanceof CommitLogError ? result : result!.runs[slot.run]![slot.batch]!)
     }
+  }
+
+  /** Releases the batches from the budget. This precedes their outcomes, which can admit further batches at once. */
+  #leave(batches: ReadonlyArray<PendingBatch>): ReadonlyArray<PendingBatch> {
+    this.#budget.bytesInFlight -= sizeOf(batches)
+    return batches
   }
 
   #resolveBatch(pending: PendingBatch, outcome: BatchCommitResult | CommitLogError): void {

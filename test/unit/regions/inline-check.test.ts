@@ -1,7 +1,7 @@
 // Inline writes are allowed only if the database survives what the buckets survive, and status explains a refusal.
 import { assert, it } from "@effect/vitest"
 import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
-import { isAutoInlineRecommended } from "#core/produce/inline/inline-forecast.ts"
+import { isAutoInlineRecommended } from "#core/produce/inline/inline-conditions.ts"
 import { inlineCheckOf, inlineWarnings } from "#regions/inline-check.ts"
 import { section } from "#replication/status/sections/inline/view.ts"
 
