@@ -33,7 +33,8 @@ import { CommitOrder } from "./commit-order.ts"
 import { offsetsText, reportDoubt, restartAdvice } from "./doubts.ts"
 import { type EarlierAttempts, makeEarlierAttempts } from "./earlier-attempts.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
-import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
+import { ForwardedRetries } from "./forwarded-retries.ts"
+import { continuesCopy, type FoundSegment, nextOffsetOf, withReplaced } from "./found-segment.ts"
 import {
   isInGap,
   lateAddressOf,
@@ -112,6 +113,7 @@ interface Replay extends ReplayParts, CarryParts, TopicParts, Omit<TransactionPa
   readonly order: CommitOrder<FoundSegment>
   readonly queue: SegmentQueue
   readonly retries: Retries
+  readonly forwardedRetries: ForwardedRetries
   readonly wasPlacedAfter: WasPlacedAfter
   readonly history: ProducerHistory
   readonly earlier: EarlierAttempts
@@ -135,6 +137,7 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   const { store, state, recovery, buckets, notedGaps, unsearched } = parts
   const range = committableRange(state)
   const retries = new Retries()
+  const forwardedRetries = new ForwardedRetries(state)
   const ledger = new RecoveryLedger(state)
   const ended = new EndedTransactions()
   const inlineCommits = parts.hasPacks ? yield* openInlineCommits(buckets, state) : new InlineCommits(state)
@@ -145,8 +148,12 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     ended,
     nextPack: parts.hasPacks ? yield* openMarkers(buckets, state) : Effect.undefined,
     requireConsent: Effect.suspend(() => requireConsent(replay)),
-    queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => retries.add(found)),
+    queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => {
+      retries.add(found)
+      forwardedRetries.add(found)
+    }),
     retries,
+    forwardedRetries,
     carriedRanges: new Map(),
     overtakenOffsets: new Map(),
     copiedEnds: new Map(),
@@ -293,6 +300,7 @@ const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: nu
 })
 
 const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {
+  replay.forwardedRetries.remove(found)
   // The listing can include a remainder that has been committed since.
   if (found.lateRanges !== undefined && replay.state.segments.has(found.segmentId)) return replay.retries.remove(found)
   const { remainders, segment } = yield* planCarriedSteps(replay, withProvenAuthor(replay.state, found))
@@ -379,8 +387,8 @@ interface Prepared {
 }
 
 /**
- * Creates, extends, pins or promotes topics so that the log accepts the segment, marks the batches that an earlier
- * invocation has restored, and trims mirrored runs so that they start at their partitions' end offsets.
+ * Creates, extends, pins or promotes topics so that the log accepts the segment, marks the batches that the log gets
+ * from another attempt, and trims mirrored runs so that they start at their partitions' end offsets.
  */
 const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying<Prepared> {
   const { state, recovery } = replay
@@ -404,8 +412,10 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     if (segment.author === "mirror") replay.ledger.topicCopied(topicId)
     yield* holdCopiedTopic(replay, topic)
   }
-  if (segment.author === "producers")
-    return { segment: yield* replay.earlier.omitFrom(replay, segment), displaced: new Set() }
+  if (segment.author === "producers") {
+    const rest = yield* replay.earlier.omitFrom(replay, segment)
+    return { segment: withReplaced(rest, new Set(replay.forwardedRetries.findRefused(rest))), displaced: new Set() }
+  }
   const displaced = yield* findDisplaced(replay, segment)
   const mayFollowGap = (partition: PartitionState) =>
     Effect.map(findLaterCopy(replay, partition, segment.createdAtMs), (isFound) => !isFound)

@@ -382,6 +382,50 @@ it.live("a topic gets no late records after the recovery has restored the copies
   })
 )
 
+const makeRollbackWorld = Effect.gen(function* () {
+  const { backup, put, recover, read } = yield* mirroredWorld
+  yield* backup.settle([{ kind: "raise-format", level: 6 }])
+  yield* backup.settle([{ kind: "allocate-producer-ids" }])
+  const clientId = backup.state.nextProducerId - 1
+  return {
+    own: (sequence: number) => sequenced(`own ${sequence}`, sequence, { producerId: clientId }),
+    forwarded: (offset: number, baseSequence: number, term: number) => {
+      const producerId = forwardedIdOf({ clusterId: backup.clusterId, term }, clientId)
+      return copied(offset, offset, { producerId, producerEpoch: 0, baseSequence })
+    },
+    restore: Effect.fnUntraced(function* (batches: ReadonlyArray<SegmentBatch>) {
+      for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
+      yield* recover(CONSENT)
+      return yield* read()
+    })
+  }
+})
+
+it.live("batches that a rollback refused are restored once, from the copies of their forwarded retries", () =>
+  Effect.gen(function* () {
+    const { own, forwarded, restore } = yield* makeRollbackWorld
+    const copies = [copied(3, 3), forwarded(4, 1, 1), forwarded(5, 2, 1)]
+    const restored = yield* restore([copied(0, 1), own(0), own(1), own(2), ...copies])
+    assert.deepEqual(restored.slice(2), ["2 own 0", "3 source 3", "4 source 4", "5 source 5"])
+  })
+)
+
+it.live("a refused batch is restored if a failed write has taken the offset of its forwarded retry", () =>
+  Effect.gen(function* () {
+    const { own, forwarded, restore } = yield* makeRollbackWorld
+    const restored = yield* restore([copied(0, 1), own(0), produced("failed"), own(1), forwarded(3, 1, 1)])
+    assert.deepEqual(restored.slice(2), ["2 own 0", "3 failed", "4 own 1"])
+  })
+)
+
+it.live("a retry after a second promotion keeps its place, although a newer copy has its first attempt", () =>
+  Effect.gen(function* () {
+    const { own, forwarded, restore } = yield* makeRollbackWorld
+    const restored = yield* restore([copied(0, 1), own(0), forwarded(3, 1, 1), own(2), own(3), forwarded(4, 2, 1)])
+    assert.deepEqual(restored.slice(2, 6), ["2 own 0", "3 source 3", "4 own 2", "5 own 3"])
+  })
+)
+
 for (const producerId of [1, 2]) {
   it.live(
     `the failed write of a ${producerId === 1 ? "switched" : "new"} producer does not overtake its previous batch`,
