@@ -17,21 +17,25 @@
  * attempt is then restored instead (sequence-check.ts), so its segment also waits for the newer segments with the
  * sequences that it would skip. The lost log did not use that order, so this rule yields to all the others.
  *
+ * A batch that a rollback has refused waits for the mirror's copy of its retry (copied-retries.ts).
+ *
  * A segment is due for its commit when the caller has added all segments that the lost log could have committed before
  * that segment. To limit memory, the oldest segments are also due while too many batches are waiting.
  */
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { CopiedRetries } from "./copied-retries.ts"
 import { weightOf, continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type BatchSummary, type ProducerIdentity, type RunSummary } from "#core/log/format/run.ts"
 
-type Ordered = CommitBatches & Partial<Pick<FoundSegment, "author">>
+type Ordered = CommitBatches & Partial<Pick<FoundSegment, "author" | "forwarded">>
 
 /** Identifies a batch of an idempotent producer. */
 export type WantedBatch = TopicPartition & Pick<BatchSummary, "producerId" | "producerEpoch" | "baseSequence">
@@ -49,13 +53,15 @@ export class CommitOrder<S extends Ordered = Ordered> {
    * not pay off.
    */
   readonly #byProducer = new Map<number, Set<S>>()
+  readonly #retries: CopiedRetries
   #waitingBatches = 0
   /** Whether the last segment from `take` was due only because too many batches were waiting. */
   wasTakenEarly = false
 
-  constructor(state: Pick<LogState, "topicById">, wantedBefore: WantedBefore = () => []) {
+  constructor(state: Pick<LogState, "topicById"> & Issuer, wantedBefore: WantedBefore = () => []) {
     this.#wantedBefore = wantedBefore
     this.#state = state
+    this.#retries = new CopiedRetries(state)
   }
 
   /** Whether the caller must commit the due segments before it adds another one. */
@@ -66,6 +72,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
   /** Segments must be added in the order of their creation. */
   add(segment: S): void {
     this.#waiting.add(segment)
+    this.#retries.add(segment)
     this.#waitingBatches += weightOf(segment)
     for (const id of producersOf(segment))
       this.#byProducer.set(id, (this.#byProducer.get(id) ?? new Set<S>()).add(segment))
@@ -86,6 +93,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
       next = before
       tried.add(next)
     }
+    next = this.#towardsRetries(next) ?? next
     this.remove(next)
     return next
   }
@@ -102,6 +110,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
 
   remove(segment: S): void {
     this.#waiting.delete(segment)
+    this.#retries.remove(segment)
     this.#waitingBatches -= weightOf(segment)
     for (const id of producersOf(segment)) {
       const segments = this.#byProducer.get(id)!
@@ -115,6 +124,11 @@ export class CommitOrder<S extends Ordered = Ordered> {
    */
   isCopiedLater(partition: PartitionState): boolean {
     return this.#waiting.values().some((segment) => continuesCopy(segment, partition))
+  }
+
+  /** Returns whether a waiting segment of a mirror has the retry of one of this segment's batches. */
+  hasCopiedRetry(segment: S): boolean {
+    return this.#retries.of(segment).next().done !== true
   }
 
   /** Returns whether a waiting segment proves that a mirror wrote to the topic. */
@@ -163,6 +177,26 @@ export class CommitOrder<S extends Ordered = Ordered> {
         if (earlier?.copied === undefined) return false
         return earlier.copied.expectedOffset < run.copied!.expectedOffset && nextOffsetOf(earlier) > this.#endOf(run)
       })
+    )
+  }
+
+  /**
+   * Finds the next segment on the way to the copies of this segment's retries. That is a copy which fits, or else a
+   * segment of producers that may fill the offsets before the copies. If other records have taken the offset of a
+   * retry, its copy cannot replace the first attempt, so the segment does not wait.
+   */
+  #towardsRetries(segment: S): S | undefined {
+    const retries = [...this.#retries.of(segment)]
+    if (retries.length === 0 || retries.some(({ run, offset }) => offset < this.#endOf(run))) return undefined
+    const untilMs = retries.reduce((last, { copiedAtMs }) => Math.max(last, copiedAtMs), 0)
+    const earlier = () => this.#waiting.values().filter(({ createdAtMs }) => createdAtMs <= untilMs)
+    const mayFillGap = (other: S): boolean =>
+      other.author === "producers" &&
+      retries.some(({ run }) => findRun(other.runs, run) !== undefined) &&
+      !this.hasCopiedRetry(other) &&
+      [...this.#predecessors(other), ...this.#overtaken(other)].length === 0
+    return (
+      earlier().find((other) => other.author === "mirror" && this.#continuesAll(other)) ?? earlier().find(mayFillGap)
     )
   }
 

@@ -13,7 +13,6 @@ import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type CommitOrder, maySkipSequences } from "./commit-order.ts"
 import { type EarlierAttempts } from "./earlier-attempts.ts"
-import { type ForwardedRetries } from "./forwarded-retries.ts"
 import { weightOf, type FoundSegment } from "./found-segment.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -25,7 +24,6 @@ interface GroupParts extends SequenceParts, FirstCopyParts {
   readonly recovery: LogRecovery
   readonly order: CommitOrder<FoundSegment>
   readonly earlier: EarlierAttempts
-  readonly forwardedRetries: ForwardedRetries
 }
 
 /** Commits a group of the oldest due segments. Returns false if the oldest one must be committed alone, or if none is due. */
@@ -53,7 +51,7 @@ const nextGroupOf = (parts: GroupParts, addedBeforeMs: number): ReadonlyArray<Fo
     const isFull = group.length === logLimits.commandsPerEntry || batches > recoveryLimits.recoveryGroupBatches
     const spanMs = segment.createdAtMs - (group[0] ?? segment).createdAtMs
     if (isFull || spanMs > recoveryLimits.recoveryGroupMs || !isOrdinary(parts, segment)) break
-    if (parts.earlier.mayAffect(segment) || parts.forwardedRetries.findRefused(segment).length > 0) break
+    if (parts.earlier.mayAffect(segment) || parts.order.hasCopiedRetry(segment)) break
     group.push(segment)
   }
   return group

@@ -33,8 +33,7 @@ import { CommitOrder } from "./commit-order.ts"
 import { offsetsText, reportDoubt, restartAdvice } from "./doubts.ts"
 import { type EarlierAttempts, makeEarlierAttempts } from "./earlier-attempts.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
-import { ForwardedRetries } from "./forwarded-retries.ts"
-import { continuesCopy, type FoundSegment, nextOffsetOf, withReplaced } from "./found-segment.ts"
+import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import {
   isInGap,
   lateAddressOf,
@@ -113,7 +112,6 @@ interface Replay extends ReplayParts, CarryParts, TopicParts, Omit<TransactionPa
   readonly order: CommitOrder<FoundSegment>
   readonly queue: SegmentQueue
   readonly retries: Retries
-  readonly forwardedRetries: ForwardedRetries
   readonly wasPlacedAfter: WasPlacedAfter
   readonly history: ProducerHistory
   readonly earlier: EarlierAttempts
@@ -137,7 +135,6 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   const { store, state, recovery, buckets, notedGaps, unsearched } = parts
   const range = committableRange(state)
   const retries = new Retries()
-  const forwardedRetries = new ForwardedRetries(state)
   const ledger = new RecoveryLedger(state)
   const ended = new EndedTransactions()
   const inlineCommits = parts.hasPacks ? yield* openInlineCommits(buckets, state) : new InlineCommits(state)
@@ -148,12 +145,8 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     ended,
     nextPack: parts.hasPacks ? yield* openMarkers(buckets, state) : Effect.undefined,
     requireConsent: Effect.suspend(() => requireConsent(replay)),
-    queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => {
-      retries.add(found)
-      forwardedRetries.add(found)
-    }),
+    queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => retries.add(found)),
     retries,
-    forwardedRetries,
     carriedRanges: new Map(),
     overtakenOffsets: new Map(),
     copiedEnds: new Map(),
@@ -300,7 +293,6 @@ const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: nu
 })
 
 const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {
-  replay.forwardedRetries.remove(found)
   // The listing can include a remainder that has been committed since.
   if (found.lateRanges !== undefined && replay.state.segments.has(found.segmentId)) return replay.retries.remove(found)
   const { remainders, segment } = yield* planCarriedSteps(replay, withProvenAuthor(replay.state, found))
@@ -387,8 +379,8 @@ interface Prepared {
 }
 
 /**
- * Creates, extends, pins or promotes topics so that the log accepts the segment, marks the batches that the log gets
- * from another attempt, and trims mirrored runs so that they start at their partitions' end offsets.
+ * Creates, extends, pins or promotes topics so that the log accepts the segment, marks the batches that an earlier
+ * invocation has restored, and trims mirrored runs so that they start at their partitions' end offsets.
  */
 const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying<Prepared> {
   const { state, recovery } = replay
@@ -412,10 +404,8 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     if (segment.author === "mirror") replay.ledger.topicCopied(topicId)
     yield* holdCopiedTopic(replay, topic)
   }
-  if (segment.author === "producers") {
-    const rest = yield* replay.earlier.omitFrom(replay, segment)
-    return { segment: withReplaced(rest, new Set(replay.forwardedRetries.findRefused(rest))), displaced: new Set() }
-  }
+  if (segment.author === "producers")
+    return { segment: yield* replay.earlier.omitFrom(replay, segment), displaced: new Set() }
   const displaced = yield* findDisplaced(replay, segment)
   const mayFollowGap = (partition: PartitionState) =>
     Effect.map(findLaterCopy(replay, partition, segment.createdAtMs), (isFound) => !isFound)

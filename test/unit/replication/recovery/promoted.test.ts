@@ -382,47 +382,34 @@ it.live("a topic gets no late records after the recovery has restored the copies
   })
 )
 
-const makeRollbackWorld = Effect.gen(function* () {
-  const { backup, put, recover, read } = yield* mirroredWorld
-  yield* backup.settle([{ kind: "raise-format", level: 6 }])
-  yield* backup.settle([{ kind: "allocate-producer-ids" }])
-  const clientId = backup.state.nextProducerId - 1
-  return {
-    own: (sequence: number) => sequenced(`own ${sequence}`, sequence, { producerId: clientId }),
-    forwarded: (offset: number, baseSequence: number, term: number) => {
-      const producerId = forwardedIdOf({ clusterId: backup.clusterId, term }, clientId)
-      return copied(offset, offset, { producerId, producerEpoch: 0, baseSequence })
-    },
-    restore: Effect.fnUntraced(function* (batches: ReadonlyArray<SegmentBatch>) {
-      for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
-      yield* recover(CONSENT)
-      return yield* read()
-    })
-  }
-})
-
-it.live("batches that a rollback refused are restored once, from the copies of their forwarded retries", () =>
+/** `own N` is a producer's batch with sequence N, and `retry N at O` is the copy of its forwarded retry at offset O. */
+it.live.each([
+  ["replace their first attempts", "own 1, own 2, copy 3, retry 1 at 4, retry 2 at 5", "source 3, retry 1, retry 2"],
+  ["precede a later failed write", "own 1, plain, retry 1 at 3", "retry 1, plain"],
+  ["follow a newer segment that the log accepted", "own 1, plain, copy 4, retry 1 at 5", "plain, source 4, retry 1"],
+  ["give way to first attempts if their offsets are taken", "plain, own 1, retry 1 at 3", "plain, own 1"],
+  ["keep the order after another promotion", "copy 3, own 1, own 2, retry 1 at 4", "source 3, retry 1, own 2"]
+] as const)("after a rollback, the copies of forwarded retries %s", ([_name, segments, expected]) =>
   Effect.gen(function* () {
-    const { own, forwarded, restore } = yield* makeRollbackWorld
-    const copies = [copied(3, 3), forwarded(4, 1, 1), forwarded(5, 2, 1)]
-    const restored = yield* restore([copied(0, 1), own(0), own(1), own(2), ...copies])
-    assert.deepEqual(restored.slice(2), ["2 own 0", "3 source 3", "4 source 4", "5 source 5"])
-  })
-)
-
-it.live("a refused batch is restored if a failed write has taken the offset of its forwarded retry", () =>
-  Effect.gen(function* () {
-    const { own, forwarded, restore } = yield* makeRollbackWorld
-    const restored = yield* restore([copied(0, 1), own(0), produced("failed"), own(1), forwarded(3, 1, 1)])
-    assert.deepEqual(restored.slice(2), ["2 own 0", "3 failed", "4 own 1"])
-  })
-)
-
-it.live("a retry after a second promotion keeps its place, although a newer copy has its first attempt", () =>
-  Effect.gen(function* () {
-    const { own, forwarded, restore } = yield* makeRollbackWorld
-    const restored = yield* restore([copied(0, 1), own(0), forwarded(3, 1, 1), own(2), own(3), forwarded(4, 2, 1)])
-    assert.deepEqual(restored.slice(2, 6), ["2 own 0", "3 source 3", "4 own 2", "5 own 3"])
+    const { backup, put, recover, read } = yield* mirroredWorld
+    yield* backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* backup.settle([{ kind: "allocate-producer-ids" }])
+    const clientId = backup.state.nextProducerId - 1
+    const producerId = forwardedIdOf({ clusterId: backup.clusterId, term: 1 }, clientId)
+    const retryNames = new Map<string, string>()
+    const batchOf = (text: string): SegmentBatch => {
+      const [number = 0, offset = 0] = text.match(/\d+/g)?.map(Number) ?? []
+      if (text === "plain") return produced(text)
+      if (text.startsWith("own")) return sequenced(text, number, { producerId: clientId })
+      if (text.startsWith("copy")) return copied(number, number)
+      retryNames.set(`source ${offset}`, `retry ${number}`)
+      return copied(offset, offset, { producerId, producerEpoch: 0, baseSequence: number })
+    }
+    const batches = [copied(0, 1), ...["own 0", ...segments.split(", ")].map(batchOf)]
+    for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
+    yield* recover(CONSENT)
+    const values = (yield* read()).slice(3).map((line) => line.replace(/^\d+ /, ""))
+    assert.equal(values.map((value) => retryNames.get(value) ?? value).join(", "), expected)
   })
 )
 
