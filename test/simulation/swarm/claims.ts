@@ -66,6 +66,8 @@ export const testClaims = Effect.fnUntraced(function* (user: SwarmUser) {
     yield* challenge(user, topic, "the description of a topic is wrong", refuteDescription(user, topic))
   if (swarm.has("shadow-acls")) yield* testDenials(user, written)
   if (swarm.has("scrub")) yield* testScrub(user)
+  // A fenced agent has no membership. Hung PUTs can keep it fenced for a minute after the faults have healed.
+  while (swarm.cluster.agents.some(({ running }) => running?.isFenced())) yield* Effect.sleep(RETRY_MS)
   yield* challenge(user, "", "the status of the database differs from the cluster", refuteMetadataStatus(user))
 })
 
@@ -79,8 +81,6 @@ const refuteClients = Effect.fnUntraced(function* (user: SwarmUser, written: Rea
 
 /** The command must name the sequencer, the end of the log, and every running agent. */
 const refuteMetadataStatus = Effect.fnUntraced(function* ({ swarm: { cluster, model, coverage }, client }: SwarmUser) {
-  // A fenced agent has no membership. Hung PUTs can keep it fenced for a minute after the faults have healed.
-  while (cluster.agents.some(({ running }) => running?.isFenced())) yield* Effect.sleep(RETRY_MS)
   const seqBefore = model.state.seq
   const store = cluster.database.storeOf(client.process)
   const status = yield* Effect.orElseSucceed(
