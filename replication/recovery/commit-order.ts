@@ -181,22 +181,22 @@ export class CommitOrder<S extends Ordered = Ordered> {
   }
 
   /**
-   * Finds the next segment on the way to the copies of this segment's retries. That is a copy which fits, or else a
-   * segment of producers that may fill the offsets before the copies. If other records have taken the offset of a
-   * retry, its copy cannot replace the first attempt, so the segment does not wait.
+   * Finds a segment to commit first, so that the copies of this segment's retries precede it. The copies must not overtake
+   * batches without a copied retry, because the lost log may have accepted those. If other records have taken the offset
+   * of a retry, its copy cannot replace the first attempt, so the segment does not wait.
    */
   #towardsRetries(segment: S): S | undefined {
     const retries = [...this.#retries.of(segment)]
     if (retries.length === 0 || retries.some(({ run, offset }) => offset < this.#endOf(run))) return undefined
     const untilMs = retries.reduce((last, { copiedAtMs }) => Math.max(last, copiedAtMs), 0)
-    const earlier = () => this.#waiting.values().filter(({ createdAtMs }) => createdAtMs <= untilMs)
-    const mayFillGap = (other: S): boolean =>
-      other.author === "producers" &&
-      retries.some(({ run }) => findRun(other.runs, run) !== undefined) &&
-      !this.hasCopiedRetry(other) &&
-      [...this.#predecessors(other), ...this.#overtaken(other)].length === 0
-    return (
-      earlier().find((other) => other.author === "mirror" && this.#continuesAll(other)) ?? earlier().find(mayFillGap)
+    const earlier = [...this.#waiting].filter(({ createdAtMs }) => createdAtMs <= untilMs)
+    const places = new Set(retries.map(({ run }) => run))
+    const isReplaced = ({ runs }: S): boolean =>
+      places.values().every((place) => this.#retries.hasAll(findRun(runs, place)))
+    const others = earlier.filter((other) => other.author !== "mirror" && !isReplaced(other))
+    if (others.length === 0) return earlier.find((other) => other.author === "mirror" && this.#continuesAll(other))
+    return others.find(
+      (other) => !this.hasCopiedRetry(other) && [...this.#predecessors(other), ...this.#overtaken(other)].length === 0
     )
   }
 

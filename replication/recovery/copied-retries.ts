@@ -1,6 +1,6 @@
 /**
- * Finds the batches of producers that a mirror has copied later [pure]. A rollback refuses a batch after its segment is
- * written. The producer's retry then goes to the source, and the mirror copies it.
+ * Finds the batches of producers whose retries a mirror has copied [pure]. A rollback refuses a batch after its segment
+ * is written. An agent then forwards the producer's retry to the source, and the mirror copies it.
  *
  *     the buckets     own 1   own 2   copy of the retry of 2   copy 3
  *     the lost log    own 1           copy of the retry of 2   copy 3
@@ -12,7 +12,7 @@ import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type BatchSummary, type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
 import { isAmbiguousId, type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter, sequenceAfter, sequenceCountOf } from "#core/log/state/producer-states.ts"
-import { untranslatedIdOf } from "../mirror/source/source-producer-ids.ts"
+import { clientProducerIdOf, untranslatedIdOf } from "../mirror/source/source-producer-ids.ts"
 import { type FoundSegment } from "./found-segment.ts"
 
 type Indexed = Pick<FoundSegment, "runs" | "createdAtMs"> & Partial<Pick<FoundSegment, "author" | "forwarded">>
@@ -27,7 +27,7 @@ export interface CopiedRetry {
 
 export class CopiedRetries {
   readonly #issuer: Issuer
-  /** The idempotent batches of the mirror's segments with their creation times, by partition and client's producer id. */
+  /** The forwarded writes in the mirror's segments with their creation times, by partition and client's producer id. */
   readonly #byProducer = new Map<string, Map<ForwardedBatch, number>>()
 
   constructor(issuer: Issuer) {
@@ -49,23 +49,35 @@ export class CopiedRetries {
     }
   }
 
-  /** Yields the retries of this segment's batches. The sequences of an id that two producers may share prove nothing. */
+  /** Yields the retries of this segment's batches. */
   *of({ runs }: Indexed): Generator<CopiedRetry> {
     for (const run of this.#byProducer.size === 0 ? [] : runs) {
-      for (const batch of run.batches) {
-        for (const [copied, copiedAtMs] of this.#byProducer.get(keyOf(run, batch.producerId)) ?? []) {
-          if (!hasSequences(copied, batch) || isAmbiguousId(this.#issuer, batch.producerId)) continue
-          const offset = copied.baseOffset + sequenceCountOf(copied.baseSequence, batch.baseSequence) - 1
-          yield { run, offset, copiedAtMs }
-        }
-      }
+      for (const batch of run.batches) yield* this.#retriesOf(run, batch)
     }
   }
 
+  /** Returns whether no batch of the run lacks a copied retry. */
+  hasAll(run: RunSummary | undefined): boolean {
+    return run === undefined || run.batches.every((batch) => this.#retriesOf(run, batch).next().done !== true)
+  }
+
+  /** The sequences of an id that two producers may share prove nothing. */
+  *#retriesOf(run: RunSummary, batch: BatchSummary): Generator<CopiedRetry> {
+    for (const [copied, copiedAtMs] of this.#byProducer.get(keyOf(run, batch.producerId)) ?? []) {
+      if (!hasSequences(copied, batch) || isAmbiguousId(this.#issuer, batch.producerId)) continue
+      const offset = copied.baseOffset + sequenceCountOf(copied.baseSequence, batch.baseSequence) - 1
+      yield { run, offset, copiedAtMs }
+    }
+  }
+
+  /** Yields the forwarded writes, except those of term 0, which precede the topic's first rollback. */
   *#copiedIn({ author, runs, forwarded = [] }: Indexed): Iterable<readonly [string, ForwardedBatch]> {
     for (const [index, batches] of author === "mirror" ? forwarded.entries() : []) {
-      for (const copied of batches)
-        yield [keyOf(runs[index]!, untranslatedIdOf(this.#issuer, copied.producerId)), copied]
+      for (const copied of batches) {
+        const clientId = untranslatedIdOf(this.#issuer, copied.producerId)
+        const firstTermId = clientProducerIdOf({ clusterId: this.#issuer.clusterId!, term: 0 }, copied.producerId)
+        if (clientId !== copied.producerId && firstTermId === undefined) yield [keyOf(runs[index]!, clientId), copied]
+      }
     }
   }
 }

@@ -385,10 +385,10 @@ it.live("a topic gets no late records after the recovery has restored the copies
 /** `own N` is a producer's batch with sequence N, and `retry N at O` is the copy of its forwarded retry at offset O. */
 it.live.each([
   ["replace their first attempts", "own 1, own 2, copy 3, retry 1 at 4, retry 2 at 5", "source 3, retry 1, retry 2"],
-  ["precede a later failed write", "own 1, plain, retry 1 at 3", "retry 1, plain"],
+  ["do not overtake other failed writes", "own 1, plain, retry 1 at 3, copy 4, copy 5", "plain, own 1, source 5"],
   ["follow a newer segment that the log accepted", "own 1, plain, copy 4, retry 1 at 5", "plain, source 4, retry 1"],
   ["give way to first attempts if their offsets are taken", "plain, own 1, retry 1 at 3", "plain, own 1"],
-  ["keep the order after another promotion", "copy 3, own 1, own 2, retry 1 at 4", "source 3, retry 1, own 2"]
+  ["keep the order after another promotion", "copy 3, own 1, own 2, retry 1 at 4", "source 3, own 1, own 2"]
 ] as const)("after a rollback, the copies of forwarded retries %s", ([_name, segments, expected]) =>
   Effect.gen(function* () {
     const { backup, put, recover, read } = yield* mirroredWorld
