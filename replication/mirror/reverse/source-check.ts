@@ -27,6 +27,7 @@ import { readCommitted } from "./committed-reads.ts"
 import { type FedPartition, type Route } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
 import { feedLimits } from "./limits.ts"
+import { isOfLostFeed, LOST_FEED_STOP } from "./lost-feed.ts"
 import { PositionWalk, type Step } from "./position-walk.ts"
 import { removedText, scanSource } from "./source-scan.ts"
 import { producersText } from "../status/problems.ts"
@@ -216,6 +217,10 @@ const catchUp = Effect.fnUntraced(function* (
       return partition.doubt({ kind: "diverged", detail: removedText(position.sourceOffset, end) }, feeding.nowMs())
     }
     const { ranges, foreignProducerIds, divergence } = scanSource(batches, position, partition.producerId)
+    const isFirstFed = position.records === 0 && ranges[0]?.isForeign === false
+    const isLost = isFirstFed && (yield* isOfLostFeed(feeding, partition, batches))
+    if (partition.position !== position) return
+    if (isLost) return partition.halt(LOST_FEED_STOP)
     for (const { isForeign, count } of ranges) {
       if (isForeign) {
         const producers = producersText([...foreignProducerIds].slice(0, mirrorLimits.mirrorLateProducersShown))

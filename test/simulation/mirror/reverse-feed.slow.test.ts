@@ -11,6 +11,7 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
+import { feedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { submitFeedUpdates } from "#replication/mirror/reverse/stored-progress.ts"
 import { type SourceLog } from "../outside/source/source-log.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
@@ -181,6 +182,20 @@ describe("the reverse feed", () => {
     fed.write(1)
     fed.m.pass(10_000)
     assert.deepEqual([fed.progress.stop?.kind, fed.source.nextOffset], ["diverged", 6])
+  })
+
+  it.for([0, 2])("stops permanently at the records of a lost promotion's feed, with %i records to feed", (count) => {
+    const fed = new FedTopic()
+    const { m } = fed
+    const producerId = feedIdOf({ clusterId: m.state.clusterId!, term: 0 }, COPIED)
+    const records = [{ key: null, value: Buffer.from("lost") }]
+    m.whilePaused(() => {
+      m.pass(3_000)
+      fed.write(count)
+      fed.source.append({ timestampMs: 1, records, producerId, producerEpoch: 0, baseSequence: 0 })
+    })
+    fed.untilStopped("diverged", /fed records of an earlier promotion/)
+    assert.equal(fed.progress.offset, COPIED)
   })
 
   it("writes nothing to a topic that the source has deleted and recreated with the same end offset", () => {
