@@ -366,7 +366,7 @@ const settingsOf = (random: Prng): Partial<Settings> =>
         putBudgetPerSecond: random.pick([0, 1, 4, 40])
       }
 
-/** Longer than a run and the following outage, so that every backup is within the garbage collection delay. */
+/** Longer than a run and the following outage, so that the backup is within the garbage collection delay at first. */
 const LONG_FREE_DELAY_MS = 130_000
 
 const restoreOf = (

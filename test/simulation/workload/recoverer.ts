@@ -32,6 +32,8 @@ export interface Transcript {
   readonly away: string | undefined
 }
 
+const AGED = "merged more than storage.free.delay.ms ago"
+
 export const recoverByHandbook = (simulation: Simulation): Transcript => {
   const { world, cluster, plan } = simulation
   const random = streamOf(world.seed, "recoverer")
@@ -63,7 +65,9 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
   for (const absent of new Set([away, undefined])) {
     const isFirst = tailSeq() === seq
     let { failure, printed } = run({ accept: true, acceptGaps, away: absent })
-    if (failure?.includes("--accept-gaps") === true && !isFirst) {
+    // Killed runs can take so long that the backup becomes older than the garbage collection delay after the dry run.
+    const hasAged = world.nowMs > cluster.settings.freeDelayMs && !dryRun.includes(AGED) && printed.includes(AGED)
+    if (failure?.includes("--accept-gaps") === true && (!isFirst || (hasAged && !acceptGaps))) {
       ;({ failure, printed } = run({ accept: true, acceptGaps: true, away: absent }))
     }
     // With one bucket recreated and one unavailable, the only copy may be damaged. The recovery must wait for the
