@@ -5,6 +5,7 @@
  * promotion, a forced promotion at the same offset therefore gets the same id. Its feed must not take the earlier feed's
  * records for its own, or the source would never get the records that have the same sequence numbers.
  */
+import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type FeedStop } from "#core/log/features/feeds/feed-progress.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
@@ -17,12 +18,12 @@ import { feedLimits } from "./limits.ts"
 
 export const LOST_FEED_STOP: FeedStop = {
   kind: "diverged",
-  detail: "the source has fed records of an earlier promotion, which a recovery has lost"
+  detail: "the source contains records from the feed of an earlier promotion, which a recovery has lost"
 }
 
 /**
- * Compares the first record that the source has under the feed's id with the first record to feed. `batches` start at
- * the position, and the log state must include every record that was fed before they were written.
+ * Returns true if the source's first record under the feed's id differs from the first record to feed, or if there is
+ * no record to feed. `batches` start at the position. The log state must include every record that was fed before them.
  */
 export const isOfLostFeed = Effect.fnUntraced(function* (
   feeding: Feeding,
@@ -38,21 +39,24 @@ export const isOfLostFeed = Effect.fnUntraced(function* (
       return { ...each!, here: first && findRecord(first, offset) }
     })
     if (read.problem !== undefined) return yield* new MirrorError({ message: read.problem })
-    if (read.here !== undefined) return !read.here.content.equals(there.content)
+    // The caller reports records that this cluster has lost.
+    if (read.gapOffset < (read.here?.offset ?? read.nextOffset)) return false
+    if (read.here !== undefined) return read.here.digest !== there.digest
     offset = read.nextOffset
   }
   return true
 })
 
-/** Returns the first batch's first record at or after the offset. Its content is its key, value and headers. */
+/** Returns the first batch's first record at or after the offset. The digest omits headers, which a gateway may add. */
 const findRecord = (
   batches: Buffer,
   fromOffset: number
-): { readonly offset: number; readonly content: Buffer } | undefined => {
+): { readonly offset: number; readonly digest: string } | undefined => {
   const cursor = new RecordCursor()
   for (cursor.open(batches); cursor.next();) {
-    const { offset, bytes, contentIndex, endIndex } = cursor
-    if (offset >= fromOffset) return { offset, content: Buffer.from(bytes.subarray(contentIndex, endIndex)) }
+    if (cursor.offset < fromOffset) continue
+    const hashes = [cursor.key(), cursor.value()].map((bytes) => bytes && hash("sha256", bytes))
+    return { offset: cursor.offset, digest: hashes.join() }
   }
   return undefined
 }

@@ -225,6 +225,8 @@ const catchUp = Effect.fnUntraced(function* (
       if (isForeign) {
         const producers = producersText([...foreignProducerIds].slice(0, mirrorLimits.mirrorLateProducersShown))
         if (!partition.passForeign(count, producers)) return
+        // The first fed record must start a fetch, so that it is compared.
+        if (position.records === 0) break
       } else {
         const step = yield* countRecords(feeding, partition, position, count)
         if (partition.position !== position) return

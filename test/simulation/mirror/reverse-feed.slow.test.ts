@@ -184,17 +184,22 @@ describe("the reverse feed", () => {
     assert.deepEqual([fed.progress.stop?.kind, fed.source.nextOffset], ["diverged", 6])
   })
 
-  it.for([0, 2])("stops permanently at the records of a lost promotion's feed, with %i records to feed", (count) => {
+  it.for([
+    [0, 0],
+    [2, 0],
+    [2, 1]
+  ])("stops at a lost promotion's feed, with %i records to feed and %i late records", ([count, late]) => {
     const fed = new FedTopic()
     const { m } = fed
     const producerId = feedIdOf({ clusterId: m.state.clusterId!, term: 0 }, COPIED)
     const records = [{ key: null, value: Buffer.from("lost") }]
     m.whilePaused(() => {
       m.pass(3_000)
-      fed.write(count)
+      fed.write(count!)
+      m.write(fed.source, late!)
       fed.source.append({ timestampMs: 1, records, producerId, producerEpoch: 0, baseSequence: 0 })
     })
-    fed.untilStopped("diverged", /fed records of an earlier promotion/)
+    fed.untilStopped("diverged", /the feed of an earlier promotion/)
     assert.equal(fed.progress.offset, COPIED)
   })
 

@@ -52,6 +52,7 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
   }
   const seq = tailSeq()
   const dryRun = run({ accept: false, acceptGaps: false, away }).printed
+  const [dryRunEndMs, { freeDelayMs }] = [world.nowMs, cluster.settings]
   if (tailSeq() !== seq) world.fail("accounted", "a dry run changes the log")
   const acceptGaps = dryRun.includes("--accept-gaps")
   if (acceptGaps && run({ accept: true, acceptGaps: false, away }).failure === undefined) {
@@ -66,7 +67,7 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
     const isFirst = tailSeq() === seq
     let { failure, printed } = run({ accept: true, acceptGaps, away: absent })
     // Killed runs can take so long that the backup becomes older than the garbage collection delay after the dry run.
-    const hasAged = world.nowMs > cluster.settings.freeDelayMs && !dryRun.includes(AGED) && printed.includes(AGED)
+    const hasAged = dryRunEndMs < freeDelayMs && freeDelayMs < world.nowMs && printed.includes(AGED)
     if (failure?.includes("--accept-gaps") === true && (!isFirst || (hasAged && !acceptGaps))) {
       ;({ failure, printed } = run({ accept: true, acceptGaps: true, away: absent }))
     }
