@@ -28,6 +28,7 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "failing",
+    firstSeed: 5,
     caughtBy: ["available"]
   },
   {
