@@ -69,6 +69,8 @@ func (o *options) connect(own ...kgo.Opt) *kgo.Client {
 	all := append([]kgo.Opt{
 		kgo.SeedBrokers(strings.Split(o.brokers, ",")...),
 		kgo.DisableClientMetrics(),
+		// By default, the client gives up if a fault closes a new connection before its first response.
+		kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 	}, own...)
 	if o.caFile != "" {
