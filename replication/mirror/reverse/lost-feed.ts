@@ -5,10 +5,10 @@
  * promotion, a forced promotion at the same offset therefore gets the same id. Its feed must not take the earlier feed's
  * records for its own, or the source would never get the records that have the same sequence numbers.
  */
-import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type FeedStop } from "#core/log/features/feeds/feed-progress.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import { digestOfRecord } from "#core/records/compare-records.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { MirrorError } from "../mirror-error.ts"
 import { readCommitted } from "./committed-reads.ts"
@@ -47,16 +47,14 @@ export const isOfLostFeed = Effect.fnUntraced(function* (
   return true
 })
 
-/** Returns the first batch's first record at or after the offset. The digest omits headers, which a gateway may add. */
+/** Returns the first batch's first record at or after the offset. A source may change timestamps and headers. */
 const findRecord = (
   batches: Buffer,
   fromOffset: number
 ): { readonly offset: number; readonly digest: string } | undefined => {
   const cursor = new RecordCursor()
   for (cursor.open(batches); cursor.next();) {
-    if (cursor.offset < fromOffset) continue
-    const hashes = [cursor.key(), cursor.value()].map((bytes) => bytes && hash("sha256", bytes))
-    return { offset: cursor.offset, digest: hashes.join() }
+    if (cursor.offset >= fromOffset) return { offset: cursor.offset, digest: digestOfRecord(cursor, 0, 0) }
   }
   return undefined
 }
