@@ -4,11 +4,10 @@
  * The topology file can have regions that are outside the backup's quorum. They have joined later, or were evacuated at
  * the time of the backup and may have been restored since. Only agents normally admit such a region, and they cannot start
  * before the recovery has finished. The recovery therefore admits a region itself in two cases:
- * - Its buckets have newer segments of pinned topics, which proves that the lost log had admitted it.
+ * - Its buckets have newer segments of pinned topics, which the lost log may have committed.
  * - Too few of the other buckets are available for a write quorum.
  */
 import { Effect } from "effect"
-import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
@@ -89,17 +88,19 @@ const findRegionsToAdmit = Effect.fnUntraced(function* (
   return isWritable(quorumWith(extended)) ? extended : admitted
 })
 
-/** Returns whether the region's buckets have a segment of a pinned topic that is too new to precede its evacuation. */
+/**
+ * Returns whether the region's buckets have a segment of a pinned topic that was created after its evacuation began.
+ * Either the region was restored, or a lagging agent wrote the segment. In both cases, it may have been acknowledged.
+ */
 const findLaterPin = Effect.fnUntraced(function* (
   { store, buckets }: Omit<SetSources, "declared">,
   state: MutableLogState,
   region: string
 ): Effect.fn.Return<boolean, ObjectStoreError | MetadataError> {
   const members = [...bucketMembersOf(state).values()].filter((member) => member.region === region)
-  const noticedAtMs = members.map(({ sinceMs }) => sinceMs + logLimits.evacuationNoticeMs)
   const searched = [committableRange(state), ...(yield* readGaps(store, state.shard, ALL_GAP_KINDS))]
   const searchedFromMs = Math.min(...searched.map(({ fromMs }) => fromMs))
-  const range = { fromMs: Math.max(searchedFromMs, ...noticedAtMs), untilMs: Infinity }
+  const range = { fromMs: Math.max(searchedFromMs, ...members.map(({ sinceMs }) => sinceMs)), untilMs: Infinity }
   const listNext = yield* openListing(buckets, range)
   for (let segments = yield* listNext; segments !== undefined; segments = yield* listNext) {
     if (segments.some(({ address }) => address.bucketSet === localSetOf(region))) return true

@@ -44,7 +44,7 @@ for (const state of ["leaving", "left", "absent"]) {
   it.live(`a region that is ${state} in the backup keeps the topics that were pinned to it later`, () =>
     Effect.gen(function* () {
       const world = yield* worldWithB3(state)
-      yield* world.put(3, [produced("pinned")], IN_B3)
+      yield* world.put(1, [produced("pinned")], IN_B3)
       assert.notInclude(yield* world.recover({}), "FAILED")
       assert.include(yield* world.recover({ accept: true }), "agents can start now")
       assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
@@ -81,7 +81,7 @@ for (const state of ["leaving", "left", "absent"]) {
 it.live("an evacuated region that the recovery does not need stays evacuated, and gets no segment", () =>
   Effect.gen(function* () {
     const world = yield* worldWithB3("leaving")
-    yield* world.put(1, [produced("late write of a formerly pinned topic")], IN_B3)
+    yield* world.put(-59, [produced("failed write before the evacuation")], IN_B3)
     yield* world.put(3, [produced("a")], { holders: ["b1"] })
     assert.include(yield* world.recover({ accept: true, acceptGaps: true }), "agents can start now")
     assert.strictEqual(yield* world.b3, "leaving")
