@@ -39,6 +39,8 @@ export const produceLimits = {
   spreadFullWindows: 4,
   spreadConnectionChanges: 64,
   spreadWithinMs: 5_000,
+  /** The count starts again when a producer has had no request in flight for this long. */
+  spreadIdleMs: 250,
   /** An agent spreads one producer in this time, which limits its new connections. */
   spreadPaceMs: 100,
   /** The first and the longest pause between attempts to spread a producer that gets no aliases, as from an older agent. */

@@ -7,10 +7,12 @@
  *
  * Aliases cost threads and connections, make a client list each group once for each alias, and slow its failover if their
  * connections are idle. So only a connection that has delivered the batches of a busy idempotent producer sees them.
+ * A transactional producer never does, because all of its connections are idle while it commits.
  *
  * Agents exchange nothing about this, because each one sees the same behaviour of the producer. If two disagree, the
  * producer loses its aliases, fills its window again, and gets them back. Correctness never depends on this state.
  */
+import { type BatchSummary } from "#core/log/format/run.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { brokerIdsFor } from "#core/model/client-libraries.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
@@ -30,7 +32,7 @@ export interface SpreadRequest extends RoutedClient {
 export interface SpreadBatch {
   readonly topicId: string
   readonly partition: number
-  readonly summary: { readonly producerId: number; readonly baseSequence: number }
+  readonly summary: Pick<BatchSummary, "producerId" | "baseSequence" | "transaction">
 }
 
 export interface SpreadingOptions {
@@ -88,14 +90,17 @@ export class ProducerSpreading {
    */
   observe(
     request: SpreadRequest,
-    window: Pick<ProducerWindow, "requestsInFlight">,
+    window: Pick<ProducerWindow, "requestsInFlight" | "idleMs">,
     batch: SpreadBatch
   ): "append" | "refuse" {
-    const { producerId, baseSequence } = batch.summary
-    if (producerId < 0 || brokerIdsFor(request.client, this.#options.settings) === 1) return "append"
+    const { producerId, baseSequence, transaction } = batch.summary
+    if (producerId < 0 || transaction !== undefined) return "append"
+    if (brokerIdsFor(request.client, this.#options.settings) === 1) return "append"
     const [producer, nowMs] = [this.#producerOf(request, producerId), this.#options.nowMs()]
     const isFull = window.requestsInFlight + 1 >= WINDOW
     const isSameConnection = producer.peer === request.peer
+    // A producer that pauses between bursts keeps up without aliases, and would leave their connections idle.
+    if (isSameConnection && window.idleMs(nowMs) >= produceLimits.spreadIdleMs) producer.evidence = 0
     if (isFull) noteFullWindow(producer, nowMs)
     // A spread producer rarely fills a window. It shows its load by changing between its connections.
     if (!isSameConnection) addEvidence(producer, 1 / produceLimits.spreadConnectionChanges, nowMs)

@@ -73,6 +73,11 @@ export class ProducerWindow {
     return isPresumed || nowMs < this.#waitingUntilMs || this.#client?.isWaiting(nowMs) === true
   }
 
+  /** Returns the time since the last response, or 0 while a request is in flight. */
+  idleMs(nowMs: number): number {
+    return this.requestsInFlight === 0 ? nowMs - (this.#respondedAtMs ?? nowMs) : 0
+  }
+
   requestArrived(request: WindowRequest): void {
     const { arrivedAtMs: nowMs, bytes, isTransactional } = request
     this.#presumedUntilMs ??= nowMs + produceLimits.waitingPresumedMs

@@ -5,6 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { clientOfSoftware } from "#core/model/client-libraries.ts"
 import { ProducerSpreading } from "#core/produce/producer-spreading.ts"
+import { ProducerWindow } from "#core/produce/producer-window.ts"
 
 const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], hasRoom = true } = {}) => {
   const clock = { nowMs: 0 }
@@ -31,12 +32,13 @@ const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], ha
         partition: index * partitionStep,
         summary: { producerId: 7, baseSequence: 1, ...summary }
       }
-      const verdict = spreading.observe(connections[index % connections.length], { requestsInFlight: inFlight }, batch)
+      const window = { requestsInFlight: inFlight, idleMs: () => 0 }
+      const verdict = spreading.observe(connections[index % connections.length], window, batch)
       if (verdict === "refuse") refusedAtMs.push(clock.nowMs)
     }
     return refusedAtMs
   }
-  return { clock, connect, send, idsOf: (connection) => spreading.brokerIdsOf(connection) }
+  return { clock, spreading, connect, send, idsOf: (connection) => spreading.brokerIdsOf(connection) }
 }
 
 it("a producer that keeps filling its window is refused once, and only its own connections get aliases", () => {
@@ -65,6 +67,24 @@ it("a producer that does not move is refused only a few times, until it has had 
   assert.lengthOf(send([connection], { forMs: 500 }), 1)
 })
 
+it.each([
+  [10, 16],
+  [300, 1]
+])("a producer that pauses for %i ms between full windows gets %i broker ids", (pauseMs, brokerIds) => {
+  const { clock, spreading, connect, idsOf } = setUp()
+  const [connection, window] = [connect(), new ProducerWindow()]
+  for (; clock.nowMs < 4_000; clock.nowMs += pauseMs) {
+    const request = { arrivedAtMs: clock.nowMs, bytes: 100, isTransactional: false }
+    for (let partition = 0; partition < 5; partition++) {
+      spreading.observe(connection, window, { topicId: "t", partition, summary: { producerId: 7, baseSequence: 1 } })
+      window.requestArrived(request)
+    }
+    clock.nowMs += 70
+    while (window.requestsInFlight > 0) window.responseLeft(request, clock.nowMs)
+  }
+  assert.equal(idsOf(connection), brokerIds)
+})
+
 it("an agent spreads its producers one after another", () => {
   const { clock, connect, send } = setUp()
   const refusals = [1, 2].map((producerId) => {
@@ -81,6 +101,7 @@ it.each([
   ["the setting is 1", { producerBrokerIds: 1 }, {}],
   ["a limit on connections is near", { hasRoom: false }, {}],
   ["it is not idempotent", {}, { producerId: -1 }],
+  ["it is transactional", {}, { transaction: { kind: "records" } }],
   ["its window has room", {}, { inFlight: 3 }],
   ["it sends one burst", {}, { forMs: 50, gapMs: 1 }]
 ])("a producer gets no aliases if %s", (_why, options, batches) => {
