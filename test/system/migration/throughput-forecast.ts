@@ -35,6 +35,7 @@ interface Producer {
 
 const [HOME, WEST, EUROPE] = [0, 1, 2]
 const IDEMPOTENT = "enable.idempotence=true"
+const SMALL_BATCHES = ["batch.size=16384", "linger.ms=20"]
 
 const PRODUCERS: ReadonlyArray<Producer> = [
   { topic: "java-default", library: "java", pace: 300, region: EUROPE },
@@ -44,7 +45,7 @@ const PRODUCERS: ReadonlyArray<Producer> = [
   { topic: "librdkafka-waiting", library: "librdkafka", pace: "wait", region: HOME, settings: ["linger.ms=0"] },
   { topic: "aiokafka-default", library: "aiokafka", pace: 100, region: WEST },
   { topic: "direct-java", library: "java", pace: 600 },
-  { topic: "direct-aiokafka", library: "aiokafka", pace: 500, settings: ["enable_idempotence=true"] },
+  { topic: "direct-small-batches", library: "librdkafka", pace: 700, settings: [IDEMPOTENT, ...SMALL_BATCHES] },
   { topic: "direct-librdkafka", library: "librdkafka", pace: 100, settings: [IDEMPOTENT] },
   { topic: "direct-quiet", library: "librdkafka", pace: 1, settings: [IDEMPOTENT] }
 ]
