@@ -74,7 +74,7 @@ const SETTINGS: ReadonlyMap<string, ProducerSettings> = new Map(
         "request size": "set compression.type=lz4, or divide the records among several producers",
         waiting: "use the delivery callback, instead of calling flush() after each record",
         "requests in flight":
-          "use librdkafka 2.10 or later, set linger.ms=100, or divide the partitions among several producers"
+          "set linger.ms=100, divide the partitions among several producers, or, without transactions, use librdkafka 2.10 or later"
       }
     ),
     "franz-go": settings(

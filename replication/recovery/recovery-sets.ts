@@ -73,7 +73,7 @@ const findRegionsToAdmit = Effect.fnUntraced(function* (
   const admitted = new Map<string, string>()
   for (const [region, ofRegion] of Map.groupBy(buckets, (bucket) => bucket.region)) {
     if (!sets.has(localSetOf(region)) && (yield* findLaterPin({ store, buckets: ofRegion }, state, region)))
-      admitted.set(region, "topics were pinned to it later")
+      admitted.set(region, "it has newer records of pinned topics")
   }
   const quorumWith = (regions: Admitted): TopologyBucketSet =>
     deriveAllSets(declared, membersWith(declared, state, regions)).get(QUORUM_SET)!

@@ -15,7 +15,7 @@ export interface BucketMember {
    * buckets lack. `left`: it is no longer needed.
    */
   readonly state: "counts" | "leaving" | "left"
-  /** The time at which the bucket entered this state, by the log's clock. */
+  /** The time at which the bucket began to count or to leave, by the log's clock. */
   readonly sinceMs: number
   readonly region: string
   readonly zone: string

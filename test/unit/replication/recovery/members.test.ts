@@ -45,7 +45,9 @@ for (const state of ["leaving", "left", "absent"]) {
     Effect.gen(function* () {
       const world = yield* worldWithB3(state)
       yield* world.put(1, [produced("pinned")], IN_B3)
-      assert.notInclude(yield* world.recover({}), "FAILED")
+      const dryRun = yield* world.recover({})
+      assert.notInclude(dryRun, "FAILED")
+      assert.include(dryRun, "adds it, because it has newer records of pinned topics")
       assert.include(yield* world.recover({ accept: true }), "agents can start now")
       assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
       assert.strictEqual((yield* world.state).topicByName("orders").configs.get(PLACEMENT_CONFIG), "local:b3")
