@@ -72,7 +72,7 @@ const findRegionsToAdmit = Effect.fnUntraced(function* (
   const sets = deriveAllSets(declared, bucketMembersOf(state))
   const admitted = new Map<string, string>()
   for (const [region, ofRegion] of Map.groupBy(buckets, (bucket) => bucket.region)) {
-    if (!sets.has(localSetOf(region)) && (yield* findLaterPin({ store, buckets: ofRegion }, state, region)))
+    if (!sets.has(localSetOf(region)) && (yield* hasLaterPinnedSegment({ store, buckets: ofRegion }, state, region)))
       admitted.set(region, "it has newer records of pinned topics")
   }
   const quorumWith = (regions: Admitted): TopologyBucketSet =>
@@ -92,7 +92,7 @@ const findRegionsToAdmit = Effect.fnUntraced(function* (
  * Returns whether the region's buckets have a segment of a pinned topic that was created after its evacuation began.
  * Either the region was restored, or a lagging agent wrote the segment. In both cases, it may have been acknowledged.
  */
-const findLaterPin = Effect.fnUntraced(function* (
+const hasLaterPinnedSegment = Effect.fnUntraced(function* (
   { store, buckets }: Omit<SetSources, "declared">,
   state: MutableLogState,
   region: string
