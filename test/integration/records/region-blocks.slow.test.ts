@@ -5,11 +5,13 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { withLimits } from "../../support/limits.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
 import { consumeAll, createTopic, produceAll } from "../region-reads.ts"
 
-/** A busy machine is no reason to ask a second bucket. */
+/** A busy machine is no reason to ask a second bucket, or to read a block without its owner. */
 const PATIENT = { "bucket.read.hedge.ms": 4_000 }
+const PATIENT_PEERS = { peerBlockTimeoutMs: 600_000 }
 const BATCHES = 40
 const READERS_PER_AGENT = 3
 
@@ -23,6 +25,7 @@ const blocksOf = (state: PartitionState): number => {
 describe("a region of three agents with nine consumers", () => {
   it.live("reads every block from its own bucket once, unless one of its agents wrote the block", () =>
     Effect.gen(function* () {
+      yield* withLimits(PATIENT_PEERS)
       const { agents, asked } = yield* startCluster({ agentsPerRegion: 3, settings: PATIENT, cachesWrites: true })
       yield* Effect.promise(() => createTopic(agents, "t"))
       const batches = Array.from({ length: BATCHES }, (_, index) =>
