@@ -39,6 +39,8 @@ export const produceLimits = {
   spreadFullWindows: 4,
   spreadConnectionChanges: 64,
   spreadWithinMs: 5_000,
+  /** Full windows count only after they have had this many partitions. Fewer would leave some broker ids unused. */
+  spreadPartitions: 16,
   /** The count starts again when a producer has had no request in flight for this long. */
   spreadIdleMs: 250,
   /** An agent spreads one producer in this time, which limits its new connections. */

@@ -18,6 +18,7 @@
  * library is assumed to have its default window, unless it is blocked on a smaller one.
  */
 import { bytesText, plural } from "#core/model/text/formatting.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { type TimeRange } from "#core/produce/write-times.ts"
 import { meanBatchBytesOf, type ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { roundRate } from "#regions/status/words.ts"
@@ -155,15 +156,16 @@ const requestUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage
 
 /**
  * The limit of librdkafka, whose partitions take turns in the window of each broker id. Aliases add broker ids
- * (docs/internals/decisions/0060), but the partitions may be divided unevenly among them.
+ * (docs/internals/decisions/0060), but only if one agent leads enough partitions, which may be divided unevenly.
  */
 const turnsUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage | undefined => {
   const { load, connected } = producer
   if (connected?.sendsOneBatchPerRequest !== true) return undefined
   const { connections, brokerIds } = connected
   const [window, batchBytes] = [windowOf(producer), batchBytesOf(producer)]
-  const fewestIds = Math.max(connections, Math.min(brokerIds, load.partitions) / 2)
-  const mostIds = connections + brokerIds - 1
+  const idsWith = (partitions: number): number => (partitions < produceLimits.spreadPartitions ? 1 : brokerIds)
+  const fewestIds = Math.max(connections, Math.min(idsWith(load.partitions / connections), load.partitions) / 2)
+  const mostIds = connections + idsWith(load.partitions) - 1
   const slowest = latencyOf({ batchBytes: batchBytes.low, windowBytes: window.low * batchBytes.low })
   return {
     cause: load.batchBytesLimit === null ? "requests in flight" : "batch size",

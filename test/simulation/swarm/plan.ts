@@ -185,6 +185,7 @@ const KNOBS: Knobs = {
   moveSharedAfterMs: 2_000,
   moveSharedAgainMs: 10_000,
   spreadFullWindows: 1,
+  spreadPartitions: 1,
   packIntervalMs: 1_000,
   recordPackIntervalMs: 2_000,
   waitingPresumedMs: 500,

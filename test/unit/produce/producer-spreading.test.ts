@@ -24,12 +24,15 @@ const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], ha
     history: {}
   })
   /** Sends batches on the connections in turn, and returns the times of the refused ones. */
-  const send = (connections, { forMs, gapMs = 50, inFlight = 4, partitionStep = 1, ...summary }) => {
+  const send = (
+    connections,
+    { forMs, gapMs = 50, inFlight = 4, partitionStep = 1, partitions = 1_024, ...summary }
+  ) => {
     const refusedAtMs: Array<number> = []
     for (let index = 0; index < forMs / gapMs; index++, clock.nowMs += gapMs) {
       const batch = {
         topicId: "t",
-        partition: index * partitionStep,
+        partition: (index * partitionStep) % partitions,
         summary: { producerId: 7, baseSequence: 1, ...summary }
       }
       const window = { requestsInFlight: inFlight, idleMs: () => 0 }
@@ -44,8 +47,8 @@ const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], ha
 it("a producer that keeps filling its window is refused once, and only its own connections get aliases", () => {
   const { connect, send, idsOf } = setUp()
   const [producer, admin, other] = [connect(), connect(), connect()]
-  assert.deepEqual(send([producer], { forMs: 1_000 }), [300])
-  send([other], { forMs: 1_000, inFlight: 0, producerId: 8 })
+  assert.deepEqual(send([producer], { forMs: 2_000 }), [1_050])
+  send([other], { forMs: 2_000, inFlight: 0, producerId: 8 })
   assert.deepEqual([producer, admin, other].map(idsOf), [16, 1, 1])
 })
 
@@ -61,7 +64,7 @@ it("an agent that has never seen a full window keeps a spread producer's aliases
 it("a producer that does not move is refused only a few times, until it has had its aliases for a while", () => {
   const { connect, send, idsOf } = setUp()
   const connection = connect()
-  assert.deepEqual(send([connection], { forMs: 400_000 }), [300, 1_300, 3_300, 7_300, 15_300, 31_300])
+  assert.deepEqual(send([connection], { forMs: 400_000 }), [1_050, 2_050, 4_050, 8_050, 16_050, 32_050])
   assert.equal(idsOf(connection), 16)
   send([connection], { forMs: 150_000, partitionStep: 16 })
   assert.lengthOf(send([connection], { forMs: 500 }), 1)
@@ -73,9 +76,9 @@ it.each([
 ])("a producer that pauses for %i ms between full windows gets %i broker ids", (pauseMs, brokerIds) => {
   const { clock, spreading, connect, idsOf } = setUp()
   const [connection, window] = [connect(), new ProducerWindow()]
-  for (; clock.nowMs < 4_000; clock.nowMs += pauseMs) {
+  for (let partition = 0; clock.nowMs < 10_000; clock.nowMs += pauseMs) {
     const request = { arrivedAtMs: clock.nowMs, bytes: 100, isTransactional: false }
-    for (let partition = 0; partition < 5; partition++) {
+    for (let count = 0; count < 5; count++, partition++) {
       spreading.observe(connection, window, { topicId: "t", partition, summary: { producerId: 7, baseSequence: 1 } })
       window.requestArrived(request)
     }
@@ -89,9 +92,9 @@ it("an agent spreads its producers one after another", () => {
   const { clock, connect, send } = setUp()
   const refusals = [1, 2].map((producerId) => {
     clock.nowMs = 0
-    return send([connect()], { forMs: 1_000, producerId })
+    return send([connect()], { forMs: 2_000, producerId })
   })
-  assert.deepEqual(refusals, [[300], [400]])
+  assert.deepEqual(refusals, [[1_050], [1_150]])
 })
 
 it.each([
@@ -103,6 +106,7 @@ it.each([
   ["it is not idempotent", {}, { producerId: -1 }],
   ["it is transactional", {}, { transaction: { kind: "records" } }],
   ["its window has room", {}, { inFlight: 3 }],
+  ["it has too few partitions to use all ids", {}, { partitions: 15 }],
   ["it sends one burst", {}, { forMs: 50, gapMs: 1 }]
 ])("a producer gets no aliases if %s", (_why, options, batches) => {
   const { connect, send, idsOf } = setUp(options)
@@ -110,9 +114,16 @@ it.each([
   assert.deepEqual([send([connection], { forMs: 2_000, ...batches }), idsOf(connection)], [[], 1])
 })
 
+it("a busy producer is not refused while its connection carries one partition", () => {
+  const { connect, send, idsOf } = setUp()
+  const connection = connect()
+  send([connection], { forMs: 2_000, baseSequence: 0 })
+  send([connection], { forMs: 50, baseSequence: 0, partitions: 1 })
+  assert.deepEqual([send([connection], { forMs: 2_000, partitions: 1 }), idsOf(connection)], [[], 16])
+})
+
 it.each([
   ["it is the first of its partition", { baseSequence: 0 }],
-  ["its connection carries one partition", { partitionStep: 0 }],
   ["its connection carries the partitions of one alias", { partitionStep: 16 }]
 ])("a batch in a full window is not refused if %s", (_why, batches) => {
   const { connect, send, idsOf } = setUp()

@@ -114,6 +114,8 @@ describe("a forwarded producer", () => {
     const keyed = connection("librdkafka", full(100, 64))
     assert.match(verdictsOf({ forwarded: [keyed] }).join(), /^falls-behind: set batch.size=1000000 and/)
     assert.match(verdictsOf({ forwarded: [{ ...keyed, brokerIds: 16 }] }).join(), /^keeps-up/)
+    const withFewPartitions = { ...connection("librdkafka", full(100, 15)), brokerIds: 16 }
+    assert.match(verdictsOf({ forwarded: [withFewPartitions] }).join(), /^falls-behind/)
   })
 
   it("shares the hourly allowance with the producers of other topics, unless it is small", () => {
