@@ -35,7 +35,7 @@ import { checkAtEnd } from "./checkers/at-end.ts"
 import { checkLostRows } from "./checkers/lost-rows.ts"
 import { checkDeleted, hasMoved, loseMoved } from "./checkers/moved.ts"
 import { Cluster } from "./cluster/cluster.ts"
-import { hostName, REGIONS } from "./cluster/regions.ts"
+import { hostName, isHostOf, REGIONS } from "./cluster/regions.ts"
 import { type CheckFailed } from "./engine/check-failed.ts"
 import { Process } from "./engine/process.ts"
 import { type Prng, streamOf } from "./engine/prng.ts"
@@ -419,7 +419,9 @@ class Simulation {
     const process = new Process(world, { name, region, generation: 1 })
     this.#processes.push(process)
     const network = this.cluster.network.layerOf(process)
-    const client = new SimClient({ process, network, agents, requestTimeoutMs })
+    const isForgotten = (agent: string): boolean =>
+      this.#isOver && this.cluster.lostRegion !== undefined && isHostOf(this.cluster.lostRegion, agent)
+    const client = new SimClient({ process, network, agents, isForgotten, requestTimeoutMs })
     return {
       name,
       world,

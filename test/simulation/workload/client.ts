@@ -20,6 +20,8 @@ export interface ClientOptions {
   readonly network: Layer.Layer<Network | Connector>
   /** The host names of the agents, in order of preference. */
   readonly agents: ReadonlyArray<string>
+  /** Returns whether a real client would no longer know the agent, because metadata has long omitted it. */
+  readonly isForgotten?: (agent: string) => boolean
   readonly requestTimeoutMs: number
   /** The library that the client reports on each connection, instead of Meridian's own. */
   readonly software?: RequestInput<typeof ApiVersions> | undefined
@@ -116,9 +118,16 @@ export class SimClient {
     )
   }
 
+  #nextAgent(): string {
+    const { agents, isForgotten } = this.#options
+    const known = agents.filter((agent) => isForgotten?.(agent) !== true)
+    const candidates = known.length > 0 ? known : agents
+    return candidates[this.#agentIndex % candidates.length]!
+  }
+
   readonly #open: Effect.Effect<Session, ClientError> = Effect.suspend(() => {
-    const { agents, network, process, requestTimeoutMs, software } = this.#options
-    const { host: agent, port } = this.#leader ?? { host: agents[this.#agentIndex % agents.length]!, port: CLIENT_PORT }
+    const { network, process, requestTimeoutMs, software } = this.#options
+    const { host: agent, port } = this.#leader ?? { host: this.#nextAgent(), port: CLIENT_PORT }
     this.#leader = undefined
     const scope = Scope.makeUnsafe()
     return connect({ host: agent, port, clientId: process.name, requestTimeoutMs }).pipe(
