@@ -284,8 +284,8 @@ const CONNECTION_SETTINGS = {
     max: BROKER_IDS_MAX,
     doc:
       "The number of broker ids, and so of connections, over which a region's agents spread a busy idempotent " +
-      "producer of librdkafka 2.10 or later that uses no transactions. Each id adds five requests in flight. " +
-      "1 gives each agent one id."
+      "producer of librdkafka 2.10 or later that uses no transactions and writes to many partitions. " +
+      "Each id adds five requests in flight. 1 gives each agent one id."
   }),
   connectionIdleMs: integer({
     name: "connections.max.idle.ms",

@@ -39,7 +39,7 @@ export const produceLimits = {
   spreadFullWindows: 4,
   spreadConnectionChanges: 64,
   spreadWithinMs: 5_000,
-  /** Full windows count only after they have had this many partitions. Fewer would leave some broker ids unused. */
+  /** Full windows count only after the producer has written to this many partitions of the agent in that time. */
   spreadPartitions: 16,
   /** The count starts again when a producer has had no request in flight for this long. */
   spreadIdleMs: 250,

@@ -8,7 +8,7 @@
  * Aliases cost threads and connections, make a client list each group once for each alias, and slow its failover if their
  * connections are idle. So only a connection that has delivered the batches of a busy idempotent producer sees them.
  * A transactional producer never does, because all of its connections are idle while it commits. Neither does a producer
- * that has too few partitions to use all broker ids.
+ * with few partitions, which gains little and may leave most aliases unused.
  *
  * Agents exchange nothing about this, because each one sees the same behaviour of the producer. If two disagree, the
  * producer loses its aliases, fills its window again, and gets them back. Correctness never depends on this state.
@@ -56,8 +56,8 @@ export class SpreadProducer {
   /** The evidence since `countedFromMs` that the producer is busy. At 1 it is sufficient. */
   evidence = 0
   countedFromMs = Number.NEGATIVE_INFINITY
-  /** The partitions that have filled a window since `countedFromMs`, up to `produceLimits.spreadPartitions`. */
-  readonly waitingPartitions = new Set<string>()
+  /** The partitions that it has written to since `countedFromMs`, up to `produceLimits.spreadPartitions`. */
+  readonly partitions = new Set<string>()
   fullAtMs = Number.NEGATIVE_INFINITY
   checksFromMs = Number.NEGATIVE_INFINITY
   /** The checks in a row that have found the producer without its aliases, and the time of the last one. */
@@ -105,7 +105,8 @@ export class ProducerSpreading {
     if (nowMs - producer.countedFromMs > produceLimits.spreadWithinMs) restartCount(producer, nowMs)
     // A producer that pauses between bursts keeps up without aliases, and would leave their connections idle.
     if (isSameConnection && window.idleMs(nowMs) >= produceLimits.spreadIdleMs) producer.evidence = 0
-    if (isFull) noteFullWindow(producer, batch, nowMs)
+    if (!hasManyPartitions(producer)) producer.partitions.add(`${batch.topicId}/${batch.partition}`)
+    if (isFull && hasManyPartitions(producer)) noteFullWindow(producer, nowMs)
     // A spread producer rarely fills a window. It shows its load by changing between its connections.
     if (!isSameConnection) addEvidence(producer, 1 / produceLimits.spreadConnectionChanges, nowMs)
     // A partition accepts any sequence from an unknown producer, so another batch could overtake the first one.
@@ -152,15 +153,14 @@ export class ProducerSpreading {
 
 const restartCount = (producer: SpreadProducer, nowMs: number): void => {
   producer.evidence = 0
-  producer.waitingPartitions.clear()
+  producer.partitions.clear()
   producer.countedFromMs = nowMs
 }
 
-const noteFullWindow = (producer: SpreadProducer, { topicId, partition }: SpreadBatch, nowMs: number): void => {
-  const { waitingPartitions } = producer
-  if (waitingPartitions.size < produceLimits.spreadPartitions) waitingPartitions.add(`${topicId}/${partition}`)
-  if (waitingPartitions.size < produceLimits.spreadPartitions) return
-  // One burst of records fills the window many times, so it counts only once in each short interval.
+const hasManyPartitions = ({ partitions }: SpreadProducer): boolean => partitions.size >= produceLimits.spreadPartitions
+
+/** One burst of records fills the window many times, so it counts only once in each short interval. */
+const noteFullWindow = (producer: SpreadProducer, nowMs: number): void => {
   if (nowMs - producer.fullAtMs < produceLimits.spreadPaceMs) return
   producer.fullAtMs = nowMs
   addEvidence(producer, 1 / produceLimits.spreadFullWindows, nowMs)

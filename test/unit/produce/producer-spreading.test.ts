@@ -71,22 +71,26 @@ it("a producer that does not move is refused only a few times, until it has had 
 })
 
 it.each([
-  [10, 16],
-  [300, 1]
-])("a producer that pauses for %i ms between full windows gets %i broker ids", (pauseMs, brokerIds) => {
-  const { clock, spreading, connect, idsOf } = setUp()
-  const [connection, window] = [connect(), new ProducerWindow()]
-  for (let partition = 0; clock.nowMs < 10_000; clock.nowMs += pauseMs) {
-    const request = { arrivedAtMs: clock.nowMs, bytes: 100, isTransactional: false }
-    for (let count = 0; count < 5; count++, partition++) {
-      spreading.observe(connection, window, { topicId: "t", partition, summary: { producerId: 7, baseSequence: 1 } })
-      window.requestArrived(request)
+  { pauseMs: 10, commitMs: 70, brokerIds: 16 },
+  { pauseMs: 10, commitMs: 600, brokerIds: 16 },
+  { pauseMs: 300, commitMs: 70, brokerIds: 1 }
+])(
+  "commits of $commitMs ms and pauses of $pauseMs ms give $brokerIds broker ids",
+  ({ pauseMs, commitMs, brokerIds }) => {
+    const { clock, spreading, connect, idsOf } = setUp()
+    const [connection, window] = [connect(), new ProducerWindow()]
+    for (let partition = 0; clock.nowMs < 10_000; clock.nowMs += pauseMs) {
+      const request = { arrivedAtMs: clock.nowMs, bytes: 100, isTransactional: false }
+      for (let count = 0; count < 5; count++, partition = (partition + 1) % 20) {
+        spreading.observe(connection, window, { topicId: "t", partition, summary: { producerId: 7, baseSequence: 1 } })
+        window.requestArrived(request)
+      }
+      clock.nowMs += commitMs
+      while (window.requestsInFlight > 0) window.responseLeft(request, clock.nowMs)
     }
-    clock.nowMs += 70
-    while (window.requestsInFlight > 0) window.responseLeft(request, clock.nowMs)
+    assert.equal(idsOf(connection), brokerIds)
   }
-  assert.equal(idsOf(connection), brokerIds)
-})
+)
 
 it("an agent spreads its producers one after another", () => {
   const { clock, connect, send } = setUp()
