@@ -40,7 +40,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       ACCEPTED_BY_TRUTH
     ],
     scenario: "default",
-    caughtBy: ["doubled"]
+    caughtBy: ["doubled", "order"]
   },
   {
     name: "old-duplicates-refused",
