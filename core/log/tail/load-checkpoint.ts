@@ -18,7 +18,7 @@ import { nonceOfCheckpoint, type StateImage } from "#core/log/checkpoint/checkpo
 import { CheckpointError, decodeCheckpoint, type StateCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { inSlices } from "#core/runtime/slices.ts"
-import { isNearEnd } from "./row-chain.ts"
+import { hasHole, isNearEnd, rowsAheadAt } from "./row-chain.ts"
 
 type Store = MetadataStore["Service"]
 
@@ -52,6 +52,8 @@ export class PartialCheckpoint {
 
 type CheckpointAddress = Pick<CheckpointInfo, "seq" | "chunkCount">
 
+type Unusable = "gone" | "damaged" | "lost"
+
 interface LoadedCheckpoint extends StateCheckpoint {
   readonly image: StateImage
 }
@@ -81,11 +83,8 @@ const loadFirstValid = Effect.fnUntraced(function* (
   const infos = listed.filter(({ seq }) => seq > after)
   const begun = infos.filter((info) => partial.isOf(info))
   for (const info of [...begun, ...infos.filter((other) => !begun.includes(other))]) {
-    const read = yield* readChunks(store, shard, info, partial)
-    if (read === "gone") return "gone" as const
-    if (read === "lost") continue
-    const image = yield* decodeOrLog(read.chunks, { shard, seq: read.seq }, "keep")
-    if (image !== undefined) return { ...read, image }
+    const read = yield* readValid({ store, shard, partial }, info, "keep")
+    if (read !== "lost" && read !== "damaged") return read
   }
   return undefined
 })
@@ -103,18 +102,50 @@ const isOfThisLog = Effect.fnUntraced(function* (store: Store, shard: number, se
   return !isNearEnd({ seq, formatLevel: FORMAT_LEVEL }, (yield* store.tail(shard)).seq)
 })
 
+/** Each read returns one row, because entries can be large and the link to the database can be slow. */
+const ROWS_AT_ONCE = { concurrency: 4 } as const
+
+/**
+ * Returns whether the checkpoint covers a hole, which the promotion of a lagging standby has opened before a row in
+ * flight. The checkpoint may then refer to index pages that were lost too.
+ */
+const coversHole = Effect.fnUntraced(function* (store: Store, shard: number, checkpoint: StateImage["scalars"]) {
+  const newest = yield* store.tail(shard)
+  if (!isNearEnd(checkpoint, newest.seq)) return false
+  const firstSeq = Math.max(1, newest.seq - rowsAheadAt(checkpoint))
+  const slots = Array.from({ length: checkpoint.seq - firstSeq + 1 }, (_, index) => firstSeq + index)
+  const reads = yield* Effect.forEach(slots, (seq) => store.read({ shard, after: seq - 1, limit: 1 }), ROWS_AT_ONCE)
+  // The read of an empty slot returns the next row.
+  return hasHole(reads.flat().filter((row, index, rows) => row.seq !== rows[index - 1]?.seq))
+})
+
 /**
  * Reads and validates one checkpoint. `gone` means that the checkpoint was deleted during the read. `damaged` means
  * that it is invalid, and `lost` that it includes rows that the database has lost. The function logs `damaged` and
  * `lost` itself.
  */
-export const readCheckpoint = Effect.fnUntraced(function* (
+export const readCheckpoint = (
   store: Store,
   shard: number,
   info: CheckpointAddress
-): Effect.fn.Return<StateCheckpoint | "gone" | "damaged" | "lost", MetadataError> {
-  const read = yield* readChunks(store, shard, info, new PartialCheckpoint())
-  return typeof read === "string" || (yield* isRestorable(read.chunks, { shard, seq: read.seq })) ? read : "damaged"
+): Effect.Effect<StateCheckpoint | Unusable, MetadataError> =>
+  Effect.suspend(() => readValid({ store, shard, partial: new PartialCheckpoint() }, info, "discard"))
+
+const readValid = Effect.fnUntraced(function* (
+  { store, shard, partial }: { readonly store: Store; readonly shard: number; readonly partial: PartialCheckpoint },
+  info: CheckpointAddress,
+  partitions: "keep" | "discard"
+): Effect.fn.Return<LoadedCheckpoint | Unusable, MetadataError> {
+  const read = yield* readChunks(store, shard, info, partial)
+  if (typeof read === "string") return read
+  const { seq, chunks } = read
+  const image = yield* decodeOrLog(chunks, { shard, seq }, partitions)
+  const isLost = image !== undefined && (yield* coversHole(store, shard, image.scalars))
+  partial.forget()
+  if (image === undefined) return "damaged"
+  if (!isLost) return { seq, chunks, image }
+  yield* logEvent("checkpoint.skipped", { shard, seq })
+  return "lost"
 })
 
 const readChunks = Effect.fnUntraced(function* (
@@ -140,7 +171,6 @@ const readChunks = Effect.fnUntraced(function* (
     chunks.push(bytes)
     partial.chunksRead += 1
   }
-  partial.forget()
   return { seq, chunks }
 })
 

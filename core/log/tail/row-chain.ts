@@ -52,4 +52,13 @@ export const straysAfter = (last: RowId & { readonly epoch: number }, rows: Read
     .map(({ seq, nonce }) => ({ seq, nonce }))
 }
 
+/**
+ * Returns whether a row is missing or replaced among these newest rows of the table. An earlier format level may have
+ * trimmed the oldest of them, so the chain counts from the first row that trimming would have deleted.
+ */
+export const hasHole = (rows: ReadonlyArray<LogRow>): boolean => {
+  const start = rows.findIndex(({ isKept }) => !isKept)
+  return start >= 0 && rows.some((row, index) => index > start && !follows(rows[index - 1]!, row))
+}
+
 const follows = (before: RowId, row: LogRow): boolean => row.seq === before.seq + 1 && row.prevNonce === before.nonce

@@ -47,9 +47,7 @@ export const checkLostRows = (simulation: Simulation): void => {
   }
   database.watcher = { ...database.watcher, appended }
   let isAccepted = false
-  let isAcknowledged = false
   const answered = (agent: AgentHost): void => {
-    isAcknowledged = true
     if (!isAccepted) world.fail("lost-rows", `${agent.name} acknowledged something on a log that has lost rows`)
   }
   for (const agent of agents) submitOnAndOn(agent, { world, answered })
@@ -62,10 +60,8 @@ export const checkLostRows = (simulation: Simulation): void => {
   isAccepted = true
   const { found } = lossesNow()
   database.readTruth(database.truth.noteProgress({ name: "log-loss-accepted/0", value: found }))
-  // If a checkpoint covers a lost row, the log continues behind it, and the watcher sees no row join the chain.
-  const hasContinued = (): boolean => rows > 0 || isAcknowledged
-  world.runUntil(world.nowMs + GO_ON_MS, () => hasContinued() && agents.every(({ running }) => running !== undefined))
-  if (!hasContinued()) world.fail("lost-rows", `no agent goes on ${GO_ON_MS} ms after the loss was accepted`)
+  world.runUntil(world.nowMs + GO_ON_MS, () => rows > 0 && agents.every(({ running }) => running !== undefined))
+  if (rows === 0) world.fail("lost-rows", `no agent goes on ${GO_ON_MS} ms after the loss was accepted`)
 }
 
 /** Keeps submitting configs for unused groups. A successful result shows that the log has accepted a command. */

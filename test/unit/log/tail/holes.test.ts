@@ -14,17 +14,16 @@ import { type LogRow } from "#core/ports/metadata-store.ts"
 import { idOf, rowAfter } from "../log-builders.ts"
 import { inTime, memoryStore, type Store } from "../log-harness.ts"
 
-const FIRST_ENTRIES = [
-  [{ kind: "genesis", clusterId: idOf("cluster", 1) }],
-  [{ kind: "format-raised", level: FORMAT_LEVEL }]
-] as const
-
-const buildLog = Effect.fnUntraced(function* (lastSeq: number) {
+const buildLog = Effect.fnUntraced(function* (lastSeq: number, level = FORMAT_LEVEL) {
   const store = yield* memoryStore
   const state = createLogState(0)
   const rows: Array<LogRow> = []
+  const firstEntries = [
+    [{ kind: "genesis", clusterId: idOf("cluster", 1) }],
+    [{ kind: "format-raised", level }]
+  ] as const
   while (state.seq < lastSeq) {
-    rows.push(rowAfter(state, FIRST_ENTRIES[state.seq] ?? []))
+    rows.push(rowAfter(state, firstEntries[state.seq] ?? []))
     applyRow(state, rows.at(-1)!)
     yield* store.append(rows.at(-1)!)
   }
@@ -73,15 +72,55 @@ it.effect.each([
 )
 
 it.effect.each([
-  ["is skipped if they are a hole", 24, undefined],
-  ["is loaded if they may have been trimmed", 23, 23]
-] as const)("a checkpoint whose row and next row are missing %s", ([_name, seq, loaded]) =>
+  ["row and next row are missing is skipped if they are a hole", [24, 25], undefined],
+  ["row and next row are missing is loaded if they may have been trimmed", [23, 24], 23],
+  ["row is lost is skipped, although the next row names it", [39], undefined]
+] as const)("a checkpoint whose %s", ([_name, missing, loaded]) =>
   Effect.gen(function* () {
     const { store, tailAt, remove } = yield* buildLog(40)
+    const [seq] = missing
     const [body] = encodeCheckpoint((yield* tailAt(seq)).state)
     yield* store.writeCheckpointChunk({ shard: 0, seq, chunk: 0, chunkCount: 1, body: body! })
-    yield* Effect.forEach([seq, seq + 1], remove)
+    yield* Effect.forEach(missing, remove)
     assert.equal((yield* loadNewestCheckpoint({ store, shard: 0, after: 0 }))?.seq, loaded)
+  })
+)
+
+it.effect.each([
+  ["is skipped if the row before it is lost", [39], undefined],
+  ["is skipped if all rows since its anchor are lost", Array.from({ length: 15 }, (_, index) => 25 + index), undefined],
+  ["is loaded if only rows before its anchor are missing", [23], 40]
+] as const)("a checkpoint of the newest row %s", ([_name, missing, loaded]) =>
+  Effect.gen(function* () {
+    const { store, state, remove } = yield* buildLog(40)
+    yield* store.writeCheckpointChunk({ shard: 0, seq: 40, chunk: 0, chunkCount: 1, body: encodeCheckpoint(state)[0]! })
+    yield* Effect.forEach(missing, remove)
+    assert.equal((yield* loadNewestCheckpoint({ store, shard: 0, after: 0 }))?.seq, loaded)
+  })
+)
+
+it.effect.each([
+  ["is loaded if the rows after an epoch row were trimmed", [30], 40],
+  ["is skipped if an epoch row has taken the slot of the lost row", [39], undefined],
+  ["is skipped if an epoch row has taken the first slot of a longer hole", [38, 39], undefined]
+] as const)("a checkpoint of the newest row %s", ([_name, missing, loaded]) =>
+  Effect.gen(function* () {
+    const { store, state, rows, remove } = yield* buildLog(40)
+    yield* store.writeCheckpointChunk({ shard: 0, seq: 40, chunk: 0, chunkCount: 1, body: encodeCheckpoint(state)[0]! })
+    yield* Effect.forEach(missing, remove)
+    yield* store.append({ ...rows[missing[0] - 1]!, nonce: idOf("nonce", 99), isKept: true })
+    yield* store.trim({ shard: 0, through: 35 })
+    assert.equal((yield* loadNewestCheckpoint({ store, shard: 0, after: 0 }))?.seq, loaded)
+  })
+)
+
+it.effect("a checkpoint of level 5 is loaded although a late INSERT has refilled a trimmed slot just before it", () =>
+  Effect.gen(function* () {
+    const { store, state, rows } = yield* buildLog(40, 5)
+    yield* store.writeCheckpointChunk({ shard: 0, seq: 40, chunk: 0, chunkCount: 1, body: encodeCheckpoint(state)[0]! })
+    yield* store.trim({ shard: 0, through: 35 })
+    yield* store.discard({ shard: 0, anchor: { lastSeq: 40, nonces: [state.nonce] }, rows: rows.slice(36, 38) })
+    assert.equal((yield* loadNewestCheckpoint({ store, shard: 0, after: 0 }))?.seq, 40)
   })
 )
 
