@@ -12,6 +12,7 @@ import {
   type IndexPageCursor,
   type IndexPageQuery,
   type IndexPageRange,
+  type PageCut,
   type PartitionOffset
 } from "#core/ports/metadata-store.ts"
 import { BEFORE_FIRST_PAGE, collectPages, deleteInOrder } from "./page-ranges.ts"
@@ -61,9 +62,10 @@ export class MemoryPages {
     })
   }
 
-  cut(at: PartitionOffset): number {
+  cut({ toOffset = Infinity, ...at }: PageCut): number {
     const pages = this.pagesOf(at)
-    return pages.splice(countEndingBy(pages, at.offset)).length
+    const first = countEndingBy(pages, at.offset)
+    return pages.splice(first, countThrough(pages, toOffset - 1) - first).length
   }
 
   deleteOfTopic(topicId: Uuid, after = BEFORE_FIRST_PAGE): IndexPageCursor | undefined {

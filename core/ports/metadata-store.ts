@@ -144,6 +144,10 @@ export const isFullPageRead = (lists: ReadonlyArray<ReadonlyArray<IndexPage>>): 
   return pages.length >= portLimits.indexPagesPerRead || bytes >= portLimits.indexPageBytesPerRead
 }
 
+export interface PageCut extends PartitionOffset {
+  readonly toOffset?: number
+}
+
 /** A cursor over the index pages of one topic. */
 export type IndexPageCursor = Pick<IndexPage, "partition" | "baseOffset">
 
@@ -405,9 +409,9 @@ export interface MetadataCalls {
   ) => Effect.Effect<IndexPageCursor | undefined, MetadataError>
   /**
    * Deletes the partition's pages that extend beyond the offset, and returns how many it deleted. A recovery uses it to
-   * remove the pages of records whose log rows were lost.
+   * remove the pages of records whose log rows were lost. Pages that start at `toOffset` or later are kept.
    */
-  readonly cutIndexPages: (at: PartitionOffset) => Effect.Effect<number, MetadataError>
+  readonly cutIndexPages: (at: PageCut) => Effect.Effect<number, MetadataError>
   /**
    * Deletes the pages that end at or before the offset of their partition, for at most portLimits.indexRangesPerDelete
    * partitions. It deletes each partition's first pages first, and at most portLimits.indexPagesPerDelete pages in all.

@@ -6,13 +6,14 @@
  * If the move's target is lost, `meridian region abandon` restores the records from those runs.
  *
  * Invariant: a run in these pages once held the offsets that it states. The pages keep no segment from garbage
- * collection, and they may have holes or overlap.
+ * collection, and they may have holes. Only the pages under different keys overlap.
  */
 import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { spansOf } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { oldCopyPageKeysOf, type RewritePiece } from "#core/log/state/generations.ts"
+import { oldCopyPageKeysOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "#core/log/tail/bulk-pages.ts"
@@ -20,10 +21,13 @@ import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { walkPages } from "../garbage-collection/page-walk.ts"
 import { decodeIfValid } from "../rewrite/stored-runs.ts"
-import { type OffsetRange } from "#core/log/format/partition.ts"
+import { type OffsetRange, type TopicPartition } from "#core/log/format/partition.ts"
 import { type MoveVersion } from "#core/log/features/placement/topic-moves.ts"
 
 type Store = MetadataStore["Service"]
+
+/** Limits the pages of earlier moves that are in memory. */
+const PARTITIONS_AT_ONCE = 256
 
 /** Stores the inputs of a sealed move into a local set. Other sets survive the loss of a region. */
 export const recordOldCopies = Effect.fnUntraced(function* (
@@ -41,16 +45,55 @@ export const recordOldCopies = Effect.fnUntraced(function* (
   yield* Effect.catchTag(walk, "IndexUnreadable", () => Effect.void)
   // If another leader has swapped the plan, the walk may have read its outputs.
   if (!state.rewrites.open.some((rewrite) => rewrite.planId === planId)) return
-  const pages = inputs.flatMap(({ partition, span, runs }) => {
+  const moved = inputs.flatMap(({ partition, span, runs }) => {
     const live = runs.filter(({ nextOffset }) => nextOffset > partition.logStartOffset)
-    return live.some(({ segment }) => segment.bucketSet !== plan.bucketSet) ? pagesOf(span, live) : []
+    const keys = oldCopyPageKeysOf(span.topicId, span.partition)
+    return live.some(({ segment }) => segment.bucketSet !== plan.bucketSet) ? [{ keys, runs: live }] : []
   })
+  for (const some of chunksOf(moved, PARTITIONS_AT_ONCE)) yield* storeRuns(store, some)
+})
+
+interface MovedRuns {
+  readonly keys: ReadonlyArray<TopicPartition>
+  readonly runs: ReadonlyArray<RunRef>
+}
+
+/**
+ * Stores the runs of each partition under a key that no earlier move uses for these offsets. If all keys are in use,
+ * the runs replace those of the oldest move.
+ */
+const storeRuns = Effect.fnUntraced(function* (store: Store, moved: ReadonlyArray<MovedRuns>) {
+  const ranges = moved.flatMap(({ keys, runs }) =>
+    // The first page of a result may end before the range.
+    keys.map((key) => ({ ...key, fromOffset: runs[0]!.baseOffset, toOffset: runs.at(-1)!.nextOffset, pagesMax: 2 }))
+  )
+  const lists = yield* readPageRanges(store, ranges)
+  const overlaps = lists.map((list, index) => list.find(({ nextOffset }) => nextOffset > ranges[index]!.fromOffset))
+  const pages: Array<IndexPage> = []
+  for (const { keys, runs } of moved) {
+    const { key, isInUse } = chooseKey({ keys, runs }, overlaps.splice(0, keys.length))
+    if (isInUse) yield* store.cutIndexPages({ ...key, offset: runs[0]!.baseOffset, toOffset: runs.at(-1)!.nextOffset })
+    pages.push(...pagesOf(key, runs))
+  }
   yield* writePages(store, pages)
 })
 
-const pagesOf = ({ topicId, partition, generation }: RewritePiece, runs: ReadonlyArray<RunRef>): Array<IndexPage> => {
-  const keys = oldCopyPageKeysOf(topicId, partition)
-  const all = { ...keys[generation % keys.length]!, position: 0, runCount: runs.length, run: (at: number) => runs[at]! }
+/** `overlaps` has the first page under each key that overlaps the runs. */
+const chooseKey = (
+  { keys, runs }: MovedRuns,
+  overlaps: ReadonlyArray<IndexPage | undefined>
+): { readonly key: TopicPartition; readonly isInUse: boolean } => {
+  // An earlier attempt at the same plan may have written some of the pages.
+  const isOwn = (stored: IndexPage | undefined): boolean =>
+    stored !== undefined && pagesOf(stored, runs).some(({ page }) => Buffer.compare(page, stored.page) === 0)
+  const usable = [overlaps.findIndex(isOwn), overlaps.indexOf(undefined)].find((index) => index >= 0)
+  if (usable !== undefined) return { key: keys[usable]!, isInUse: false }
+  const times = overlaps.map((stored) => decodeIfValid(stored!)?.runs.run(0).segment.createdAtMs ?? 0)
+  return { key: keys[times.indexOf(Math.min(...times))]!, isInUse: true }
+}
+
+const pagesOf = ({ topicId, partition }: TopicPartition, runs: ReadonlyArray<RunRef>): Array<IndexPage> => {
+  const all = { topicId, partition, position: 0, runCount: runs.length, run: (at: number) => runs[at]! }
   const pages: Array<IndexPage> = []
   for (let first = 0; first < runs.length;) {
     const { page, runCount } = encodeIndexPage(all, first)
@@ -60,7 +103,7 @@ const pagesOf = ({ topicId, partition, generation }: RewritePiece, runs: Readonl
   return pages
 }
 
-/** Returns the old runs within the offsets of one run, sorted by base offset, and then with the longest first. */
+/** Returns the old runs within the offsets of one run, sorted by base offset, then the longest and newest first. */
 export const readOldRuns = Effect.fnUntraced(function* (
   store: Pick<Store, "readIndexPages">,
   { topic, partition }: PartitionState,
@@ -76,7 +119,12 @@ export const readOldRuns = Effect.fnUntraced(function* (
     .flatMap((row) => decodeIfValid(row) ?? [])
     .flatMap(({ runs }) => Array.from({ length: runs.runCount }, (_, index) => runs.run(index)))
     .filter((run) => run.baseOffset >= baseOffset && run.nextOffset <= nextOffset)
-    .sort((left, right) => left.baseOffset - right.baseOffset || right.nextOffset - left.nextOffset)
+    .sort(
+      (left, right) =>
+        left.baseOffset - right.baseOffset ||
+        right.nextOffset - left.nextOffset ||
+        right.segment.createdAtMs - left.segment.createdAtMs
+    )
 })
 
 /** Deletes the pages of a move whose old copies are gone, unless the move has changed since that was checked. */

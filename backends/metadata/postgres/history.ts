@@ -56,8 +56,8 @@ export const historyOperations = {
   },
   findIndexPage: async (run, { topicId, partition, query }) =>
     rowsOf<IndexPage>(await findPage(run, topicId, partition, query)).at(0),
-  cutIndexPages: async (run, { topicId, partition, offset }) => {
-    const { count } = await run(historyStatements.cutIndexPages, topicId, partition, offset)
+  cutIndexPages: async (run, { topicId, partition, offset, toOffset = Number.MAX_SAFE_INTEGER }) => {
+    const { count } = await run(historyStatements.cutIndexPages, topicId, partition, offset, toOffset)
     return count
   },
   deleteIndexPages: async (run, topicId, { partition, baseOffset } = BEFORE_FIRST_PAGE) => {

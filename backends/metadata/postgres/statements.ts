@@ -246,7 +246,8 @@ export const historyStatements = {
   ),
   cutIndexPages: write(
     "cut-index-pages",
-    "DELETE FROM index_pages WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND next_offset > $3::INT8"
+    `DELETE FROM index_pages
+     WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND next_offset > $3::INT8 AND base_offset < $4::INT8`
   ),
   // Both deletions lock their rows in the order of the primary key, so that they cannot deadlock.
   deleteIndexPages: write(

@@ -102,7 +102,9 @@ export const prepareHistory = (database: DatabaseSync) => {
 const preparePageDeletions = (database: DatabaseSync) => {
   const statement = (sql: string): StatementSync => database.prepare(sql)
   return {
-    cutIndexPages: statement("DELETE FROM index_pages WHERE topic_id = ? AND partition = ? AND next_offset > ?"),
+    cutIndexPages: statement(
+      "DELETE FROM index_pages WHERE topic_id = ? AND partition = ? AND next_offset > ? AND base_offset < ?"
+    ),
     deleteIndexPages: statement(
       `DELETE FROM index_pages WHERE rowid IN
          (SELECT rowid FROM index_pages WHERE topic_id = ? AND (partition, base_offset) > (?, ?)
@@ -168,8 +170,8 @@ export const historyOperations = (database: DatabaseSync, statements: HistorySta
       return row === undefined ? undefined : ({ ...row } as unknown as IndexPage)
     },
     readIndexPages: (ranges) => collectPages(ranges, (range) => readRange(statements, range)),
-    cutIndexPages: ({ topicId, partition, offset }) =>
-      Number(statements.cutIndexPages.run(topicId, partition, offset).changes),
+    cutIndexPages: ({ topicId, partition, offset, toOffset = Number.MAX_SAFE_INTEGER }) =>
+      Number(statements.cutIndexPages.run(topicId, partition, offset, toOffset).changes),
     deleteIndexPages: (topicId, { partition, baseOffset } = BEFORE_FIRST_PAGE) =>
       lastPageOf(statements.deleteIndexPages.all(topicId, partition, baseOffset) as Array<IndexPageCursor>),
     deleteIndexPagesBefore: (below) =>

@@ -161,7 +161,7 @@ export const jumpPageKeyOf = (topicId: Uuid, partition: number): TopicPartition 
   partition: abortPageKeyOf(topicId, partition).partition - 1
 })
 
-/** Moves into consecutive generations use different keys, so that their pages do not overlap. */
+/** Moves of the same offsets use different keys, so at most this many moves are recorded for an offset. */
 const OLD_COPY_KEYS = 4
 assert(
   limits.partitionsPerTopicMax < PARTITIONS_PER_GENERATION - 2 - OLD_COPY_KEYS,

@@ -347,7 +347,8 @@ const deletingPages = (make: Make): void => {
       const store = yield* make
       yield* store.writeIndexPages(upTo(1, 5).map((n) => pageOf(n * 10, n * 10 + 10, n)))
       yield* store.writeIndexPages([pageOf(40, 50, 9, { partition: 7 }), pageOf(40, 50, 9, { topicId: OTHER_TOPIC })])
-      assert.equal(yield* store.cutIndexPages({ topicId: TOPIC, partition: 0, offset: 35 }), 3)
+      assert.equal(yield* store.cutIndexPages({ topicId: TOPIC, partition: 0, offset: 35, toOffset: 40 }), 1)
+      assert.equal(yield* store.cutIndexPages({ topicId: TOPIC, partition: 0, offset: 35 }), 2)
       assert.equal(yield* store.cutIndexPages({ topicId: TOPIC, partition: 0, offset: 35 }), 0)
       assert.equal(yield* found(store, LARGEST), 20)
       assert.equal(yield* store.cutIndexPages({ topicId: TOPIC, partition: 7, offset: 0 }), 1)

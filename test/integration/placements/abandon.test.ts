@@ -304,6 +304,35 @@ it.effect("records are restored from the old copies of a move, and only the othe
   })
 )
 
+it.effect("records are restored from the old copies of the last move, however often they have moved", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ hiddenPagesKeptMs: 0, abandonRetryMs: 10 })
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, west, create, produce, read, stores, lose, abandon, catchUp } = cluster
+    const place = (placement) =>
+      Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": placement }), catchUp)
+    yield* create("eu", "quorum")
+    for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+    const [partition] = log.state.topicByName("eu").partitions
+    const collected = [0, 1, 2].map((index) => segmentKey(partition.run(index).segment))
+    const isMoved = () => log.state.moves.misplacedOf(partition).length + log.state.rewrites.swapped.length === 0
+    yield* flushAll(cluster)
+    for (const region of [WEST, EAST, WEST, EUROPE, WEST]) {
+      yield* place(`local:${region}`)
+      yield* flushAll(cluster)
+      yield* eventually(`the records have moved to ${region}`, isMoved)
+    }
+    // Only the input of the last move remains, which is in Europe.
+    for (const { store } of stores) yield* store.deleteMany(collected)
+    const inEast = yield* stores[0].store.list({ prefix: `segments/local=${EAST}/`, limit: 100 })
+    yield* stores[0].store.deleteMany(inEast.map(({ key }) => key))
+    lose(WEST)
+    yield* place("quorum")
+    assert.deepEqual((yield* abandon()).restored, [{ name: "eu", offsetCount: 3 }])
+    assert.deepEqual(yield* read("eu"), [0, 1, 2])
+  })
+)
+
 it.effect("a damaged old copy counts as lost, in the dry run and in the restore", () =>
   Effect.gen(function* () {
     yield* withLimits({ abandonRetryMs: 10 })
