@@ -7,6 +7,12 @@ export const bucketLimits = {
   abandonRetryMs: 1_000,
   /** The number of partitions that the command searches for old copies, or restores from them, at the same time. */
   restoredPartitionsAtOnce: 4,
+  /**
+   * For each of those partitions, the number of old segments that it looks for, and of old runs that it reads, at the
+   * same time. One lost run can have thousands of old runs, and a search that times out has to start again.
+   */
+  oldSegmentsCheckedAtOnce: 32,
+  oldRunsReadAtOnce: 4,
   /** The number of old segments for which it remembers whether they exist. */
   oldSegmentsRemembered: 100_000,
   /** How long a dry run reads old copies to verify them. It then checks only that the others exist. */

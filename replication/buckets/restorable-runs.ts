@@ -124,27 +124,48 @@ export const findOldCopies = Effect.fnUntraced(function* (
   partition: PartitionState,
   lost: RunRef
 ): Effect.fn.Return<ReadonlyArray<OldCopy>, CommandRefused> {
-  const copies: Array<RunRef> = []
-  for (const run of yield* Effect.mapError(readOldRuns(source.store, partition, lost), unavailable)) {
-    if (run.baseOffset < (copies.at(-1)?.nextOffset ?? 0) || run.nextOffset <= partition.logStartOffset) continue
-    if (loss.isLost(run.segment) || source.state.abandoned.has(run.segment)) continue
-    if (yield* checkExists(source, loss, run)) copies.push(run)
-    // A segment that a rewrite had replaced before the move may remain, but nothing records its offsets.
-    else loss.partlyUsable.add(partition.topic.topicId)
-  }
+  const recorded = yield* Effect.mapError(readOldRuns(source.store, partition, lost), unavailable)
+  const candidates = recorded.filter(
+    ({ nextOffset, segment }) =>
+      nextOffset > partition.logStartOffset && !loss.isLost(segment) && !source.state.abandoned.has(segment)
+  )
+  const copies = yield* chooseExisting(source, loss, partition, candidates)
+  const atOnce = { concurrency: bucketLimits.oldRunsReadAtOnce }
   const bytes = copies.reduce((sum, { byteLength }) => sum + byteLength, 0)
   const isUnchanged = bytes === lost.byteLength && gapsOf(lost, copies).length === 0
   if (isUnchanged || generationAt(partition, lost.baseOffset).generation <= LAST_MERGE_GENERATION)
-    return (yield* Effect.filter(copies, (run) => mayBeIntact(source, loss, partition, run))).map(wholeCopyOf)
+    return (yield* Effect.filter(copies, (run) => mayBeIntact(source, loss, partition, run), atOnce)).map(wholeCopyOf)
   // The run may have been compacted since its move.
-  const parts = yield* Effect.forEach(copies, (run) =>
-    Effect.map(readBatches(source, loss, run), (batches) =>
-      batches === undefined ? [] : withoutTransactions(run, batches)
-    )
+  const parts = yield* Effect.forEach(
+    copies,
+    (run) =>
+      Effect.map(readBatches(source, loss, run), (batches) =>
+        batches === undefined ? [] : withoutTransactions(run, batches)
+      ),
+    atOnce
   )
   const isPartial = (run: RunRef, index: number): boolean => gapsOf(run, parts[index]!).length > 0
   if (copies.some(isPartial)) loss.partlyUsable.add(partition.topic.topicId)
   return parts.flat().filter(({ nextOffset }) => nextOffset > partition.logStartOffset)
+})
+
+/** Where the runs of several moves overlap, a later one is checked only if the segment of the first is gone. */
+const chooseExisting = Effect.fnUntraced(function* (
+  source: Source,
+  loss: Loss,
+  { topic }: PartitionState,
+  runs: ReadonlyArray<RunRef>
+): Effect.fn.Return<ReadonlyArray<RunRef>, CommandRefused> {
+  const isGone = (run: RunRef) => Effect.map(checkExists(source, loss, run), (exists) => !exists)
+  for (let candidates = runs; ;) {
+    const chosen: Array<RunRef> = []
+    for (const run of candidates) if (run.baseOffset >= (chosen.at(-1)?.nextOffset ?? 0)) chosen.push(run)
+    const gone = new Set(yield* Effect.filter(chosen, isGone, { concurrency: bucketLimits.oldSegmentsCheckedAtOnce }))
+    if (gone.size === 0) return chosen
+    // A segment that a rewrite had replaced before the move may remain, but nothing records its offsets.
+    loss.partlyUsable.add(topic.topicId)
+    candidates = candidates.filter((run) => !gone.has(run))
+  }
 })
 
 /** Returns the parts of the run before, between and after its transactional batches. */

@@ -333,6 +333,35 @@ it.effect("records are restored from the old copies of the last move, however of
   })
 )
 
+it.effect("the search for old copies reads several segments of a partition at the same time", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, west, create, produce, stores, lose, abandon, catchUp } = cluster
+    yield* create("eu", "quorum")
+    for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+    const [partition] = log.state.topicByName("eu").partitions
+    yield* Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": `local:${WEST}` }), catchUp)
+    yield* flushAll(cluster)
+    yield* eventually("the records have moved", () => log.state.moves.misplacedOf(partition).length === 0)
+    lose(WEST)
+
+    const reading = new Set<string>()
+    const most = { footers: 0, records: 0 }
+    const slowly = (store) => (key, range) =>
+      Effect.sync(() => {
+        const kind = "last" in range ? "footers" : "records"
+        most[kind] = Math.max(most[kind], reading.add(key).size)
+      }).pipe(
+        Effect.andThen(Effect.sleep(10)),
+        Effect.andThen(store.get(key, range)),
+        Effect.ensuring(Effect.sync(() => reading.delete(key)))
+      )
+    const buckets = stores.map((bucket) => ({ ...bucket, store: { ...bucket.store, get: slowly(bucket.store) } }))
+    assert.deepEqual((yield* abandon({ buckets, isDryRun: true })).restored, [{ name: "eu", offsetCount: 3 }])
+    assert.deepEqual(most, { footers: 3, records: 3 })
+  })
+)
+
 it.effect("a damaged old copy counts as lost, in the dry run and in the restore", () =>
   Effect.gen(function* () {
     yield* withLimits({ abandonRetryMs: 10 })
