@@ -11,7 +11,7 @@ export const bucketLimits = {
    * For each of those partitions, the number of old segments that it looks for, and of old runs that it reads, at the
    * same time. One lost run can have thousands of old runs, and a search that times out has to start again.
    */
-  oldSegmentsCheckedAtOnce: 32,
+  oldSegmentsCheckedAtOnce: 16,
   oldRunsReadAtOnce: 4,
   /** The number of old segments for which it remembers whether they exist. */
   oldSegmentsRemembered: 100_000,

@@ -149,7 +149,7 @@ export const findOldCopies = Effect.fnUntraced(function* (
   return parts.flat().filter(({ nextOffset }) => nextOffset > partition.logStartOffset)
 })
 
-/** Where the runs of several moves overlap, a later one is checked only if the segment of the first is gone. */
+/** Where the sorted runs overlap, it takes the first one whose segment exists, and does not check the others. */
 const chooseExisting = Effect.fnUntraced(function* (
   source: Source,
   loss: Loss,

@@ -6,7 +6,7 @@
  * If the move's target is lost, `meridian region abandon` restores the records from those runs.
  *
  * Invariant: a run in these pages once held the offsets that it states. The pages keep no segment from garbage
- * collection, and they may have holes. Only the pages under different keys overlap.
+ * collection, and they may have holes or overlap.
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
