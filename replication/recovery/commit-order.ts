@@ -55,7 +55,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
   readonly #byProducer = new Map<number, Set<S>>()
   readonly #retries: CopiedRetries
   #waitingBatches = 0
-  /** Whether the last segment from `take` was due only because too many batches were waiting. */
+  /** Whether the last segment from `next` was due only because too many batches were waiting. */
   wasTakenEarly = false
 
   constructor(state: Pick<LogState, "topicById"> & Issuer, wantedBefore: WantedBefore = () => []) {
@@ -79,10 +79,10 @@ export class CommitOrder<S extends Ordered = Ordered> {
   }
 
   /**
-   * Removes and returns the next segment, which the caller must commit before the next call. All segments that were
+   * Returns the segment to commit next, which the caller must `remove` before it commits it. All segments that were
    * created before `addedBeforeMs` must have been added. Returns undefined if no segment is due.
    */
-  take(addedBeforeMs: number): S | undefined {
+  next(addedBeforeMs: number): S | undefined {
     let [next] = this.due(addedBeforeMs)
     if (next === undefined) return undefined
     this.wasTakenEarly = !isOldEnough(next, addedBeforeMs)
@@ -93,9 +93,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
       next = before
       tried.add(next)
     }
-    next = this.#towardsRetries(next) ?? next
-    this.remove(next)
-    return next
+    return this.#towardsRetries(next) ?? next
   }
 
   /** Yields the segments that are due, in the order of their creation. */

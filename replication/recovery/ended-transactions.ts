@@ -136,6 +136,12 @@ export class EndedTransactions {
     return all.slice(0, count)
   }
 
+  /** Returns the producer's transactions up to the first one that has records in the partition. */
+  throughFirstIn(place: TopicPartition, producerId: number): ReadonlyArray<EndedTransaction> {
+    const all = this.#byProducer.get(producerId) ?? []
+    return all.slice(0, all.findIndex(({ parts }) => parts.has(partitionKeyOf(place))) + 1)
+  }
+
   /** Returns the transactions whose markers were packed before a time. Those of one producer are in order. */
   packedBefore(beforeMs: number): ReadonlyArray<EndedTransaction> {
     return [...this.#byProducer.values()].flatMap((all) => {

@@ -77,6 +77,7 @@ import {
   abortEmptyTransactions,
   batchesWantedBefore,
   endPastTransactions,
+  endRestoredTransactionIn,
   endTransactionsBefore,
   fenceProducers,
   readMarkers,
@@ -286,10 +287,29 @@ const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: nu
   for (;;) {
     yield* readMarkers(replay)
     if (yield* commitGroup(replay, addedBeforeMs)) continue
-    const found = replay.order.take(addedBeforeMs)
+    const found = replay.order.next(addedBeforeMs)
     if (found === undefined) return yield* endPastTransactions(replay, addedBeforeMs - limits.commandResolveMs)
+    if (yield* appendMarkerBeforeCopies(replay, found)) continue
+    replay.order.remove(found)
     yield* commit(replay, found)
   }
+})
+
+/**
+ * The copies that follow a rollback start after the markers of the topic's own transactions. Without those markers the
+ * copies would not fit, or a batch that the rollback refused would take a marker's offset, and be repeated by its copy.
+ * Returns whether it has ended a transaction.
+ */
+const appendMarkerBeforeCopies = Effect.fnUntraced(function* (replay: Replay, next: FoundSegment): Replaying<boolean> {
+  const { order } = replay
+  if (next.author !== "mirror" && !order.hasCopiedRetry(next)) return false
+  for (const run of next.runs) {
+    const partition = partitionOf(replay, run)
+    if (partition?.transactions?.firstOpenOffset === undefined || isMirrored(partition.topic)) continue
+    if ((run.copied?.expectedOffset ?? Infinity) <= partition.highWatermark || order.isCopiedLater(partition)) continue
+    if (yield* endRestoredTransactionIn(replay, run)) return true
+  }
+  return false
 })
 
 const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {

@@ -3,7 +3,8 @@
  *
  * The replay appends transactional batches as open transactions (transactional-batches.ts), which `read_committed`
  * consumers cannot see. The lost log's markers show how each transaction ended (pack-reader.ts). The recovery ends a
- * transaction just before its producer's next batch, or when no later segment can contain any of its batches.
+ * transaction just before its producer's next batch, before a mirror's copies that follow a rollback, or when no later
+ * segment can contain any of its batches.
  *
  * Invariants:
  * - A transaction is committed only if its commit markers were found, and every partition has exactly the batches that
@@ -112,6 +113,21 @@ export const batchesWantedBefore = (
 
 export const endTransactionsBefore = (parts: TransactionParts, segment: CommitBatches) =>
   endAll(parts, endingBefore(parts.ended, segment))
+
+/** Ends one of the partition's open transactions whose batches are all restored. Returns false if there is none. */
+export const endRestoredTransactionIn = Effect.fnUntraced(function* (
+  parts: TransactionParts,
+  place: TopicPartition
+): Checking<boolean> {
+  const { state, ended } = parts
+  const isComplete = ({ producerId, parts: all }: EndedTransaction): boolean =>
+    all.values().every((part) => isRestored(state, producerId, part))
+  const transactions = Array.from(storedPartitionOf(state, place)?.transactions?.open.keys() ?? [])
+    .map((producerId) => ended.throughFirstIn(place, producerId))
+    .find((some) => some.length > 0 && some.every(isComplete))
+  if (transactions !== undefined) yield* endAll(parts, transactions)
+  return transactions !== undefined
+})
 
 /** Ends the transactions that can get no more batches, given that all segments created before this time are committed. */
 export const endPastTransactions = Effect.fnUntraced(function* (

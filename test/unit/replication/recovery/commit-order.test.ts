@@ -26,7 +26,11 @@ const orderOf = (segments: ReadonlyArray<Sequences>, expected?: number): CommitO
 
 const taken = (segments: ReadonlyArray<Sequences>, expected?: number) => {
   const order = orderOf(segments, expected)
-  return segments.map(() => order.take(Infinity)?.createdAtMs)
+  return segments.map(() => {
+    const next = order.next(Infinity)!
+    order.remove(next)
+    return next.createdAtMs
+  })
 }
 
 describe("the order of a recovery's commits", () => {
@@ -64,12 +68,12 @@ describe("the order of a recovery's commits", () => {
       }
       order.add({ createdAtMs, author: "mirror", runs: [run] } as never as CommitSegment)
     }
-    assert.equal(order.take(Infinity)!.createdAtMs, 2)
+    assert.equal(order.next(Infinity)!.createdAtMs, 2)
   })
 
   it("waits for the segments that may have been committed earlier", () => {
     const order = orderOf([0])
-    assert.isUndefined(order.take(limits.commandResolveMs))
-    assert.isDefined(order.take(limits.commandResolveMs + 1))
+    assert.isUndefined(order.next(limits.commandResolveMs))
+    assert.isDefined(order.next(limits.commandResolveMs + 1))
   })
 })

@@ -10,6 +10,7 @@ import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-lo
 import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
+import { makeTransactionWorld } from "./transaction-world.ts"
 
 const carried = (offset: number, last = offset): SegmentBatch => {
   const to = { mirror: "old", issuer: { clusterId: "", nextProducerId: 0 }, promotion: undefined, producers: undefined }
@@ -410,6 +411,29 @@ it.live.each([
     yield* recover(CONSENT)
     const values = (yield* read()).slice(3).map((line) => line.replace(/^\d+ /, ""))
     assert.equal(values.map((value) => retryNames.get(value) ?? value).join(", "), expected)
+  })
+)
+
+it.live.each([
+  ["are restored", [], "payment source 2"],
+  ["replace a first attempt that the rollback refused", ["first attempt"], "payment source 2"],
+  ["still fit if a failed write has taken the marker's offset", ["first attempt", "plain"], "payment plain source 2"]
+] as const)("copies that follow a transaction's marker and a rollback %s", ([_name, refused, expected]) =>
+  Effect.gen(function* () {
+    const w = yield* makeTransactionWorld(2)
+    yield* w.init
+    yield* w.backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* w.backup.settle([{ kind: "allocate-producer-ids" }])
+    const clientId = w.backup.state.nextProducerId - 1
+    const producerId = forwardedIdOf({ clusterId: w.backup.clusterId, term: 1 }, clientId)
+    yield* w.takeBackup
+    yield* w.write([w.batch("payment", 0, 0)])
+    yield* Effect.andThen(w.end("committed"), w.pack())
+    for (const [index, value] of refused.entries())
+      yield* w.put(5 + index, [value === "plain" ? produced(value) : sequenced(value, 0, { producerId: clientId })])
+    yield* w.put(8, [copied(2, 2, { producerId, producerEpoch: 0, baseSequence: 0 })])
+    assert.include(yield* w.recover(ACCEPT), "agents can start now")
+    assert.deepEqual(yield* w.readCommitted(), [expected, ""])
   })
 )
 
