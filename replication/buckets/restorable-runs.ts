@@ -131,9 +131,8 @@ export const findOldCopies = Effect.fnUntraced(function* (
   )
   const copies = yield* chooseExisting(source, loss, partition, candidates)
   const atOnce = { concurrency: bucketLimits.oldRunsReadAtOnce }
-  const bytes = copies.reduce((sum, { byteLength }) => sum + byteLength, 0)
-  const isUnchanged = bytes === lost.byteLength && gapsOf(lost, copies).length === 0
-  if (isUnchanged || generationAt(partition, lost.baseOffset).generation <= LAST_MERGE_GENERATION)
+  const isMergedAtMost = generationAt(partition, lost.baseOffset).generation <= LAST_MERGE_GENERATION
+  if (isMergedAtMost || isUnchanged(lost, copies, recorded))
     return (yield* Effect.filter(copies, (run) => mayBeIntact(source, loss, partition, run), atOnce)).map(wholeCopyOf)
   // The run may have been compacted since its move.
   const parts = yield* Effect.forEach(
@@ -158,8 +157,7 @@ const chooseExisting = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<RunRef>, CommandRefused> {
   const isGone = (run: RunRef) => Effect.map(checkExists(source, loss, run), (exists) => !exists)
   for (let candidates = runs; ;) {
-    const chosen: Array<RunRef> = []
-    for (const run of candidates) if (run.baseOffset >= (chosen.at(-1)?.nextOffset ?? 0)) chosen.push(run)
+    const chosen = withoutOverlaps(candidates)
     const gone = new Set(yield* Effect.filter(chosen, isGone, { concurrency: bucketLimits.oldSegmentsCheckedAtOnce }))
     if (gone.size === 0) return chosen
     // A segment that a rewrite had replaced before the move may remain, but nothing records its offsets.
@@ -167,6 +165,28 @@ const chooseExisting = Effect.fnUntraced(function* (
     candidates = candidates.filter((run) => !gone.has(run))
   }
 })
+
+const withoutOverlaps = (sorted: ReadonlyArray<RunRef>): ReadonlyArray<RunRef> => {
+  const kept: Array<RunRef> = []
+  for (const run of sorted) if (run.baseOffset >= (kept.at(-1)?.nextOffset ?? 0)) kept.push(run)
+  return kept
+}
+
+/**
+ * Returns whether the lost run has all the bytes of its old runs, which proves that compaction has removed none. The
+ * recorded runs between the copies count too, although their segments are lost or deleted.
+ */
+export const isUnchanged = (lost: RunRef, copies: ReadonlyArray<RunRef>, recorded: ReadonlyArray<RunRef>): boolean => {
+  const gaps = gapsOf(lost, copies)
+  const isInGap = (run: RunRef): boolean =>
+    gaps.some(({ baseOffset, nextOffset }) => baseOffset <= run.baseOffset && run.nextOffset <= nextOffset)
+  const all = [...copies, ...withoutOverlaps(recorded.filter(isInGap))]
+  const sumOf = (measure: (run: RunRef) => number): number => all.reduce((sum, run) => sum + measure(run), 0)
+  return (
+    sumOf(({ baseOffset, nextOffset }) => nextOffset - baseOffset) === lost.nextOffset - lost.baseOffset &&
+    sumOf(({ byteLength }) => byteLength) === lost.byteLength
+  )
+}
 
 /** Returns the parts of the run before, between and after its transactional batches. */
 export const withoutTransactions = (run: RunRef, batches: Buffer): ReadonlyArray<OldCopy> => {
