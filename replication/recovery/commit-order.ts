@@ -28,7 +28,7 @@ import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { CopiedRetries } from "./copied-retries.ts"
+import { CopiedRetries, type CopiedRetry } from "./copied-retries.ts"
 import { weightOf, continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
@@ -129,6 +129,17 @@ export class CommitOrder<S extends Ordered = Ordered> {
     return this.#retries.of(segment).next().done !== true
   }
 
+  /** Returns the runs that would not take the offset of each of their copied retries, if the segment were committed now. */
+  runsRepeatedByCopies(segment: S): ReadonlySet<RunSummary> {
+    const isBeyondRun = ({ run, offset }: CopiedRetry): boolean => offset >= this.#endOf(run) + nextOffsetOf(run)
+    return new Set(
+      this.#retries
+        .of(segment)
+        .filter(isBeyondRun)
+        .map(({ run }) => run)
+    )
+  }
+
   /** Returns whether a waiting segment proves that a mirror wrote to the topic. */
   isAnyCopyOf(topicId: Uuid): boolean {
     return this.#waiting
@@ -140,7 +151,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
     return this.#state.topicById(topicId)?.partitions[partition]?.highWatermark ?? 0
   }
 
-  #continuesAll({ runs }: S): boolean {
+  #continuesAll({ runs }: Pick<S, "runs">): boolean {
     return runs.every((run) => (run.copied?.expectedOffset ?? 0) <= this.#endOf(run))
   }
 
@@ -192,10 +203,25 @@ export class CommitOrder<S extends Ordered = Ordered> {
     const isReplaced = ({ runs }: S): boolean =>
       places.values().every((place) => this.#retries.hasAll(findRun(runs, place)))
     const others = earlier.filter((other) => other.author !== "mirror" && !isReplaced(other))
-    if (others.length === 0) return earlier.find((other) => other.author === "mirror" && this.#continuesAll(other))
+    if (others.length === 0) {
+      const copies = earlier.filter(({ author }) => author === "mirror")
+      return (
+        copies.find((copy) => this.#continuesAll(copy)) ?? copies.find((copy) => this.#followsLoss(copy, [...places]))
+      )
+    }
     return others.find(
       (other) => !this.hasCopiedRetry(other) && [...this.#predecessors(other), ...this.#overtaken(other)].length === 0
     )
+  }
+
+  /**
+   * Returns whether the copy lacks only offsets that no waiting copy has, in these partitions. Those records are lost. A
+   * first attempt must not take their offsets, because its copy would then fit, and repeat it.
+   */
+  #followsLoss(copy: S, places: ReadonlyArray<RunSummary>): boolean {
+    const inPlaces = new Set(places.map((place) => findRun(copy.runs, place)))
+    const elsewhere = copy.runs.filter((run) => !inPlaces.has(run))
+    return this.#continuesAll({ runs: elsewhere }) && this.#copiesInGap(copy).next().done === true
   }
 
   /** Finds a segment that must be committed before this one. */

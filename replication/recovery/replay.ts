@@ -76,8 +76,8 @@ import { copiedOffsetOf, promotionNotesOf } from "./source-records.ts"
 import {
   abortEmptyTransactions,
   batchesWantedBefore,
+  endFinishedTransactionIn,
   endPastTransactions,
-  endRestoredTransactionIn,
   endTransactionsBefore,
   fenceProducers,
   readMarkers,
@@ -290,6 +290,7 @@ const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: nu
     const found = replay.order.next(addedBeforeMs)
     if (found === undefined) return yield* endPastTransactions(replay, addedBeforeMs - limits.commandResolveMs)
     if (yield* appendMarkerBeforeCopies(replay, found)) continue
+    yield* reportRepeatedAttempts(replay, found)
     replay.order.remove(found)
     yield* commit(replay, found)
   }
@@ -307,9 +308,17 @@ const appendMarkerBeforeCopies = Effect.fnUntraced(function* (replay: Replay, ne
     const partition = partitionOf(replay, run)
     if (partition?.transactions?.firstOpenOffset === undefined || isMirrored(partition.topic)) continue
     if ((run.copied?.expectedOffset ?? Infinity) <= partition.highWatermark || order.isCopiedLater(partition)) continue
-    if (yield* endRestoredTransactionIn(replay, run)) return true
+    if (yield* endFinishedTransactionIn(replay, run, next.createdAtMs)) return true
   }
   return false
+})
+
+const reportRepeatedAttempts = Effect.fnUntraced(function* (replay: Replay, next: FoundSegment): Replaying {
+  for (const run of replay.order.runsRepeatedByCopies(next)) {
+    const partition = partitionOf(replay, run)
+    const text = `gets records from ${next.stored.key} that the mirror's copy of their retry may repeat`
+    if (partition !== undefined) yield* reportDoubt(replay, partition, text)
+  }
 })
 
 const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {

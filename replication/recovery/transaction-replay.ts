@@ -44,6 +44,7 @@ import {
 import { recoveryLimits } from "./limits.ts"
 import { type NextPack } from "./pack-reader.ts"
 import { isPurged } from "./recovered-topics.ts"
+import { type SentBatch } from "./retries.ts"
 import { type Checking } from "./segment-loader.ts"
 import { type SequenceParts } from "./sequence-check.ts"
 import { abortOf, isRival } from "./transactional-batches.ts"
@@ -114,19 +115,34 @@ export const batchesWantedBefore = (
 export const endTransactionsBefore = (parts: TransactionParts, segment: CommitBatches) =>
   endAll(parts, endingBefore(parts.ended, segment))
 
-/** Ends one of the partition's open transactions whose batches are all restored. Returns false if there is none. */
-export const endRestoredTransactionIn = Effect.fnUntraced(function* (
+/** Ends one of the partition's open transactions that can get no more batches. Returns false if there is none. */
+export const endFinishedTransactionIn = Effect.fnUntraced(function* (
   parts: TransactionParts,
-  place: TopicPartition
+  place: TopicPartition,
+  nextCreatedAtMs: number
 ): Checking<boolean> {
-  const { state, ended } = parts
-  const isComplete = ({ producerId, parts: all }: EndedTransaction): boolean =>
-    all.values().every((part) => isRestored(state, producerId, part))
-  const transactions = Array.from(storedPartitionOf(state, place)?.transactions?.open.keys() ?? [])
-    .map((producerId) => ended.throughFirstIn(place, producerId))
-    .find((some) => some.length > 0 && some.every(isComplete))
-  if (transactions !== undefined) yield* endAll(parts, transactions)
-  return transactions !== undefined
+  for (const producerId of storedPartitionOf(parts.state, place)?.transactions?.open.keys() ?? []) {
+    const transactions = parts.ended.throughFirstIn(place, producerId)
+    const mayGrow = yield* Effect.forEach(transactions, (each) => mayGetBatches(parts, each, nextCreatedAtMs))
+    if (transactions.length === 0 || mayGrow.includes(true)) continue
+    yield* endAll(parts, transactions)
+    return true
+  }
+  return false
+})
+
+/** A transaction that has lost a part never becomes complete, so this function searches the remaining segments. */
+const mayGetBatches = Effect.fnUntraced(function* (
+  parts: TransactionParts,
+  transaction: EndedTransaction,
+  nextCreatedAtMs: number
+): Checking<boolean> {
+  const hasEndedLater = transaction.endedAtMs > nextCreatedAtMs + recoveryLimits.recoveryClockSkewMs
+  for (const part of transaction.parts.values()) {
+    if (isRestored(parts.state, transaction.producerId, part)) continue
+    if (hasEndedLater || (yield* findUncommitted(parts, transaction, part)).length > 0) return true
+  }
+  return false
 })
 
 /** Ends the transactions that can get no more batches, given that all segments created before this time are committed. */
@@ -235,16 +251,25 @@ const mayHaveHadOneRegion = (parts: TransactionParts, producerId: number, part: 
 /** Returns whether the partition may have a batch of the transaction that the lost log rejected. */
 const hasRival = Effect.fnUntraced(function* (
   parts: TransactionParts,
-  { producerId, packedAtMs }: EndedTransaction,
+  transaction: EndedTransaction,
   part: TransactionPart
 ): Checking<boolean> {
-  const { state, queue, retries } = parts
-  while (yield* queue.readAhead(packedAtMs + recoveryLimits.recoveryClockSkewMs));
-  for (const sent of retries.batchesOf(part, producerId)) {
-    const mayOverlap = !isAfterRange(sent.batch.producerEpoch, sent.batch.baseSequence, part)
-    if (mayOverlap && (yield* isRival(parts, storedPartitionOf(state, part)!, sent))) return true
+  for (const sent of yield* findUncommitted(parts, transaction, part)) {
+    if (yield* isRival(parts, storedPartitionOf(parts.state, part)!, sent)) return true
   }
   return false
+})
+
+/** Returns the batches that may belong to the part, in the segments that are not committed yet. */
+const findUncommitted = Effect.fnUntraced(function* (
+  { queue, retries }: TransactionParts,
+  { producerId, packedAtMs }: EndedTransaction,
+  part: TransactionPart
+): Checking<ReadonlyArray<SentBatch>> {
+  while (yield* queue.readAhead(packedAtMs + recoveryLimits.recoveryClockSkewMs));
+  return retries
+    .batchesOf(part, producerId)
+    .filter(({ batch }) => !isAfterRange(batch.producerEpoch, batch.baseSequence, part))
 })
 
 /**

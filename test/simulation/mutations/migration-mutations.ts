@@ -134,7 +134,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "migration",
     firstSeed: 2,
-    caughtBy: ["fenced", "feed-stop", "liveness"]
+    caughtBy: ["copied", "fenced", "feed-stop", "liveness"]
   },
   {
     name: "acknowledged-without-shift",

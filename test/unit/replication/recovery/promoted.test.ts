@@ -389,10 +389,13 @@ it.live.each([
   ["do not overtake other failed writes", "own 1, plain, retry 1 at 3, copy 4, copy 5", "plain, own 1, source 5"],
   ["follow a newer segment that the log accepted", "own 1, plain, copy 4, retry 1 at 5", "plain, source 4, retry 1"],
   ["give way to first attempts if their offsets are taken", "plain, own 1, retry 1 at 3", "plain, own 1"],
-  ["keep the order after another promotion", "copy 3, own 1, own 2, retry 1 at 4", "source 3, own 1, own 2"]
+  ["keep the order after another promotion", "copy 3, own 1, own 2, retry 1 at 4", "source 3, own 1, own 2"],
+  ["are left out if they follow a lost record", "own 1, retry 1 at 4", "own 1"],
+  ["follow the gap of a damaged segment", "damaged, own 1, own 2, retry 1 at 4, retry 2 at 5", "retry 1, retry 2"],
+  ["are listed if they repeat a record", "own 1 + plain, retry 1 at 5", "own 1, plain, retry 1"]
 ] as const)("after a rollback, the copies of forwarded retries %s", ([_name, segments, expected]) =>
   Effect.gen(function* () {
-    const { backup, put, recover, read } = yield* mirroredWorld
+    const { backup, put, recover, read, storeOf } = yield* mirroredWorld
     yield* backup.settle([{ kind: "raise-format", level: 6 }])
     yield* backup.settle([{ kind: "allocate-producer-ids" }])
     const clientId = backup.state.nextProducerId - 1
@@ -406,9 +409,13 @@ it.live.each([
       retryNames.set(`source ${offset}`, `retry ${number}`)
       return copied(offset, offset, { producerId, producerEpoch: 0, baseSequence: number })
     }
-    const batches = [copied(0, 1), ...["own 0", ...segments.split(", ")].map(batchOf)]
-    for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
-    yield* recover(CONSENT)
+    yield* put(1, [copied(0, 1)])
+    for (const [index, text] of ["own 0", ...segments.split(", ")].entries()) {
+      if (text !== "damaged") yield* put(2 + index, text.split(" + ").map(batchOf))
+      else yield* storeOf("b1").put(yield* put(2 + index, [produced(text)], { holders: [] }), [Buffer.from(text)])
+    }
+    const isListed = (yield* recover(CONSENT)).includes("the mirror's copy of their retry may repeat")
+    assert.equal(isListed, expected.includes("own 1") && expected.includes("retry 1"))
     const values = (yield* read()).slice(3).map((line) => line.replace(/^\d+ /, ""))
     assert.equal(values.map((value) => retryNames.get(value) ?? value).join(", "), expected)
   })
@@ -434,6 +441,20 @@ it.live.each([
     yield* w.put(8, [copied(2, 2, { producerId, producerEpoch: 0, baseSequence: 0 })])
     assert.include(yield* w.recover(ACCEPT), "agents can start now")
     assert.deepEqual(yield* w.readCommitted(), [expected, ""])
+  })
+)
+
+it.live("copies that follow a rollback are restored after the marker of a transaction that has lost a part", () =>
+  Effect.gen(function* () {
+    const w = yield* makeTransactionWorld(2)
+    yield* w.init
+    yield* w.takeBackup
+    yield* w.write([w.batch("payment", 0, 0)])
+    yield* w.write([w.batch("lost", 1, 0)], { holders: [] })
+    yield* Effect.andThen(w.end("committed"), w.pack())
+    yield* w.put(8, [copied(2, 2)])
+    assert.notInclude(yield* w.recover(CONSENT), "is not restored")
+    assert.deepEqual(yield* w.readCommitted(), ["source 2", ""])
   })
 )
 
