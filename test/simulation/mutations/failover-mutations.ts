@@ -14,7 +14,7 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "stops",
-    firstSeed: 4,
+    firstSeed: 402,
     caughtBy: ["led-away"]
   },
   {

@@ -88,7 +88,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a summary forgets deleted references without a task for their time range",
     edits: [{ file: `${FOLDER}/summaries.ts`, find: "if (live !== extent) changed.push(extent)", replace: "" }],
     scenario: "storage",
-    firstSeed: 6,
+    firstSeed: 14,
     caughtBy: ["freed"]
   },
   ...RESTORE_MUTATIONS

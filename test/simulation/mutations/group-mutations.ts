@@ -38,6 +38,7 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
+    firstSeed: 4,
     caughtBy: ["offsets-kept"]
   },
   {

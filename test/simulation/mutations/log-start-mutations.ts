@@ -36,6 +36,7 @@ export const LOG_START_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "deletions",
+    firstSeed: 2,
     caughtBy: ["log-start", "folds-agree", "healthy"]
   },
   {

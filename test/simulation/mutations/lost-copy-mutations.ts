@@ -9,7 +9,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a retry is acknowledged while only another region has its original",
     edits: [{ file: RULES, find: "regions.every((region) => region === own)", replace: "true" }],
     scenario: "placements-loss",
-    firstSeed: 21,
+    firstSeed: 23,
     caughtBy: ["at-risk"]
   },
   {

@@ -47,7 +47,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 16,
+    firstSeed: 34,
     caughtBy: ["both-logs"]
   },
   {
@@ -99,7 +99,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 4,
+    firstSeed: 7,
     caughtBy: ["doubled"]
   },
   {
@@ -191,7 +191,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 9,
+    firstSeed: 16,
     caughtBy: ["one-writer"]
   },
   {
@@ -260,7 +260,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 2,
+    firstSeed: 10,
     caughtBy: ["fed"]
   },
   {

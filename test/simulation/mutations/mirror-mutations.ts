@@ -14,6 +14,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "mirror",
+    firstSeed: 4,
     caughtBy: ["copied"]
   },
   {
@@ -69,6 +70,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "mirror",
+    firstSeed: 2,
     caughtBy: ["copied"]
   }
 ]

@@ -32,12 +32,12 @@ const loadWithEdits = async (edits: Mutation["edits"]): Promise<void> => {
     throw new Error(`these files were loaded too early, or not at all: ${[...unedited].join(", ")}`)
 }
 
-const findFailure = async ({ scenario, features, firstSeed = 1 }: Mutation, seedsMax: number) => {
+const findFailure = async ({ scenario, features, suits, firstSeed = 1 }: Mutation, seedsMax: number) => {
   const { run } = await import("../simulation.ts")
   const { findSeedWith } = await import("../swarm/plan.ts")
   Error.stackTraceLimit = 0
   for (let attempt = 1, seed = firstSeed; attempt <= seedsMax; attempt++, seed++) {
-    if (features !== undefined) seed = findSeedWith(features, seed)
+    if (features !== undefined) seed = findSeedWith(features, seed, suits)
     const { failure } = run({ seed, scenario, trace: "none" })
     if (failure !== undefined) return { failure, seed, attempt }
     // The buffer pool now reclaims the buffers of killed agents.

@@ -7,6 +7,7 @@
  */
 import type { CheckName } from "../engine/check-failed.ts"
 import type { ScenarioName } from "../faults/scenarios.ts"
+import type { SwarmPlan } from "../swarm/plan.ts"
 import type { Feature } from "../swarm/registry.ts"
 
 /** A mutation survives if this many seeds pass. */
@@ -30,6 +31,8 @@ export interface Mutation {
   readonly scenario: ScenarioName
   /** The search runs only the seeds of `swarm` that draw these features and few others, whatever the product does. */
   readonly features?: ReadonlyArray<Feature>
+  /** The search also skips the seeds whose plan does not suit the mutation. It applies together with `features`. */
+  readonly suits?: (plan: SwarmPlan) => boolean
   /** A hint that saves time: the search starts at this seed, which has caught the mutation before. The default is 1. */
   readonly firstSeed?: number
   /** One of these checkers fails first: which one may depend on the seed. */

@@ -131,7 +131,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
-    firstSeed: 12,
+    firstSeed: 27,
     caughtBy: ["definite-failure"]
   },
   {

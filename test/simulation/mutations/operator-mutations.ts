@@ -19,6 +19,7 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "operators",
+    firstSeed: 2,
     caughtBy: ["evacuated", "healed"]
   },
   {

@@ -19,7 +19,7 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     doc: "a partition's batch enters another lane while earlier batches are unresolved",
     edits: [{ file: LANES, find: "flight.lane === lane && flight.held.length === 0", replace: "true" }],
     scenario: "placements",
-    firstSeed: 4,
+    firstSeed: 6,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -206,7 +206,7 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements",
-    firstSeed: 5,
+    firstSeed: 11,
     caughtBy: ["resident"]
   }
 ]

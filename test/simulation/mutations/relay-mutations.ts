@@ -61,6 +61,7 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "relay",
+    firstSeed: 2,
     caughtBy: ["durable-before-log"]
   },
   {
@@ -75,6 +76,7 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: false, countsUnknown: false })
     ],
     scenario: "relay",
+    firstSeed: 2,
     caughtBy: ["fenced", "order"]
   },
   {
@@ -102,6 +104,7 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: true, countsUnknown: true })
     ],
     scenario: "relay",
+    firstSeed: 6,
     caughtBy: ["fenced", "order"]
   },
   {

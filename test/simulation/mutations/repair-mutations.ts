@@ -16,7 +16,7 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 3,
+    firstSeed: 5,
     caughtBy: ["healed"]
   },
   {
@@ -69,7 +69,7 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 11,
+    firstSeed: 48,
     caughtBy: ["written-once", "healed"]
   }
 ]

@@ -75,7 +75,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: SURVEY, find: "isIntact && topics.size === 0", replace: "isIntact" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss", "restore"],
-    firstSeed: 66,
+    firstSeed: 124,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
   {
@@ -84,7 +84,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "replication/rewrite/rewrite-planning.ts", find: "? movedOutIdOf :", replace: "? outputIdOf :" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss", "restore"],
-    firstSeed: 66,
+    firstSeed: 124,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
   {
@@ -99,7 +99,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["local", "transactions", "restore"],
-    firstSeed: 119,
+    firstSeed: 257,
     caughtBy: ["lost-write"]
   },
   {
@@ -113,8 +113,13 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "swarm",
-    // Few plans forward writes and pin every topic to the lost region, as this one does. The source then sees reused ids.
-    firstSeed: 80,
+    features: ["local", "mirror", "forward", "region-loss", "restore"],
+    // Every topic is pinned to the lost region. The source then sees reused producer ids.
+    suits: ({ region, topics, mirrorSettings }) =>
+      [mirrorSettings, ...topics.map(({ configs }) => configs)].every(
+        (configs) => configs?.["meridian.placement"] === `local:${region}`
+      ),
+    firstSeed: 25830,
     caughtBy: ["acknowledged-before-log"]
   },
   {

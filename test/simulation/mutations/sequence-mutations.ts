@@ -58,7 +58,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
-    firstSeed: 3,
+    firstSeed: 5,
     caughtBy: ["fenced"]
   },
   {
@@ -113,7 +113,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: PRODUCER, find: "const OLD_BATCH_CHANCE = 0.08\n", replace: "const OLD_BATCH_CHANCE = 0\n" }
     ],
     scenario: "buckets",
-    firstSeed: 5,
+    firstSeed: 8,
     caughtBy: ["order"]
   }
 ]

@@ -45,7 +45,7 @@ export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "snapshots",
-    firstSeed: 19,
+    firstSeed: 28,
     caughtBy: ["snapshot-kept"]
   }
 ]

@@ -40,7 +40,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["scrub"],
-    firstSeed: 6,
+    firstSeed: 317,
     caughtBy: ["claimed"]
   },
   {
@@ -49,7 +49,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/produce/segment-lane.ts", find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "swarm",
     features: ["pipelining"],
-    firstSeed: 26,
+    firstSeed: 60,
     caughtBy: ["order"]
   }
 ]

@@ -29,7 +29,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a batch that was delayed inside the cluster joins its producer's next transaction",
     edits: [removal(RULES, '  if (isOfEarlierTransaction(producer, role)) return "staleTransaction"\n')],
     scenario: "transactions",
-    firstSeed: 5,
+    firstSeed: 109,
     caughtBy: ["torn"]
   },
   {
@@ -59,7 +59,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       removal(RULES, '  if (isOvertaken) return "stale"\n')
     ],
     scenario: "transactions",
-    firstSeed: 78,
+    firstSeed: 248,
     caughtBy: ["torn"]
   },
   {
@@ -81,7 +81,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions",
-    firstSeed: 20,
+    firstSeed: 30,
     caughtBy: ["lost-write"]
   }
 ]
@@ -92,7 +92,7 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "the log accepts a transactional batch with an old epoch",
     edits: [removal(RULES, '  if (!isSameIdentity(producer, batch)) return "invalidProducerEpoch"\n')],
     scenario: "transactions",
-    firstSeed: 2,
+    firstSeed: 4,
     caughtBy: ["zombie-fenced"]
   },
   {
@@ -130,7 +130,7 @@ const STATES: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-storage",
-    firstSeed: 2,
+    firstSeed: 4,
     caughtBy: ["torn"]
   },
   {
@@ -192,7 +192,7 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     doc: "the index flush does not wait for the pack of its inline runs",
     edits: [removal("core/log/upkeep/window-flusher.ts", "    if (state.unpacked.firstSeq <= through) return false\n")],
     scenario: "transactions",
-    firstSeed: 4,
+    firstSeed: 22,
     caughtBy: ["packed", "healthy", "listed"]
   },
   {
@@ -243,7 +243,7 @@ const RECOVERY: ReadonlyArray<Mutation> = [
     doc: "a recovery aborts committed transactions although it has their markers and records",
     edits: [{ file: REPLAY, find: '  ledger.transactionEnded("restored")\n', replace: "  return abort\n" }],
     scenario: "transactions-restore",
-    firstSeed: 4,
+    firstSeed: 6,
     caughtBy: ["lost-write"]
   }
 ]

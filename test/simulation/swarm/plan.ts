@@ -55,11 +55,16 @@ export const drawFeatures = (seed: number): ReadonlySet<Feature> => {
 /** A seed with few features is fast, and its operators repeat each action more often. */
 const OTHER_FEATURES_MAX = 10
 
-/** Returns the first seed from `from` that draws these features, and few others. */
-export const findSeedWith = (features: ReadonlyArray<Feature>, from: number): number => {
+/** Returns the first seed from `from` that draws these features and few others, and whose plan suits the caller. */
+export const findSeedWith = (
+  features: ReadonlyArray<Feature>,
+  from: number,
+  suits: (plan: SwarmPlan) => boolean = () => true
+): number => {
   for (let seed = from; ; seed++) {
     const drawn = drawFeatures(seed)
-    if (drawn.isSupersetOf(new Set(features)) && drawn.size <= features.length + OTHER_FEATURES_MAX) return seed
+    const hasFeatures = drawn.isSupersetOf(new Set(features)) && drawn.size <= features.length + OTHER_FEATURES_MAX
+    if (hasFeatures && suits(makeSwarmPlan(seed))) return seed
   }
 }
 
