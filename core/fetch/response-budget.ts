@@ -5,7 +5,7 @@
  * and another budget / (n + 1) stays free. See Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory
  * packet switches", 1998.
  */
-import { assert } from "#core/model/assert.ts"
+import { assertAbout } from "#core/model/assert.ts"
 
 export interface ResponseShare {
   readonly bytesMax: number
@@ -34,7 +34,7 @@ export class FetchResponseBudget {
     let held = share
     this.#held += share
     const shrinkTo = (bytes: number): void => {
-      assert(bytes >= 0, `a share cannot shrink to ${bytes} bytes`)
+      assertAbout(bytes, bytes >= 0, "a share cannot shrink below 0 bytes")
       if (bytes >= held) return
       this.#held -= held - bytes
       held = bytes

@@ -5,7 +5,7 @@
  * Reservations are granted in order of arrival, so small reservations never starve a large one. A reservation that
  * exceeds the capacity is granted when nothing else is held, because it would otherwise wait forever.
  */
-import { assert } from "./assert.ts"
+import { assertAbout } from "./assert.ts"
 
 interface Waiter {
   readonly amount: number
@@ -55,7 +55,7 @@ export class Budget {
   }
 
   release(amount: number): void {
-    assert(amount >= 0 && amount <= this.#held, `release of ${amount} with ${this.#held} held`)
+    assertAbout(amount, amount >= 0 && amount <= this.#held, "a release must be within the reserved amount")
     this.#held -= amount
     this.#grant()
   }

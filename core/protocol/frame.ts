@@ -10,7 +10,7 @@
  *     response header 0 => correlation_id int32
  *     response header 1 => the same, then tags
  */
-import { assert } from "#core/model/assert.ts"
+import { assert, assertAbout } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "./error-codes.ts"
 import { decodeBody, type Encoded, encodeBody } from "./message-codec.ts"
@@ -74,7 +74,7 @@ export const decodeRequestHeader = (frame: Buffer, registry: Registry): RequestH
 
 /** Decodes the body of a request for `api`. Buffers in the result are views of the frame. */
 export const decodeRequestBody = <A extends Api>(api: A, header: RequestHeader, frame: Buffer): RequestOf<A> => {
-  assert(header.apiKey === api.key, `${api.name} has another key than ${header.apiKey}`)
+  assertAbout(header.apiKey, header.apiKey === api.key, "the header must have the key of its API")
   if (!isServed(api, header.apiVersion)) {
     const problem = `${api.name} is served in versions ${api.versionMin} to ${api.versionMax}`
     return fail("unsupported-version", "requestApiVersion", 2, problem, header.apiVersion)

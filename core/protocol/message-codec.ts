@@ -3,7 +3,7 @@
  *
  * The tables limit the cache to one decoder and one encoder per message and version. frame.ts handles frames.
  */
-import { assert } from "#core/model/assert.ts"
+import { AssertionFailed } from "#core/model/assert.ts"
 import { messageName, messageVersion } from "./code-text.ts"
 import { compileDecoder, type Decoder } from "./decoder-compiler.ts"
 import { compileEncoder, type Encoder } from "./encoder-compiler.ts"
@@ -74,7 +74,7 @@ export const encodeBody = <F extends Fields>(
   const bytes = Buffer.allocUnsafe(size)
   try {
     const end = encoder.write(value, bytes, headBytes)
-    assert(end === size, `${messageName(message)}: ${end} bytes written, ${size} expected`)
+    if (end !== size) throw new AssertionFailed(`${messageName(message)}: ${end} bytes written, ${size} expected`)
     return { chunks: scratch.cuts.length === 0 ? [bytes] : interleave(bytes), byteLength }
   } finally {
     scratch.cuts.length = 0

@@ -2,7 +2,7 @@
  * Builds record batches [pure], for our own client and for converting old formats. Agents do not rebuild the batches
  * that they receive.
  */
-import { assert } from "#core/model/assert.ts"
+import { assert, assertAbout } from "#core/model/assert.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_NONE } from "#core/records/codec-id.ts"
 import { compress } from "#core/records/compression.ts"
@@ -106,7 +106,7 @@ const appendSized = (parts: Array<Buffer>, bytes: Buffer | null): void => {
 
 /** Encodes a zigzag varint in groups of seven bits, lowest first. It is exact up to 2^52. */
 const varint = (value: number): Buffer => {
-  assert(Number.isInteger(value) && Math.abs(value) <= 2 ** 52, `${value} does not fit into a varint`)
+  assertAbout(value, Number.isInteger(value) && Math.abs(value) <= 2 ** 52, "the value must fit into a varint")
   const bytes: Array<number> = []
   let rest = value < 0 ? -value * 2 - 1 : value * 2
   while (rest >= 0x80) {

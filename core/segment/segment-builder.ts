@@ -289,7 +289,7 @@ const slotFinder = (ticketRun: ReadonlyArray<OpenRun>, ticketBatch: ReadonlyArra
   const runs = Int32Array.from(ticketRun, (run) => run.index)
   return (ticket: number): BatchSlot => {
     const run = runs[ticket]
-    assert(run !== undefined, `ticket ${ticket} was never issued`)
+    assert(run !== undefined, "the ticket was never issued")
     return { run, batch: ticketBatch[ticket]! }
   }
 }

@@ -13,7 +13,7 @@
  *   A key whose day or hour does not match its createdAtMs is rejected, so every segment has exactly one key.
  * - No key is a directory of another key, because all keys have five parts. All parts match [A-Za-z0-9._=-].
  */
-import { assert } from "#core/model/assert.ts"
+import { assert, assertAbout, AssertionFailed } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { isUuid } from "#core/model/uuid.ts"
 // oxlint-disable-next-line no-restricted-imports -- type only: plain data that the segment port's contract defines
@@ -45,7 +45,7 @@ export const parseSegmentKey = (key: string): SegmentAddress | undefined => {
 
 /** Returns the prefix that all segment keys of a bucket set have, and no other keys do. */
 export const segmentKeyPrefix = (bucketSet: string): string => {
-  assert(isBucketSetName(bucketSet), `bucketSet must match ${SET_PATTERN}, got ${bucketSet}`)
+  if (!isBucketSetName(bucketSet)) throw new AssertionFailed(`bucketSet must match ${SET_PATTERN}, got ${bucketSet}`)
   return `${SEGMENTS_PREFIX}${bucketSet}/`
 }
 
@@ -56,7 +56,7 @@ export const segmentKeyPrefix = (bucketSet: string): string => {
 export const segmentKeyFirst = (place: { readonly createdAtMs: number; readonly bucketSet: string }): string => {
   const { createdAtMs, bucketSet } = place
   const isTime = Number.isSafeInteger(createdAtMs) && createdAtMs >= 0 && createdAtMs <= UTC_TEXT_MS_MAX
-  assert(isTime, `createdAtMs must be a time up to the year 9999, got ${createdAtMs}`)
+  assertAbout(createdAtMs, isTime, "createdAtMs must be a time up to the year 9999")
   const time = utcText(createdAtMs)
   const directory = `${segmentKeyPrefix(bucketSet)}${time.slice(0, 10)}/${time.slice(11, 13)}`
   return `${directory}/${String(createdAtMs).padStart(15, "0")}`

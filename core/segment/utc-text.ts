@@ -2,7 +2,7 @@
  * Formats times in UTC [pure]. It avoids `Date`, which the linter forbids in pure code because the linter cannot tell a
  * conversion from a read of the clock.
  */
-import { assert } from "#core/model/assert.ts"
+import { assertAbout } from "#core/model/assert.ts"
 
 /**
  * The last millisecond of the year 9999. Up to this time, years have four digits and times in milliseconds have at most
@@ -13,7 +13,7 @@ export const UTC_TEXT_MS_MAX = 253_402_300_799_999
 /** Formats a time from 1970 to 9999 as ISO 8601, for example 2026-03-01T17:04:05.678Z. */
 export const utcText = (timeMs: number): string => {
   const isTime = Number.isSafeInteger(timeMs) && timeMs >= 0 && timeMs <= UTC_TEXT_MS_MAX
-  assert(isTime, `a time from 1970 to the year 9999 is expected, got ${timeMs}`)
+  assertAbout(timeMs, isTime, "a time from 1970 to the year 9999 is expected")
   const days = Math.floor(timeMs / DAY_MS)
   const ms = timeMs - days * DAY_MS
   const hours = padded(Math.floor(ms / 3_600_000), 2)

@@ -1,6 +1,6 @@
 /** The addresses and cache keys of blocks and runs [pure]. */
 import { type RunRef } from "#core/log/state/log-state.ts"
-import { assert } from "#core/model/assert.ts"
+import { AssertionFailed } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -39,7 +39,7 @@ export const blockIndexOf = (run: RunRef): number => {
     else high = middle - 1
   }
   const isInside = blockOffsets[low]! <= run.byteOffset && endOf(run) <= blockOffsets[low + 1]!
-  assert(isInside, `segment ${segmentId}: the run at ${run.byteOffset} lies in no block`)
+  if (!isInside) throw new AssertionFailed(`segment ${segmentId}: the run at ${run.byteOffset} lies in no block`)
   return low
 }
 
@@ -60,8 +60,14 @@ export const isLongRun = (run: RunRef): boolean =>
  * Returns a block's cache key. It includes both offset and length, so that a request with wrong values from another
  * agent cannot affect the entry of a real block.
  */
-export const blockKeyOf = ({ segment, byteOffset, byteLength }: BlockAddress): string =>
-  `${segment.segmentId}/${byteOffset}+${byteLength}`
+export const blockKeyOf = ({ segment: { segmentId }, byteOffset, byteLength }: BlockAddress): string => {
+  if (segmentId !== last.segmentId || byteOffset !== last.byteOffset || byteLength !== last.byteLength)
+    last = { segmentId, byteOffset, byteLength, key: `${segmentId}/${byteOffset}+${byteLength}` }
+  return last.key
+}
+
+/** One read of a run looks its block up about ten times, and a new string would have to be hashed each time. */
+let last = { segmentId: "", byteOffset: -1, byteLength: -1, key: "" }
 
 /** Returns the cache key of a run that is cached without the rest of its block. */
 export const runKeyOf = ({ segment, byteOffset }: RunRef): string => `${segment.segmentId}@${byteOffset}`
