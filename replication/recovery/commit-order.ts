@@ -57,6 +57,8 @@ export class CommitOrder<S extends Ordered = Ordered> {
   #waitingBatches = 0
   /** Whether the last segment from `next` was due only because too many batches were waiting. */
   wasTakenEarly = false
+  /** Whether the last segment from `next` is a mirror's copy that must leave a gap for lost records. */
+  isAfterLoss = false
 
   constructor(state: Pick<LogState, "topicById"> & Issuer, wantedBefore: WantedBefore = () => []) {
     this.#wantedBefore = wantedBefore
@@ -83,6 +85,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
    * created before `addedBeforeMs` must have been added. Returns undefined if no segment is due.
    */
   next(addedBeforeMs: number): S | undefined {
+    this.isAfterLoss = false
     let [next] = this.due(addedBeforeMs)
     if (next === undefined) return undefined
     this.wasTakenEarly = !isOldEnough(next, addedBeforeMs)
@@ -203,15 +206,18 @@ export class CommitOrder<S extends Ordered = Ordered> {
     const isReplaced = ({ runs }: S): boolean =>
       places.values().every((place) => this.#retries.hasAll(findRun(runs, place)))
     const others = earlier.filter((other) => other.author !== "mirror" && !isReplaced(other))
-    if (others.length === 0) {
-      const copies = earlier.filter(({ author }) => author === "mirror")
-      return (
-        copies.find((copy) => this.#continuesAll(copy)) ?? copies.find((copy) => this.#followsLoss(copy, [...places]))
-      )
-    }
-    return others.find(
-      (other) => !this.hasCopiedRetry(other) && [...this.#predecessors(other), ...this.#overtaken(other)].length === 0
-    )
+    const mayGoFirst = (other: S): boolean =>
+      other.author !== "mirror" &&
+      !this.hasCopiedRetry(other) &&
+      [...this.#predecessors(other), ...this.#overtaken(other)].length === 0
+    if (others.length > 0) return others.find(mayGoFirst)
+    const copies = earlier.filter(({ author }) => author === "mirror")
+    // A copy may also wait for records of other partitions, or for the marker of a transaction that has such records.
+    const fitting = copies.find((copy) => this.#continuesAll(copy)) ?? earlier.find(mayGoFirst)
+    if (fitting !== undefined) return fitting
+    const afterLoss = copies.find((copy) => this.#followsLoss(copy, [...places]))
+    this.isAfterLoss = afterLoss !== undefined
+    return afterLoss
   }
 
   /**

@@ -441,7 +441,7 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
   const { fitted, holes } = yield* fitCopies(
     replay,
     segment,
-    recovery.hasGaps() ? mayFollowGap : () => Effect.succeed(false)
+    recovery.hasGaps() || replay.order.isAfterLoss ? mayFollowGap : () => Effect.succeed(false)
   )
   for (const { partition, nextOffset } of holes) {
     const offsets = offsetsText(partition.highWatermark, nextOffset)

@@ -40,6 +40,6 @@ describe("Budget", () => {
   it("refuses a release of more than is held", () => {
     const budget = new Budget(100)
     budget.tryReserve(10)
-    assert.throws(() => budget.release(11), /release of 11 with/)
+    assert.throws(() => budget.release(11), /within the reserved amount, got 11/)
   })
 })

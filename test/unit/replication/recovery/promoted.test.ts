@@ -390,7 +390,7 @@ it.live.each([
   ["follow a newer segment that the log accepted", "own 1, plain, copy 4, retry 1 at 5", "plain, source 4, retry 1"],
   ["give way to first attempts if their offsets are taken", "plain, own 1, retry 1 at 3", "plain, own 1"],
   ["keep the order after another promotion", "copy 3, own 1, own 2, retry 1 at 4", "source 3, own 1, own 2"],
-  ["are left out if they follow a lost record", "own 1, retry 1 at 4", "own 1"],
+  ["leave a gap for a lost record", "own 1, retry 1 at 4, copy 5", "retry 1, source 5"],
   ["follow the gap of a damaged segment", "damaged, own 1, own 2, retry 1 at 4, retry 2 at 5", "retry 1, retry 2"],
   ["are listed if they repeat a record", "own 1 + plain, retry 1 at 5", "own 1, plain, retry 1"]
 ] as const)("after a rollback, the copies of forwarded retries %s", ([_name, segments, expected]) =>
@@ -441,6 +441,26 @@ it.live.each([
     yield* w.put(8, [copied(2, 2, { producerId, producerEpoch: 0, baseSequence: 0 })])
     assert.include(yield* w.recover(ACCEPT), "agents can start now")
     assert.deepEqual(yield* w.readCommitted(), [expected, ""])
+  })
+)
+
+it.live("a refused batch and its copy wait for a transaction's newer batch in another partition", () =>
+  Effect.gen(function* () {
+    const w = yield* makeTransactionWorld(2)
+    yield* w.init
+    yield* w.backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* w.backup.settle([{ kind: "allocate-producer-ids" }])
+    const clientId = w.backup.state.nextProducerId - 1
+    const producerId = forwardedIdOf({ clusterId: w.backup.clusterId, term: 1 }, clientId)
+    yield* w.takeBackup
+    yield* w.write([w.batch("payment", 0, 0)])
+    yield* w.put(2, [sequenced("first attempt", 0, { producerId: clientId })])
+    w.wait(3)
+    yield* w.write([w.batch("receipt", 1, 0)])
+    yield* Effect.andThen(w.end("committed"), w.pack())
+    yield* w.put(8, [copied(2, 2, { producerId, producerEpoch: 0, baseSequence: 0 })])
+    assert.include(yield* w.recover(ACCEPT), "agents can start now")
+    assert.deepEqual(yield* w.readCommitted(), ["payment source 2", "receipt"])
   })
 )
 
