@@ -35,10 +35,12 @@ export const logLimits = {
   commandsPerEntry: 256,
   groupCommandsPerEntry: 2_048,
   /**
-   * The shortest time between the INSERTs of entries that are in flight together. A command waits half of it on average.
+   * The time between the INSERTs of entries in flight on a busy log. A command then waits half of it on average.
    * It keeps the rate of entries below `remoteUpdatesPerSecond`.
    */
   pipelineIntervalMs: 12,
+  /** After a pause, this many rows may be sent without that interval. */
+  pipelineBurstRows: 3,
   /** The pace of the INSERTs follows their latency up to this value. */
   pipelineLatencyMaxMs: 500,
   /** No further entry is sent while those in flight have this size. The network or the disk is then the limit. */

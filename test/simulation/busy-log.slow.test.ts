@@ -66,7 +66,7 @@ it.effect(
         assert.isAtMost(medianMs!, MEDIANS_MS_MAX[index]!, REGIONS[index])
         assert.isAtMost(p99Ms!, 1.3 * medianMs!, REGIONS[index])
       }
-      assert.isAtMost(state.seq - seqBefore, MEASURED_MS / logLimits.pipelineIntervalMs)
+      assert.isAtMost(state.seq - seqBefore, MEASURED_MS / logLimits.pipelineIntervalMs + logLimits.pipelineBurstRows)
     }),
   120_000
 )

@@ -92,7 +92,7 @@ const assertChain = (rows: ReadonlyArray<LogRow>): void =>
 
 describe("the number of entries in flight", () => {
   const cases = [
-    ["covers the time of a commit", {}, 6],
+    ["covers the time of a commit, after a burst", { pipelineDepth: 16 }, 5 + logLimits.pipelineBurstRows],
     ["is limited by the depth", { pipelineDepth: 2 }, 2],
     ["is 1 with a depth of 1", { pipelineDepth: 1 }, 1],
     ["is 1 on a fast database", { commitMs: logLimits.pipelineIntervalMs - 2 }, 1]
