@@ -9,7 +9,7 @@ import { PeerLinks } from "#core/peer/peer-links.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type AgentPart, applicationOf, buildList, gapsOfPart, mergeApplications, topicsOf } from "./applications.ts"
-import { type Application, type ClientList, needsAttention } from "./client-list.ts"
+import { type Application, type ClientList, libraryText, needsAttention } from "./client-list.ts"
 import { type ClientFilter, ClientsCommand } from "./client-requests.ts"
 import { clientListLimits } from "./limits.ts"
 import { libraryOf } from "./producer-settings.ts"
@@ -48,9 +48,13 @@ export const listOf = ({ responses, missing }: Survey<AgentPart<Application>>, f
 const isMatch = (connection: ClientConnection, filter: ClientFilter): boolean =>
   matchesAny(filter.clientIds, [connection.clientId]) &&
   matchesAny(filter.principals, [connection.principal]) &&
-  matchesAny(filter.libraries, [libraryOf(connection) || "unknown"]) &&
+  matchesAny(filter.libraries, libraryNamesOf(connection)) &&
   matchesAny(filter.regions, [connection.region]) &&
   matchesAny(filter.topics, topicsOf(connection))
+
+/** Returns the library's name, with and without its version. */
+const libraryNamesOf = (connection: ClientConnection): ReadonlyArray<string> =>
+  ["", connection.client.version].map((version) => libraryText({ library: libraryOf(connection), version }))
 
 const matchesAny = (patterns: ReadonlyArray<string>, names: ReadonlyArray<string>): boolean =>
   patterns.length === 0 || patterns.some((pattern) => names.some((name) => matchesGlob(pattern, name)))

@@ -73,8 +73,7 @@ const SETTINGS: ReadonlyMap<string, ProducerSettings> = new Map(
         "batch size": "set batch.size=1000000 and batch.num.messages=10000, which are the defaults",
         "request size": "set compression.type=lz4, or divide the records among several producers",
         waiting: "use the delivery callback, instead of calling flush() after each record",
-        "requests in flight":
-          "set linger.ms=100, divide the partitions among several producers, or, without transactions, use librdkafka 2.10 or later"
+        "requests in flight": "set linger.ms=100, or divide the partitions among several producers"
       }
     ),
     "franz-go": settings(
@@ -114,6 +113,11 @@ export const isKnownLibrary = (library: string): boolean => SETTINGS.has(library
 
 export const settingsOf = (library: string): ProducerSettings => SETTINGS.get(library) ?? UNKNOWN_LIBRARY
 
+/** `mayGetAliases` is true if a newer librdkafka would get more broker ids, and so a wider window. */
+export const adviceOf = (library: string, cause: LimitCause, mayGetAliases: boolean): string =>
+  settingsOf(library).advice[cause] +
+  (cause === "requests in flight" && mayGetAliases ? ". librdkafka 2.10 or later also gets more connections" : "")
+
 /** The default client ids of the libraries that report no name, always or in some versions. */
 const DEFAULT_CLIENT_ID = /^(aiokafka|kafka-python|sarama|kafkajs)(?:$|-)/
 
@@ -121,9 +125,9 @@ const DEFAULT_CLIENT_ID = /^(aiokafka|kafka-python|sarama|kafkajs)(?:$|-)/
 export const libraryOf = ({ client, clientId }: ClientConnection): string =>
   client.library || (DEFAULT_CLIENT_ID.exec(clientId)?.[1] ?? "")
 
-/** Returns whether the producer is blocked, or has a request in flight for at least half of the time. */
-export const isMostlyWaiting = ({ load, latencyMs, isBlocked }: ConnectedProducer): boolean =>
-  isBlocked || load.requestsPerSecond * (latencyMs ?? 0) >= 500
+/** Returns whether the producer is blocked, or has a request in flight for at least this share of the time. */
+export const isMostlyWaiting = ({ load, latencyMs, isBlocked }: ConnectedProducer, share = 0.5): boolean =>
+  isBlocked || load.requestsPerSecond * (latencyMs ?? 0) >= 1_000 * share
 
 /**
  * Returns whether the application waits for each response. Its requests then neither overlap nor grow. That proves
@@ -138,6 +142,9 @@ export const waitingText = ({ requestRecordsMax: records }: ProduceLoad): string
 /** Batches count as full if their mean size is this share of the limit. */
 const FULL_SHARE = 0.75
 
+/** A producer that is idle for longer than the rest of the time follows its own pace, and waiting does not limit it. */
+const LIMITING_WAIT_SHARE = 0.75
+
 /**
  * Returns the setting that limits a connection's producer now. A full window alone is no limit, because most producers
  * then send larger batches.
@@ -147,9 +154,15 @@ export const ownLimitOf = (connection: ClientConnection): OwnLimit | null => {
   if (producer === undefined || !isOpen) return null
   const { load, isBlocked, requestsInFlightMax } = producer
   if (load.seconds < clientListLimits.producerObservedSecondsMin) return null
-  const { batchBytes, advice } = settingsOf(libraryOf(connection))
-  const limit = (cause: LimitCause, why: string): OwnLimit => ({ cause, why, advice: advice[cause] })
-  if (waitsForEachResponse(producer)) {
+  const library = libraryOf(connection)
+  const { batchBytes } = settingsOf(library)
+  const mayGetAliases = !load.isTransactional && !client.traits.has("acceptsBrokerAliases")
+  const limit = (cause: LimitCause, why: string): OwnLimit => ({
+    cause,
+    why,
+    advice: adviceOf(library, cause, mayGetAliases)
+  })
+  if (waitsForEachResponse(producer) && isMostlyWaiting(producer, LIMITING_WAIT_SHARE)) {
     return load.isTransactional
       ? limit("transactions", `each transaction waits for a request of ${plural(load.requestRecordsMax, "record")}`)
       : limit("waiting", waitingText(load))
@@ -162,6 +175,9 @@ export const ownLimitOf = (connection: ClientConnection): OwnLimit | null => {
   if (limitBytes > 0 && meanBatchBytesOf(load) >= FULL_SHARE * limitBytes)
     return limit("batch size", `its batches are full at ${bytesText(limitBytes)}, and ${window}`)
   if (client.traits.has("sendsOneBatchPerRequest") && load.partitions > requestsInFlightMax)
-    return limit("requests in flight", `each request has only one of its ${load.partitions} partitions, and ${window}`)
+    return limit(
+      "requests in flight",
+      `each request has only one of a connection's ${load.partitions} partitions, and ${window}`
+    )
   return null
 }

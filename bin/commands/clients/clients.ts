@@ -13,6 +13,7 @@ import {
   type Names
 } from "#replication/clients/client-list.ts"
 import { type ClientFilter, ClientsCommand } from "#replication/clients/client-requests.ts"
+import { clientListLimits } from "#replication/clients/limits.ts"
 import { type Column, READ, WRITTEN } from "#replication/status/cell.ts"
 import { programLimits } from "../../limits.ts"
 import { invalid } from "../../process/command-failed.ts"
@@ -28,9 +29,30 @@ export const run = Effect.fnUntraced(function* (flags: ClusterFlags & ClientFilt
   const { bootstrapServer: _server, commandConfig: _config, verbose, ...filter } = flags
   const bareName = filter.principals.find((principal) => !/[:*]/.test(principal))
   if (bareName !== undefined) return yield* invalid(`--principal: write User:${bareName}`)
+  const problem = findPatternProblem(filter)
+  if (problem !== undefined) return yield* invalid(problem)
   const send = yield* connectCommand(flags, ClientsCommand)
   return yield* report(yield* send("list", filter), (list) => clientsText(list, { verbose }))
 }, quietly)
+
+const PATTERN_FLAGS = [
+  ["clientIds", "--client-id"],
+  ["principals", "--principal"],
+  ["libraries", "--library"],
+  ["regions", "--region"],
+  ["topics", "--topic"]
+] as const
+
+/** Agents check the same limits, but their message names the field of the request instead of the flag. */
+export const findPatternProblem = (filter: Partial<ClientFilter>): string | undefined => {
+  const { filterPatternsMax: countMax, filterPatternLengthMax: lengthMax } = clientListLimits
+  for (const [field, flag] of PATTERN_FLAGS) {
+    const patterns = filter[field] ?? []
+    if (patterns.length > countMax) return `${flag}: give at most ${countMax} values`
+    if (patterns.some(({ length }) => length > lengthMax)) return `${flag}: use at most ${lengthMax} characters`
+  }
+  return undefined
+}
 
 export const clientsText = (list: ClientList, detail: Detail): string => {
   const { shown, total } = list.applications

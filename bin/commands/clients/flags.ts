@@ -15,7 +15,7 @@ export const clients = command("clients", {
   flags: {
     clientIds: patterns("client-id", "client id"),
     principals: patterns("principal", "principal, written as User:NAME"),
-    libraries: patterns("library", "library, such as java or librdkafka"),
+    libraries: patterns("library", "library, such as java or 'librdkafka 2.6.1'"),
     regions: patterns("region", "region"),
     topics: topicPatterns("topic", 0, "that a client has written or read in the last minute"),
     needsAttention: toggle(

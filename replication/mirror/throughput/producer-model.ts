@@ -24,6 +24,7 @@ import { meanBatchBytesOf, type ProduceLoad } from "#core/telemetry/produce-load
 import { roundRate } from "#regions/status/words.ts"
 import { clientListLimits } from "../../clients/limits.ts"
 import {
+  adviceOf,
   isKnownLibrary,
   LARGE_BATCH_BYTES,
   type LimitCause,
@@ -84,8 +85,8 @@ export const judgeProducer = (producer: ObservedProducer, latencyOf: LatencyOf):
   const isObserved = load.seconds >= clientListLimits.producerObservedSecondsMin
   const verdict = isObserved ? verdictOf(certain.best, possible.worst) : "unknown"
   const { cause, why } = verdict === "falls-behind" ? certain : possible
-  const { advice } = settingsOf(connected?.library ?? "")
-  const limit = isObserved ? { cause, why, advice: advice[cause] } : TOO_NEW
+  const advice = adviceOf(connected?.library ?? "", cause, !load.isTransactional && connected?.brokerIds === 1)
+  const limit = isObserved ? { cause, why, advice } : TOO_NEW
   return {
     verdict,
     reachableRecordsPerSecond: {

@@ -11,7 +11,7 @@ import { applicationOf } from "#replication/clients/applications.ts"
 import { listOf, ownPartOf } from "#replication/clients/client-command.ts"
 import { ClientsCommand } from "#replication/clients/client-requests.ts"
 import { KNOWN_DEFECTS } from "#replication/clients/known-defects.ts"
-import { clientsText } from "../../../../bin/commands/clients/clients.ts"
+import { clientsText, findPatternProblem } from "../../../../bin/commands/clients/clients.ts"
 import { loadOf } from "../../../samples/producer-loads.ts"
 import { changeLimits } from "../../../support/limits.ts"
 import { repository } from "../../../support/repository.ts"
@@ -107,6 +107,13 @@ describe("the list of clients", () => {
   it("refuses a filter whose size would stall the agents", () => {
     assert.throws(() => listFrom([], { topics: Array.from({ length: 17 }, () => "a") }), /give at most 16/)
     assert.throws(() => listFrom([], { clientIds: ["*".repeat(257)] }), /use at most 256 characters/)
+    assert.equal(findPatternProblem({ clientIds: ["*".repeat(257)] }), "--client-id: use at most 256 characters")
+    assert.equal(findPatternProblem({ libraries: Array<string>(17).fill("a") }), "--library: give at most 16 values")
+  })
+
+  it("selects a library by its name, with or without its version", () => {
+    const countOf = (pattern: string) => listFrom([[connection()]], { libraries: [pattern] }).applications.total
+    assert.deepEqual(["java", "java 4.4*", "java 3*"].map(countOf), [1, 1, 0])
   })
 
   it("prints a client's text on one line, without control characters", () => {
@@ -127,8 +134,20 @@ describe("the findings of a connection", () => {
     ["full batches of a producer that is not blocked", producing(full, { isBlocked: false }), undefined],
     ["a full window of batches that can still grow", producing(small), undefined],
     ["the same with one partition in each request", { ...producing(small), client: LIBRDKAFKA }, "requests in flight"],
-    ["one record at a time", producing(single, { requestsInFlightMax: 1 }), "waiting"]
+    ["one record at a time", producing(single, { requestsInFlightMax: 1 }), "waiting"],
+    [
+      "one record at a time, at the producer's own pace",
+      producing(single, { requestsInFlightMax: 1, latencyMs: 40, isBlocked: false }),
+      undefined
+    ]
   ])("%s", (_, changes, cause) => assert.equal(applicationOf(connection(changes)).limit?.cause, cause))
+
+  it("advises an upgrade only to a librdkafka that cannot get broker aliases", () => {
+    const adviceFor = (version: string) =>
+      applicationOf(connection({ ...producing(small), client: clientOfSoftware("librdkafka", version) })).limit!.advice
+    assert.include(adviceFor("2.6.1"), "2.10 or later")
+    assert.notInclude(adviceFor("2.16.2"), "2.10 or later")
+  })
 
   it("uses the settings of a library that is known only by its default client id", () => {
     const aiokafka = connection({ ...producing(full), client: UNKNOWN_CLIENT, clientId: "aiokafka-producer-1" })
