@@ -39,6 +39,7 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       })
     ],
     scenario: "database",
+    firstSeed: 2,
     caughtBy: ["listed"]
   },
   {

@@ -191,7 +191,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 16,
+    firstSeed: 18,
     caughtBy: ["one-writer"]
   },
   {

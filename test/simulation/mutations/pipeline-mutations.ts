@@ -37,7 +37,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("late", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 3,
+    firstSeed: 6,
     caughtBy: ["acknowledged-before-log"]
   },
   {
@@ -87,6 +87,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("refused", 0.4))
     ],
     scenario: "pipeline",
+    firstSeed: 2,
     caughtBy: ["order", "fenced"]
   },
   {

@@ -139,7 +139,7 @@ const AUTO_INLINE: ReadonlyArray<Mutation> = [
     doc: "the batches of a producer that changes its lane do not wait for its earlier ones",
     edits: [{ file: LANES, find: "const key = `${", replace: "const key = `${lane.constructor.name}/${" }],
     scenario: "placements",
-    firstSeed: 2,
+    firstSeed: 7,
     caughtBy: ["order", "fenced"]
   }
 ]

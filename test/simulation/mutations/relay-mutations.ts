@@ -104,7 +104,7 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: true, countsUnknown: true })
     ],
     scenario: "relay",
-    firstSeed: 6,
+    firstSeed: 8,
     caughtBy: ["fenced", "order"]
   },
   {

@@ -69,7 +69,7 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 48,
+    firstSeed: 398,
     caughtBy: ["written-once", "healed"]
   }
 ]

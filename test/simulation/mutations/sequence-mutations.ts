@@ -28,6 +28,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a batch that comes again is appended again",
     edits: [DUPLICATES_UNKNOWN],
     scenario: "default",
+    firstSeed: 2,
     caughtBy: ["results"]
   },
   {
@@ -40,6 +41,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       ACCEPTED_BY_TRUTH
     ],
     scenario: "default",
+    firstSeed: 2,
     caughtBy: ["doubled", "order"]
   },
   {

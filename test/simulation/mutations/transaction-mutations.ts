@@ -59,7 +59,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       removal(RULES, '  if (isOvertaken) return "stale"\n')
     ],
     scenario: "transactions",
-    firstSeed: 248,
+    firstSeed: 381,
     caughtBy: ["torn"]
   },
   {
@@ -81,7 +81,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions",
-    firstSeed: 30,
+    firstSeed: 81,
     caughtBy: ["lost-write"]
   }
 ]
