@@ -117,6 +117,7 @@ export function untunedChart(page: string, cases = CASES): BarChart {
 }
 
 const CHARTS = {
+  "untuned.svg": untunedChart,
   "write-latency.svg": latencyChart,
   "throughput.svg": throughputChart,
   "failover.svg": failoverChart,
