@@ -421,20 +421,26 @@ it.live.each([
   })
 )
 
+/** Opens a transaction after the backup. `producerId` is the id under which `clientId` is forwarded after a rollback. */
+const openPayment = Effect.gen(function* () {
+  const w = yield* makeTransactionWorld(2)
+  yield* w.init
+  yield* w.backup.settle([{ kind: "raise-format", level: 6 }])
+  yield* w.backup.settle([{ kind: "allocate-producer-ids" }])
+  const clientId = w.backup.state.nextProducerId - 1
+  const producerId = forwardedIdOf({ clusterId: w.backup.clusterId, term: 1 }, clientId)
+  yield* w.takeBackup
+  yield* w.write([w.batch("payment", 0, 0)])
+  return { w, clientId, producerId }
+})
+
 it.live.each([
   ["are restored", [], "payment source 2"],
   ["replace a first attempt that the rollback refused", ["first attempt"], "payment source 2"],
   ["still fit if a failed write has taken the marker's offset", ["first attempt", "plain"], "payment plain source 2"]
 ] as const)("copies that follow a transaction's marker and a rollback %s", ([_name, refused, expected]) =>
   Effect.gen(function* () {
-    const w = yield* makeTransactionWorld(2)
-    yield* w.init
-    yield* w.backup.settle([{ kind: "raise-format", level: 6 }])
-    yield* w.backup.settle([{ kind: "allocate-producer-ids" }])
-    const clientId = w.backup.state.nextProducerId - 1
-    const producerId = forwardedIdOf({ clusterId: w.backup.clusterId, term: 1 }, clientId)
-    yield* w.takeBackup
-    yield* w.write([w.batch("payment", 0, 0)])
+    const { w, clientId, producerId } = yield* openPayment
     yield* Effect.andThen(w.end("committed"), w.pack())
     for (const [index, value] of refused.entries())
       yield* w.put(5 + index, [value === "plain" ? produced(value) : sequenced(value, 0, { producerId: clientId })])
@@ -446,14 +452,7 @@ it.live.each([
 
 it.live("a refused batch and its copy wait for a transaction's newer batch in another partition", () =>
   Effect.gen(function* () {
-    const w = yield* makeTransactionWorld(2)
-    yield* w.init
-    yield* w.backup.settle([{ kind: "raise-format", level: 6 }])
-    yield* w.backup.settle([{ kind: "allocate-producer-ids" }])
-    const clientId = w.backup.state.nextProducerId - 1
-    const producerId = forwardedIdOf({ clusterId: w.backup.clusterId, term: 1 }, clientId)
-    yield* w.takeBackup
-    yield* w.write([w.batch("payment", 0, 0)])
+    const { w, clientId, producerId } = yield* openPayment
     yield* w.put(2, [sequenced("first attempt", 0, { producerId: clientId })])
     w.wait(3)
     yield* w.write([w.batch("receipt", 1, 0)])
