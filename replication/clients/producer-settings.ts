@@ -156,7 +156,7 @@ export const ownLimitOf = (connection: ClientConnection): OwnLimit | null => {
   if (load.seconds < clientListLimits.producerObservedSecondsMin) return null
   const library = libraryOf(connection)
   const { batchBytes } = settingsOf(library)
-  const mayGetAliases = !load.isTransactional && !client.traits.has("acceptsBrokerAliases")
+  const mayGetAliases = producer.producerId >= 0 && !load.isTransactional && !client.traits.has("acceptsBrokerAliases")
   const limit = (cause: LimitCause, why: string): OwnLimit => ({
     cause,
     why,

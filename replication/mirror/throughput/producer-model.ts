@@ -85,7 +85,8 @@ export const judgeProducer = (producer: ObservedProducer, latencyOf: LatencyOf):
   const isObserved = load.seconds >= clientListLimits.producerObservedSecondsMin
   const verdict = isObserved ? verdictOf(certain.best, possible.worst) : "unknown"
   const { cause, why } = verdict === "falls-behind" ? certain : possible
-  const advice = adviceOf(connected?.library ?? "", cause, !load.isTransactional && connected?.brokerIds === 1)
+  const mayGetAliases = producer.isIdempotent && !load.isTransactional && connected?.brokerIds === 1
+  const advice = adviceOf(connected?.library ?? "", cause, mayGetAliases)
   const limit = isObserved ? { cause, why, advice } : TOO_NEW
   return {
     verdict,
