@@ -43,4 +43,9 @@ export class TokenBucket {
     this.#tokens -= amount
     return waitMs
   }
+
+  /** Takes at most the available tokens, for work that cannot wait and must not delay later work by a debt. */
+  takeAvailable(amount: number, nowMs: number): void {
+    this.take(Math.min(amount, this.available(nowMs)), nowMs)
+  }
 }

@@ -35,7 +35,7 @@ export class PutBudget {
 
   /** Takes a token. It must be called for each segment, whether or not the segment is full. */
   take(nowMs: number): void {
-    this.#bucket?.take(Math.min(1, this.#bucket.available(nowMs)), nowMs)
+    this.#bucket?.takeAvailable(1, nowMs)
   }
 }
 

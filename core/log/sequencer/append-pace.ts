@@ -21,7 +21,7 @@ export class AppendPace {
 
   /** A row that is sent on an idle log has not waited for a token, so it takes only what is available. */
   sent(nowMs: number): void {
-    this.rate.take(Math.min(1, this.rate.available(nowMs)), nowMs)
+    this.rate.takeAvailable(1, nowMs)
   }
 
   /** An outage must not slow the pace for long, so the duration of one append counts only up to a limit. */

@@ -150,9 +150,8 @@ export class Broadcaster {
     dropRows(outbox)
     outbox.update = undefined
     outbox.inFlight += 1
-    const nowMs = monotonicMsOf(this.clock)
     // The balance never becomes negative, so urgent updates do not lengthen the wait of later rows.
-    outbox.rate.take(Math.min(1, outbox.rate.available(nowMs)), nowMs)
+    outbox.rate.takeAvailable(1, monotonicMsOf(this.clock))
     const sent = this.peers.sendUpdate(member, { ...update, rows, relayTo })
     this.run(Effect.match(sent, { onFailure: () => this.failed(outbox), onSuccess: () => this.acknowledged(outbox) }))
   }
