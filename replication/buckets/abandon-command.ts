@@ -16,7 +16,7 @@ import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-c
 import { generationAt } from "#core/log/state/generations.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OpenRewrite, segmentsOfRewrites } from "#core/log/features/rewrites/rewrites.ts"
-import { type Abandonment, coversLostOffsets } from "#core/log/features/risks/segment-risks.ts"
+import { type Abandonment, coversLostOffsets, NO_REGION } from "#core/log/features/risks/segment-risks.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
@@ -109,7 +109,7 @@ const findLoss = Effect.fnUntraced(function* (
   { hasRestored, ...search }: Pick<Loss, "partlyUsable" | "verification"> & { readonly hasRestored: boolean }
 ): Effect.fn.Return<Finding | "changed", CommandRefused> {
   const { state } = parts.log
-  const wasAbandoned = state.abandoned.all.some((each) => each.region === region)
+  const wasAbandoned = region !== NO_REGION && state.abandoned.all.some((each) => each.region === region)
   const regions = parts.topology.regions.map(({ name }) => name)
   const localSet = localSetOf(region)
   const atRisk = () => [...state.atRisk.values()].filter((segment) => segment.region === region)

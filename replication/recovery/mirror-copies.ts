@@ -30,6 +30,7 @@ import { readRunBatches } from "./later-outputs.ts"
 import { type Checking, type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
+import { type Gap } from "./mirror-gaps.ts"
 
 export interface CopyParts extends LoaderParts, BackupFacts {
   readonly state: MutableLogState
@@ -166,12 +167,6 @@ export const findDisplacedOffsets = Effect.fnUntraced(function* (
   return displaced
 })
 
-/** An offset range of a mirror topic that is in no segment. It starts at the partition's high watermark. */
-export interface Hole {
-  readonly partition: PartitionState
-  readonly nextOffset: number
-}
-
 /**
  * Trims each mirrored run so that it starts at the end of its partition. A run that starts beyond the end stays
  * unchanged, so the log rejects it as the lost log did. If `mayFollowGap` reports that earlier runs of the partition
@@ -181,10 +176,10 @@ export const fitCopies = Effect.fnUntraced(function* (
   parts: CopyParts,
   segment: FoundSegment,
   mayFollowGap: (partition: PartitionState) => Effect.Effect<boolean, ObjectStoreError | RecoveryFailed>
-): Checking<{ readonly fitted: FoundSegment; readonly holes: ReadonlyArray<Hole> }> {
+): Checking<{ readonly fitted: FoundSegment; readonly holes: ReadonlyArray<Gap> }> {
   const { state } = parts
   const runs: Array<RunSummary> = []
-  const holes: Array<Hole> = []
+  const holes: Array<Gap> = []
   let bytes: Buffer | undefined
   for (const run of segment.runs) {
     const partition = state.topicById(run.topicId)?.partitions[run.partition]
@@ -194,7 +189,7 @@ export const fitCopies = Effect.fnUntraced(function* (
     const isAfterHole = expectedOffset > endOffset && (yield* mayFollowGap(partition!))
     const overlaps =
       expectedOffset < endOffset && endOffset < nextOffsetOf(run) && !(yield* wasCutOff(parts, partition!, run))
-    if (isAfterHole) holes.push({ partition: partition!, nextOffset: expectedOffset })
+    if (isAfterHole) holes.push({ partition: partition!, baseOffset: endOffset, nextOffset: expectedOffset })
     if (isAfterHole || overlaps) runs.push(copiedRunFrom((bytes ??= yield* readAgain(segment.stored)), run, endOffset))
     else runs.push(run)
   }

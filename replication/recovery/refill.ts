@@ -40,6 +40,7 @@ import { offsetsText } from "./doubts.ts"
 import { type IndexPart, makeIndexWalker, overlap } from "./index-walk.ts"
 import { isAnyCompacted, type LaterRun, readRunBatches, type Source, sourcesOf } from "./later-outputs.ts"
 import { pinnedText, restoredText } from "./ledger.ts"
+import { type Gap, noteMirrorGaps } from "./mirror-gaps.ts"
 import { regionToPinOf, restoreTopic, setPin, showsPlacement, type TopicParts } from "./recovered-topics.ts"
 import { putOrReplace, type Stores } from "./segment-loader.ts"
 import { type PartitionLoss, type SurveyParts } from "./survey.ts"
@@ -72,7 +73,10 @@ export const refillAll = Effect.fnUntraced(function* (
   if (losses.length === 0 && !(found.isOld && hasFeature(state, "storage"))) return
   yield* recovery.flush
   yield* restorePins(parts, losses, false)
-  for (const loss of losses) yield* refill(parts, loss)
+  for (const ofTopic of Map.groupBy(losses, ({ partition }) => partition.topic).values()) {
+    yield* noteMirrorGaps(parts, ofTopic.flatMap(gapsOf))
+    for (const loss of ofTopic) yield* refill(parts, loss)
+  }
   // Update the garbage lists now. Otherwise a scrub would report the deleted segments as lost until the agents' first
   // garbage collection.
   yield* recovery.flush
@@ -85,6 +89,9 @@ export const refillAll = Effect.fnUntraced(function* (
   )
   yield* Effect.catchTag(sweepAll, "IndexUnreadable", ({ message }) => Effect.fail(new RecoveryFailed({ message })))
 })
+
+const gapsOf = ({ partition, unreadable }: PartitionLoss): ReadonlyArray<Gap> =>
+  unreadable.flatMap((range) => (range.isRecoverable ? [] : [{ ...range, partition }]))
 
 /** Finishes all sealed rewrite plans and drops the unsealed ones, whose outputs may have been deleted as orphans. */
 const endPlans = Effect.fnUntraced(function* ({ store, state, recovery }: RefillParts): Refilling {

@@ -57,6 +57,7 @@ import {
   resolveAuthor,
   withProvenAuthor
 } from "./mirror-copies.ts"
+import { noteMirrorGaps } from "./mirror-gaps.ts"
 import { carryOvertakenCopies } from "./overtaken-copies.ts"
 import { openMarkers } from "./pack-reader.ts"
 import { endWaysBack, holdCopiedTopic, promoteTopic } from "./recovered-owners.ts"
@@ -443,12 +444,13 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     segment,
     recovery.hasGaps() || replay.order.isAfterLoss ? mayFollowGap : () => Effect.succeed(false)
   )
-  for (const { partition, nextOffset } of holes) {
-    const offsets = offsetsText(partition.highWatermark, nextOffset)
+  for (const { partition, baseOffset, nextOffset } of holes) {
+    const offsets = offsetsText(baseOffset, nextOffset)
     const text = `${offsets} are missing, and become a gap: no segment has the mirror's copy of them`
     yield* reportDoubt(replay, partition, text + restartAdvice(partition.topic))
   }
   yield* requireNoCopyAhead(replay, fitted)
+  yield* noteMirrorGaps(replay, holes)
   return { segment: yield* withStepsOfCopies(replay, fitted), displaced }
 })
 

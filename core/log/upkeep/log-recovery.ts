@@ -27,6 +27,7 @@ import { type Command, type ResultOf } from "../format/command.ts"
 import { packIdOf } from "../features/inline/format.ts"
 import { type EndRecoveredTransaction } from "../features/transactions/format.ts"
 import { type RewriteStep } from "../features/rewrites/format.ts"
+import { type Abandonment } from "../features/risks/segment-risks.ts"
 import { type LogEffect } from "../format/effect.ts"
 import { decide } from "../sequencer/decide.ts"
 import { type LogTail } from "../tail/log-tail.ts"
@@ -115,6 +116,8 @@ export interface LogRecovery {
   readonly expireTransactionalIds: (transactionalIds: ReadonlyArray<string>) => Effect.Effect<void, RecoveryFailed>
   /** Submits a topic change again that was in the lost part of the log. */
   readonly submit: <C extends TopicCommand>(command: C) => Effect.Effect<ResultOf<C>, RecoveryFailed>
+  /** Records lost offsets. Returns false if the log has no room for them. */
+  readonly abandon: (abandonment: Abandonment) => Effect.Effect<boolean, RecoveryFailed>
   /** Appends one step of a rewrite. It fails if the log does not accept the step. */
   readonly step: (step: RewriteStep) => Effect.Effect<void, RecoveryFailed>
   /**
@@ -230,6 +233,12 @@ export const makeLogRecovery = (parts: RecoveryParts): LogRecovery => {
         )
       ),
     submit: (command) => Effect.andThen(room, changeTopic(parts, command)),
+    abandon: (abandonment) =>
+      Effect.suspend(() => {
+        const { seq: seenSeq, abandoned } = parts.tail.state
+        const command = { kind: "abandon-region", seenSeq, seenCount: abandoned.all.length, abandonment } as const
+        return Effect.map(submit(parts, command), ({ result }) => result === "abandoned")
+      }),
     step: (step) =>
       Effect.flatMap(submit(parts, { kind: "rewrite", step }), ({ result }) =>
         result === "done"

@@ -2,6 +2,7 @@
  * Decides which records a disaster may take, by the rules of docs/topics.md and docs/reference/recovery.md. An operator's consent
  * excuses only what was really lost, so the model searches the surviving buckets itself.
  */
+import { NO_REGION } from "#core/log/features/risks/segment-risks.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { placementOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -136,6 +137,8 @@ export class Losses {
 
   /** Is called with the list of offsets that `meridian region abandon` gives up. */
   checkAbandonment({ region, topics }: Abandonment): void {
+    // `gapsAccepted` judges the gaps of a recovery.
+    if (region === NO_REGION) return
     const { model, coverage, cluster, plan } = this.#swarm
     const isHasty = region !== cluster.lostRegion
     // The command cannot distinguish a region whose bucket a fault makes unreachable from a lost one.

@@ -53,7 +53,10 @@ export interface LostOffsets {
   readonly ranges: ReadonlyArray<LostRange>
 }
 
-/** What one run of `meridian region abandon` has given up. */
+/** The region of the gaps that `meridian metadata recover` records. */
+export const NO_REGION = ""
+
+/** What one run of `meridian region abandon`, or one step of a recovery, has given up. */
 export interface Abandonment {
   readonly region: string
   readonly abandonedAtMs: number
@@ -63,7 +66,7 @@ export interface Abandonment {
   readonly localThroughMs: number
   /** The offsets are recorded because the index forgets them when it is rewritten. */
   readonly topics: ReadonlyArray<LostOffsets>
-  /** True if there were too many ranges to record. Each partition then has one range, which may span intact records. */
+  /** True if the ranges may span intact records, for example because there were too many to record them singly. */
   readonly isJoined: boolean
 }
 

@@ -437,7 +437,8 @@ describe("a recovery and mirrors", () => {
         yield* recover({ ...ACCEPT, freeDelayMs: 1_000 }),
         /^orders\/0 offsets 2 to 3 are missing.*`meridian mirror restart old --topic orders` deletes[^]*FAILED/m
       )
-      yield* recover({ ...ACCEPT_GAPS, freeDelayMs: 1_000 })
+      // Format level 4 has no abandoned offsets.
+      assert.include(yield* recover({ ...ACCEPT_GAPS, freeDelayMs: 1_000 }), "cannot record a gap of a mirror topic")
       assert.deepEqual(yield* read(), fromSource(0, 1, 4, 5))
     })
   )

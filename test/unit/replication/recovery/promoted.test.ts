@@ -7,6 +7,7 @@ import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
 import { restoredRangesOf, unknownRangesProblem } from "#replication/mirror/carry-over/restored-ranges.ts"
 import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
+import { abandonedCopiesOf } from "#replication/mirror/ownership/abandoned-copies.ts"
 import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
@@ -492,3 +493,36 @@ for (const producerId of [1, 2]) {
       })
   )
 }
+
+const OLD_BACKUP = { ...CONSENT, freeDelayMs: 1_000 }
+const TO_RESTART = [{ topic: "orders", fix: "restart", isReplaceable: false }]
+
+for (const appendsMax of [Infinity, 11, 12, 13, 14, 15]) {
+  it.live(`the mirror reports a gap between its copies, once, if the recovery stops after ${appendsMax} entries`, () =>
+    Effect.gen(function* () {
+      const { put, recover, state } = yield* mirroredWorld
+      yield* Effect.andThen(put(1, [copied(0, 1)]), put(2, [copied(4, 5)]))
+      yield* recover({ ...OLD_BACKUP, appendsMax })
+      yield* recover(OLD_BACKUP)
+      const log = yield* state
+      assert.deepEqual(abandonedCopiesOf(log, "old", undefined), TO_RESTART)
+      assert.deepEqual(
+        log.abandoned.all.flatMap(({ topics }) => topics[0]!.ranges),
+        [{ partition: 0, baseOffset: 2, nextOffset: 4, offsetCount: 2 }]
+      )
+    })
+  )
+}
+
+it.live("the mirror reports the gap of a segment of the backup that no bucket has", () =>
+  Effect.gen(function* () {
+    const { put, recover, state, storeOf } = yield* mirroredWorld
+    const key = yield* put(1, [copied(0, 1)])
+    yield* put(2, [copied(2, 3)])
+    yield* recover(ACCEPT)
+    assert.isEmpty(abandonedCopiesOf(yield* state, "old", undefined))
+    for (const name of ["b1", "b2", "b3"]) yield* storeOf(name).deleteMany([key])
+    assert.include(yield* recover(OLD_BACKUP), "offsets 0 to 1 are lost")
+    assert.deepEqual(abandonedCopiesOf(yield* state, "old", undefined), TO_RESTART)
+  })
+)
