@@ -7,7 +7,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from commands import report, serve
 
 PRODUCER = {"request_timeout_ms": 2_000}
-CONSUMER = {"request_timeout_ms": 1_000, "heartbeat_interval_ms": 500, "fetch_max_wait_ms": 300}
+CONSUMER = {"request_timeout_ms": 800, "heartbeat_interval_ms": 300, "fetch_max_wait_ms": 200}
 
 
 class Actor:
