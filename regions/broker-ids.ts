@@ -51,8 +51,8 @@ export const registerAddress = Effect.fnUntraced(function* (
   const row = { ...agent, name: rowNameOf(agent, address), host, port, peerHost: agent.name, peerPort: 0 }
   // With a TTL of 0 the membership expires immediately, so no agent of any version mistakes the row for a member.
   const registered = yield* withRetries(store.register(row, 0))
-  // If the database's clock was set back, the row of the agent's previous process has not expired yet. That row has the
-  // same address and the same node id.
+  // A row that an older version wrote may be unexpired after the database's clock was set back. That row has the same
+  // address and the same node id.
   const nodeId = registered === "taken" ? (yield* withRetries(store.agentNamed(row.name)))?.nodeId : registered
   assert(nodeId !== undefined, "a name that is taken must have a row")
   return { ...address, nodeId }

@@ -92,7 +92,7 @@ export const makeDatabase: Effect.Effect<MemoryDatabase> = Effect.sync(() => {
     noteShard: (note) => Effect.sync(() => history.noteShard(note)),
     shardNotes: Effect.sync(() => history.shardNotes()),
     register: (agent, ttlMs) => withNow((nowMs) => register(tables, agent, { nowMs, ttlMs })),
-    renew: (agent, ttlMs) => withNow((nowMs) => renew(tables, agent, nowMs + ttlMs)),
+    renew: (agent, ttlMs) => withNow((nowMs) => renew(tables, agent, expiryOf(nowMs, ttlMs))),
     deregister: (agent) => Effect.sync(() => deregister(tables, agent)),
     agentNamed: (name) => Effect.sync(() => recordNamed(tables, name)),
     agents: withNow((nowMs) => liveAgents(tables, nowMs)),
@@ -207,6 +207,8 @@ const isMember = (
   endMaxMs: number = portLimits.membershipEndMaxMs
 ): boolean => expiresAtMs > nowMs && expiresAtMs <= nowMs + endMaxMs
 
+const expiryOf = (nowMs: number, ttlMs: number): number => (ttlMs === 0 ? 0 : nowMs + ttlMs)
+
 const register = (
   tables: Tables,
   agent: AgentRegistration,
@@ -216,7 +218,8 @@ const register = (
   const endMaxMs = Math.max(portLimits.membershipOfNameEndMs, 2 * ttlMs)
   if (known !== undefined && known.session !== agent.session && isMember(known, nowMs, endMaxMs)) return "taken"
   const nodeId = known?.agent.nodeId ?? tables.agents.size + 1
-  tables.agents.set(agent.name, { agent: { ...agent, nodeId }, session: agent.session, expiresAtMs: nowMs + ttlMs })
+  const expiresAtMs = expiryOf(nowMs, ttlMs)
+  tables.agents.set(agent.name, { agent: { ...agent, nodeId }, session: agent.session, expiresAtMs })
   return nodeId
 }
 

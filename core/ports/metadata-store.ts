@@ -451,6 +451,8 @@ export interface MetadataCalls {
    * that another session with that name has an unexpired membership, and that nothing was changed. A membership counts
    * as expired if its remaining time exceeds both `portLimits.membershipOfNameEndMs` and twice `ttlMs`, because it must
    * have been created while the database's clock was ahead.
+   *
+   * A `ttlMs` of 0, here and in `renew`, leaves a row that is expired even if the database's clock is later set back.
    */
   readonly register: (agent: AgentRegistration, ttlMs: number) => Effect.Effect<number | "taken", MetadataError>
   /** Extends the membership by `ttlMs`. Returns `superseded` if another session has taken the name. */

@@ -50,8 +50,12 @@ const onOneLine = (sql: string): string => sql.trim().replaceAll(/\s*\n\s*/g, " 
 export const isHeld = (longestMs: number | string): string =>
   `(expires_at > now() AND expires_at <= now() + ${longestMs} * INTERVAL '1 millisecond')`
 
+/** The expiry time of an ended membership. With `now()`, the membership would return if the clock were set back. */
+const ENDED = "'1970-01-01 00:00:00+00'::TIMESTAMPTZ"
+
 /** The SQL expression for the expiry time of a membership whose TTL in milliseconds is in `placeholder`. */
-const endAfter = (placeholder: string): string => `now() + ${placeholder}::INT8 * INTERVAL '1 millisecond'`
+const endAfter = (placeholder: string): string =>
+  `CASE WHEN ${placeholder}::INT8 = 0 THEN ${ENDED} ELSE now() + ${placeholder}::INT8 * INTERVAL '1 millisecond' END`
 
 const PAGE = `topic_id AS "topicId", partition_index AS "partition", base_offset AS "baseOffset",
   next_offset AS "nextOffset", max_timestamp_ms AS "maxTimestampMs", page`
@@ -357,7 +361,7 @@ export const memberStatements = {
   ),
   leave: write(
     "leave",
-    `UPDATE agents SET expires_at = now(), session = '${UUID_ZERO}'::UUID
+    `UPDATE agents SET expires_at = ${ENDED}, session = '${UUID_ZERO}'::UUID
      WHERE name = $1::TEXT AND session = $2::UUID`
   ),
   agents: read(

@@ -28,6 +28,8 @@ import { NOW_MS } from "./schema.ts"
 const isMember = (endMaxMs: number | string): string =>
   `(agents.expires_at_ms > ${NOW_MS} AND agents.expires_at_ms <= ${NOW_MS} + ${endMaxMs})`
 
+const expiryOf = (ttlMs: string): string => `iif(${ttlMs} = 0, 0, ${NOW_MS} + ${ttlMs})`
+
 type Statements = ReturnType<typeof prepare>
 
 const AGENT_COLUMNS =
@@ -56,14 +58,14 @@ const prepare = (database: DatabaseSync) => {
     tail: statement("SELECT seq, nonce FROM commit_log WHERE shard = ? ORDER BY seq DESC LIMIT 1"),
     register: statement(
       `INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at_ms)
-       VALUES ((SELECT coalesce(max(node_id), 0) + 1 FROM agents), ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ${NOW_MS} + ?9)
+       VALUES ((SELECT coalesce(max(node_id), 0) + 1 FROM agents), ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ${expiryOf("?9")})
        ON CONFLICT (name) DO UPDATE SET session = excluded.session, region = excluded.region, zone = excluded.zone,
          host = excluded.host, port = excluded.port, peer_host = excluded.peer_host, peer_port = excluded.peer_port,
          expires_at_ms = excluded.expires_at_ms
        WHERE agents.session = excluded.session OR NOT ${isMember(`max(${portLimits.membershipOfNameEndMs}, 2 * ?9)`)}
        RETURNING node_id AS nodeId`
     ),
-    renew: statement(`UPDATE agents SET expires_at_ms = ${NOW_MS} + ? WHERE name = ? AND session = ?`),
+    renew: statement(`UPDATE agents SET expires_at_ms = ${expiryOf("?1")} WHERE name = ?2 AND session = ?3`),
     deregister: statement(
       `UPDATE agents SET expires_at_ms = 0, session = '${UUID_ZERO}' WHERE name = ? AND session = ?`
     ),

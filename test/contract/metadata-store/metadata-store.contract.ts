@@ -21,7 +21,7 @@ import { checkpoints } from "./checkpoints.contract.ts"
 import { indexPages, shardNotes, trimming } from "./history.contract.ts"
 import { progressNotes, segmentLists } from "./lists.contract.ts"
 import { rowsInFlight } from "./rows-in-flight.contract.ts"
-import { assertDies, fill, type Make, nonceOf, readAll, rowOf, type Store } from "./rows.ts"
+import { agentOf, assertDies, fill, type Make, nonceOf, readAll, rowOf, type Store } from "./rows.ts"
 
 export interface MetadataStoreContract {
   readonly name: string
@@ -259,17 +259,6 @@ const renew = (store: Store, agent: AgentRegistration, ttlMs: number) =>
   Effect.flatMap(store.agentNamed(agent.name), (known) =>
     store.renew({ ...agent, nodeId: known?.nodeId ?? 1_000 }, ttlMs)
   )
-
-const agentOf = (name: string, session: number): AgentRegistration => ({
-  name,
-  session: nonceOf(session),
-  region: "east",
-  zone: "east-1",
-  host: `${name}.example`,
-  port: 9_092,
-  peerHost: `${name}.peer.example`,
-  peerPort: 7_092
-})
 
 const LONG_MS = 300_000
 

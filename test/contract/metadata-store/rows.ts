@@ -3,6 +3,7 @@ import { assert } from "@effect/vitest"
 import { Cause, Effect, Exit, type Scope } from "effect"
 import { portLimits } from "#core/ports/limits.ts"
 import {
+  type AgentRegistration,
   type LogRow,
   type MetadataError,
   type MetadataStore,
@@ -78,4 +79,15 @@ export const deleteCheckpoints = Effect.fnUntraced(function* (
     deleted += some
     if (some < portLimits.checkpointChunksPerDelete) return deleted
   }
+})
+
+export const agentOf = (name: string, session: number): AgentRegistration => ({
+  name,
+  session: nonceOf(session),
+  region: "east",
+  zone: "east-1",
+  host: `${name}.example`,
+  port: 9_092,
+  peerHost: `${name}.peer.example`,
+  peerPort: 7_092
 })

@@ -9,6 +9,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
 import { MIGRATIONS } from "#backends/metadata/sqlite/schema.ts"
+import { clockContract } from "./clock.contract.ts"
 import { child, temporaryFile } from "./files.ts"
 import { deleteCheckpoints, nonceOf, readAll, rowOf, writeCheckpoint } from "./rows.ts"
 
@@ -133,3 +134,14 @@ describe("a checkpoint of which a chunk is missing", () => {
     )
   }
 })
+
+clockContract(
+  "SQLite",
+  Effect.gen(function* () {
+    const file = yield* temporaryFile
+    const setClockBack = Effect.sync(() =>
+      inDatabase(file, (database) => database.exec("UPDATE agents SET expires_at_ms = expires_at_ms + 60000"))
+    )
+    return { store: yield* sqlite.make({ file, fsync: false }), setClockBack }
+  })
+)
