@@ -40,6 +40,7 @@ import { parseThroughputFlags, THROUGHPUT_FLAGS, THROUGHPUT_USAGE } from "./thro
 import { produceConsume } from "./throughput/produce-consume.ts"
 import { tls } from "./agent/tls.ts"
 import { transactions } from "./transactions/transactions.ts"
+import { bill } from "./untuned/bill.ts"
 import { untuned } from "./untuned/untuned.ts"
 import { abortedReads } from "./transactions/aborted-reads.ts"
 
@@ -57,6 +58,7 @@ const benchmarks: readonly Benchmark[] = [
   coldStart,
   latency,
   untuned,
+  bill,
   lightLoad,
   produceConsume,
   transactions,
@@ -95,7 +97,7 @@ async function main(): Promise<number> {
     "  --seconds N  each measurement of `untuned` takes N seconds (default: 20). It also accepts --setting",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
-    `  names        ${known.join(", ")} (default: all except soak)\n`,
+    `  names        ${known.join(", ")} (default: all except bill and soak)\n`,
     THROUGHPUT_USAGE
   ].join("\n")
   const given = readArguments()

@@ -15,6 +15,8 @@ export interface Agent {
   readonly region: number
   /** The `application_name` of the agent's database connections. */
   readonly application: string
+  /** The HTTP listener, as `HOST:PORT`. */
+  readonly httpAddress: string
   readonly pid: () => number
   readonly signal: (signal: NodeJS.Signals) => void
   /** Reads /metrics. Returns undefined if the agent does not respond or is still starting. */
@@ -40,9 +42,10 @@ export function agentAt(place: {
   readonly pid: () => number
 }): Agent {
   const { name, region, httpPort, address = "127.0.0.1", pid } = place
+  const httpAddress = `${address}:${httpPort}`
   const get = async (path: string): Promise<{ readonly status: number; readonly text: string }> => {
     try {
-      const url = `http://${address}:${httpPort}${path}`
+      const url = `http://${httpAddress}${path}`
       const answer = await fetch(url, { signal: AbortSignal.timeout(httpDeadlineMs) })
       return { status: answer.status, text: await answer.text() }
     } catch {
@@ -53,6 +56,7 @@ export function agentAt(place: {
     name,
     region,
     application: `meridian ${name}`,
+    httpAddress,
     pid,
     signal: (signal) => void process.kill(pid(), signal),
     metrics: async () => {

@@ -6,12 +6,13 @@ import { DEFAULT_INLINE_RATES } from "#core/config/inline-config.ts"
 import { KiB } from "#core/model/byte-units.ts"
 import { delay } from "../../peers/child-process.ts"
 import { kcatCount } from "../../peers/kcat.ts"
-import { until } from "../../support/until.ts"
 import { DISTANT_REGIONS, type RegionName } from "../../system/regions/distant-regions.ts"
 import { type Figures, isMet, median, printTable, quantile, randomBatch, rounded } from "../benchmark.ts"
-import { checkProduced, produceFrame, RawConnection } from "../raw-connection.ts"
+import { produceFrame } from "../raw-connection.ts"
 import { type Regions } from "../realistic-playground.ts"
 import { type SmallProducer, startSmallProducer } from "../small-producer.ts"
+import { startFlood } from "./flood.ts"
+import { readInlineLoad } from "./inline-load.ts"
 
 interface Crowd {
   readonly name: string
@@ -75,9 +76,10 @@ async function measureCrowd(regions: Regions, crowd: Crowd, seconds: number): Pr
     })
   )
   const alone = await measurePhase(regions, producers, seconds)
-  const stopFlood = await startFlood(regions.bootstrap.home, topic, crowd.floodWindow)
+  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(FLOOD_BATCH_RECORDS) }], "flood")
+  const flood = await startFlood(regions.bootstrap.home, frame, crowd.floodWindow)
   const flooded = await measurePhase(regions, producers, seconds)
-  const floodRecords = await stopFlood()
+  const floodRecords = FLOOD_BATCH_RECORDS * (await flood.stop())
   await Promise.all(producers.map(({ stop }) => stop()))
   const acknowledged = producers.reduce((sum, { latenciesMs }) => sum + latenciesMs.length, floodRecords)
   const stored = await kcatCount({ bootstrap: regions.bootstrap.eu, topic, deadlineMs: READ_DEADLINE_MS })
@@ -91,9 +93,9 @@ async function measureCrowd(regions: Regions, crowd: Crowd, seconds: number): Pr
 async function measurePhase(regions: Regions, producers: Producers, seconds: number): Promise<Phase> {
   await delay(seconds * 1_000 * WARM_UP_SHARE)
   const counts = producers.map(({ latenciesMs }) => latenciesMs.length)
-  const before = await readLoad(regions)
+  const before = await readInlineLoad(regions)
   await delay(seconds * 1_000 * (1 - WARM_UP_SHARE))
-  const after = await readLoad(regions)
+  const after = await readInlineLoad(regions)
   const latenciesIn = (wanted: RegionName): readonly number[] =>
     producers.flatMap(({ region, latenciesMs }, index) => (region === wanted ? latenciesMs.slice(counts[index]) : []))
   const measuredSeconds = (after.atMs - before.atMs) / 1_000
@@ -101,36 +103,6 @@ async function measurePhase(regions: Regions, producers: Producers, seconds: num
     latenciesMs: new Map(DISTANT_REGIONS.map((region) => [region, latenciesIn(region)])),
     inlineKibPerSecond: rounded((after.inlineBytes - before.inlineBytes) / KiB / measuredSeconds, 0),
     entriesPerSecond: rounded((after.seq - before.seq) / measuredSeconds, 0)
-  }
-}
-
-async function readLoad({ agents }: Regions) {
-  const all = await Promise.all(
-    DISTANT_REGIONS.map((region) => until(`the agent of ${region} reports its metrics`, agents[region].metrics))
-  )
-  return {
-    atMs: performance.now(),
-    inlineBytes: all.reduce((sum, metrics) => sum + metrics.sum("meridian_inline_bytes_total"), 0),
-    seq: all[0]!.sum("meridian_log_seq")
-  }
-}
-
-/** Returns a function that stops the flood, and returns the number of its acknowledged records. */
-async function startFlood(bootstrap: string, topic: string, window: number): Promise<() => Promise<number>> {
-  const connection = await RawConnection.open(bootstrap)
-  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(FLOOD_BATCH_RECORDS) }], "flood")
-  const state = { isStopped: false, records: 0 }
-  const keepSending = async (): Promise<void> => {
-    for (; !state.isStopped; state.records += FLOOD_BATCH_RECORDS) checkProduced(await connection.request(frame))
-  }
-  const sending = Promise.all(Array.from({ length: window }, keepSending))
-  // A failure is reported when the flood is stopped.
-  sending.catch(() => {})
-  return async () => {
-    state.isStopped = true
-    await sending
-    connection.close()
-    return state.records
   }
 }
 
