@@ -38,8 +38,12 @@ describe("the status of a playground", () => {
     })
     assert.sameMembers([...limits.all.map(({ name }) => name), "database_connections"], [...LIMIT_NAMES])
     assert.isAbove(limits.all.find(({ name }) => name === "memory")!.usage!, 0.05)
-    const metrics = await (await fetch(`http://${HOST}:${http}/metrics`)).text()
-    assert.match(metrics, /^meridian_limit_usage_ratio\{limit="memory".*\} 0\.\d+$/m)
+    // The status has the highest usage of any agent, so this agent may not have taken its own first sample yet.
+    const [, ratio] = await until("this agent exports its memory usage", async () => {
+      const metrics = await (await fetch(`http://${HOST}:${http}/metrics`)).text()
+      return /^meridian_limit_usage_ratio\{limit="memory".*\} (\S+)$/m.exec(metrics) ?? false
+    })
+    assert.match(ratio!, /^0\.\d+$/)
     const healthy = await runMeridian("status", "--json", "--bootstrap-server", `${HOST}:${kafka}`)
     assert.strictEqual(healthy.exitCode, 0, healthy.stderr)
     assert.strictEqual((JSON.parse(healthy.stdout) as ClusterStatus).cluster, "playground")
