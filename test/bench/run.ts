@@ -94,7 +94,7 @@ async function main(): Promise<number> {
     `  --segment-rate N    \`recovery\` finds N segments for each second since the backup, at most ${segmentRateMax} (default: 12)`,
     "  --case NAME  `scale`, `scale-costs`, `produce-consume`, `placement-latency`, `untuned` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
     "  --side NAME  `untuned` measures only on kafka, stretched, home or remote, and `placement-latency` on namespaces (its default) or playground (repeatable)",
-    "  --seconds N  each measurement of `untuned` takes N seconds (default: 20). It also accepts --setting",
+    "  --seconds N  each measurement of `untuned` or `bill` takes N seconds (default: 20 and 60). `untuned` also accepts --setting",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
     `  names        ${known.join(", ")} (default: all except bill and soak)\n`,

@@ -12,7 +12,7 @@ import { produceFrame } from "../raw-connection.ts"
 import { type Regions } from "../realistic-playground.ts"
 import { type SmallProducer, startSmallProducer } from "../small-producer.ts"
 import { startFlood } from "./flood.ts"
-import { readInlineLoad } from "./inline-load.ts"
+import { measureInlineLoad } from "./inline-load.ts"
 
 interface Crowd {
   readonly name: string
@@ -93,16 +93,13 @@ async function measureCrowd(regions: Regions, crowd: Crowd, seconds: number): Pr
 async function measurePhase(regions: Regions, producers: Producers, seconds: number): Promise<Phase> {
   await delay(seconds * 1_000 * WARM_UP_SHARE)
   const counts = producers.map(({ latenciesMs }) => latenciesMs.length)
-  const before = await readInlineLoad(regions)
-  await delay(seconds * 1_000 * (1 - WARM_UP_SHARE))
-  const after = await readInlineLoad(regions)
+  const load = await measureInlineLoad(regions, seconds * 1_000 * (1 - WARM_UP_SHARE))
   const latenciesIn = (wanted: RegionName): readonly number[] =>
     producers.flatMap(({ region, latenciesMs }, index) => (region === wanted ? latenciesMs.slice(counts[index]) : []))
-  const measuredSeconds = (after.atMs - before.atMs) / 1_000
   return {
     latenciesMs: new Map(DISTANT_REGIONS.map((region) => [region, latenciesIn(region)])),
-    inlineKibPerSecond: rounded((after.inlineBytes - before.inlineBytes) / KiB / measuredSeconds, 0),
-    entriesPerSecond: rounded((after.seq - before.seq) / measuredSeconds, 0)
+    inlineKibPerSecond: rounded(load.bytesPerSecond / KiB, 0),
+    entriesPerSecond: rounded(load.entriesPerSecond, 0)
   }
 }
 
