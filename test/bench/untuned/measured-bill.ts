@@ -15,7 +15,7 @@ const BYTES_PER_SECOND = 50 * MiB
 export const PARTITIONS = 3
 const BULK = { batchRecords: 256, window: 32 }
 /** Merging starts after 15 minutes, so it would be only in the bills that are measured later. */
-const WITHOUT_MERGING = "merge.delay.ms=86400000"
+const WITHOUT_MERGING = "merge.delay.ms=0"
 
 export type Bill = Record<"mibPerSecond" | "inlineMibPerSecond" | "putsPerSecond" | "dollarsPerMonth", number>
 
