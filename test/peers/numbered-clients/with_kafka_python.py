@@ -3,7 +3,7 @@
 import logging
 import socket
 
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, __version__
 from kafka.errors import KafkaConnectionError
 from numbered_lines import arguments, now_ms, numbers, say
 
@@ -41,6 +41,9 @@ role, bootstrap, topic, last, timeout = arguments("request_timeout_ms")
 if timeout:
     # Its pauses would grow to 30 s, and version 2 asks for other agents only after each.
     timeout["reconnect_backoff_max_ms"] = 1_000
+    if not __version__.startswith("2."):
+        # Without a pause, version 3 may ask the lost agent for metadata, and then waits 10 s for that connection.
+        timeout["reconnect_backoff_ms"] = 1_000
     # Version 2 waits for a connection as long as the system does.
     timeout["socket_options"] = [
         (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
