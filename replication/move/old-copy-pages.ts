@@ -12,7 +12,6 @@ import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { spansOf } from "#core/log/features/rewrites/format.ts"
-import { logLimits } from "#core/log/limits.ts"
 import { oldCopyPageKeysOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
@@ -109,7 +108,8 @@ export const readOldRuns = Effect.fnUntraced(function* (
   { topic, partition }: PartitionState,
   { baseOffset, nextOffset }: OffsetRange
 ): Effect.fn.Return<ReadonlyArray<RunRef>, MetadataError> {
-  const range = { fromOffset: baseOffset, toOffset: nextOffset, pagesMax: logLimits.indexPageRuns }
+  // Every page has an offset, so this limit omits none. The first page of a result may end before the range.
+  const range = { fromOffset: baseOffset, toOffset: nextOffset, pagesMax: nextOffset - baseOffset + 1 }
   const lists = yield* readPageRanges(
     store,
     oldCopyPageKeysOf(topic.topicId, partition).map((key) => ({ ...key, ...range }))
