@@ -1,5 +1,5 @@
 /**
- * Implements LeaderPolicy from the settings, the `--subnet` flags and the load of the agent's main thread.
+ * Implements LeaderPolicy from the settings, `--client-subnet` and the load of the agent's main thread.
  *
  * An agent stays overloaded for `overloadHoldMs` after its load has fallen. The load falls because clients have moved to
  * other zones, so they would otherwise return at their next refresh of the metadata.
@@ -13,14 +13,14 @@ import { type Topology, zonesOf } from "./topology/topology.ts"
 
 export interface LeaderPolicyOptions {
   readonly topology: Pick<Topology, "regions" | "settings">
-  readonly subnets?: ReadonlyArray<string> | undefined
+  readonly clientSubnets?: ReadonlyArray<string> | undefined
 }
 
 export const layer = (options: LeaderPolicyOptions): Layer.Layer<never> => Layer.effect(LeaderPolicy, make(options))
 
 const make = Effect.fnUntraced(function* ({
   topology: { regions, settings },
-  subnets = []
+  clientSubnets = []
 }: LeaderPolicyOptions): Effect.fn.Return<LeaderPolicy> {
   const [clock, usages] = [yield* Clock.Clock, yield* LimitUsage]
   const judgedFromMs = monotonicMsOf(clock) + regionLimits.overloadWarmupMs
@@ -37,7 +37,7 @@ const make = Effect.fnUntraced(function* ({
     spreadsByAddress: settings.leaderSpreadByAddress
   }
   return {
-    report: () => ({ ...rules, subnets, isOverloaded: isOverloaded() }),
+    report: () => ({ ...rules, subnets: clientSubnets, isOverloaded: isOverloaded() }),
     hasZone: ({ region, zone }) => regions.some((each) => each.name === region && zonesOf(each).includes(zone))
   }
 })

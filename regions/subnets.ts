@@ -1,4 +1,4 @@
-/** Parses the values of `--subnet ZONE=CIDR`, and finds the zone of an address [pure]. */
+/** Parses subnets that are written as ZONE=CIDR, and finds the zone of an address [pure]. */
 import { BlockList, isIP } from "node:net"
 import { type OrProblem } from "#core/model/problem.ts"
 

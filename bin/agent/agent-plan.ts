@@ -17,6 +17,8 @@ export interface AgentFlags extends HostFlags {
   readonly zone: string | undefined
   /** The unparsed values of `--subnet`: ZONE=CIDR. */
   readonly subnets: ReadonlyArray<string>
+  /** The unparsed values of `--client-subnet`: ZONE=CIDR. */
+  readonly clientSubnets: ReadonlyArray<string>
   /** The unparsed setting overrides: NAME=VALUE. */
   readonly settings: ReadonlyArray<string>
   readonly name: string | undefined

@@ -84,8 +84,8 @@ export interface AgentParts extends AgentStatus.StatusParts {
   readonly peerHost: string
   /** The first listener serves the clients of the agent's own region. */
   readonly listeners: readonly [ClientListener, ...ReadonlyArray<ClientListener>]
-  /** The values of `--subnet`, by which agents find the zone of a client. */
-  readonly subnets?: ReadonlyArray<string> | undefined
+  /** The values of `--client-subnet`, by which agents find the zone of a client. */
+  readonly clientSubnets?: ReadonlyArray<string> | undefined
   /** Required by listeners with TLS. */
   readonly tlsIdentity?: ServerTls["identity"] | undefined
   /** Required by OAUTHBEARER. */

@@ -32,7 +32,7 @@ import { PeerRollout } from "#regions/topology/peer-rollout.ts"
 import { httpListenHost, listenFailure, portFlag, requireFreeNewPorts, requireFreePorts } from "./ports.ts"
 import { RestartTurns } from "#regions/topology/restart-turns.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { placeBySubnets } from "./subnets.ts"
+import { clientSubnetsOf, placeBySubnets } from "./subnets.ts"
 import { reportToSupervisor } from "./supervisor-message.ts"
 import { TopologyWatch } from "#regions/topology/watch.ts"
 import { openTracing } from "./telemetry.ts"
@@ -51,7 +51,9 @@ export const run = (
     const file = yield* readTopologyFile(written.config, written.settings)
     const place = placeBySubnets(written, file.topology, written.subnets.length === 0 ? [] : ownAddresses())
     if (typeof place === "string") return yield* invalid(place)
-    const flags = { ...written, ...place }
+    const clientSubnets = clientSubnetsOf(written, file.topology, process.env)
+    if (typeof clientSubnets === "string") return yield* invalid(clientSubnets)
+    const flags = { ...written, ...place, clientSubnets }
     const plan = yield* planned(flags, file)
     const [unknown] = plan.unknownGuests
     if (unknown !== undefined)

@@ -213,7 +213,7 @@ const listenerParts = (options: Options) => {
     host,
     peerHost: peerListenHost(options),
     listeners,
-    subnets: options.subnets,
+    clientSubnets: options.clientSubnets,
     tlsIdentity: options.certificate?.identity,
     verifyToken: options.tokens?.verify
   }

@@ -3,12 +3,17 @@
  * schedulers, which decide in which zone each agent runs but pass the same flags to all agents of a region. An
  * ambiguous result is an error, because a wrong zone causes cross-zone traffic, and clients cannot reach a wrong
  * address.
+ *
+ * `--client-subnet` gives the zones of clients. It is a separate flag, because it is safe only if agents see the same
+ * address on all connections of a client (regions/leader-choice.ts).
  */
 import { isIP } from "node:net"
 import { parseSubnet, type Subnet } from "#regions/subnets.ts"
 import { agentPlace, type PlaceFlags, type Topology } from "#regions/topology/topology.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { isEverywhere } from "../process/host-name.ts"
+
+const CLIENT_SUBNETS_VARIABLE = "MERIDIAN_CLIENT_SUBNETS"
 
 interface SubnetFlags extends PlaceFlags {
   /** The unparsed values of `--subnet`. */
@@ -30,14 +35,8 @@ export const placeBySubnets = (
   addresses: ReadonlyArray<string>
 ): OrProblem<Placed> => {
   const { zone, advertisedHost, host } = flags
-  const subnets: Array<Subnet> = []
-  for (const written of flags.subnets) {
-    const subnet = parseSubnet(written)
-    if (typeof subnet === "string") return `--subnet ${written}: ${subnet}`
-    const place = agentPlace(topology, { ...flags, zone: subnet.zone })
-    if ("path" in place) return `${place.path === "--zone" ? `--subnet ${written}` : place.path}: ${place.message}`
-    subnets.push(subnet)
-  }
+  const subnets = parseSubnets({ source: "--subnet", values: flags.subnets }, flags, topology)
+  if (typeof subnets === "string") return subnets
   if (subnets.length === 0 || (zone !== undefined && advertisedHost !== undefined)) return { zone, advertisedHost }
   const own = listenedOn(host, addresses)
   const found = subnets.flatMap((subnet) => own.filter(subnet.has).map((address) => ({ zone: subnet.zone, address })))
@@ -50,6 +49,37 @@ export const placeBySubnets = (
     return `--subnet: ${chosen.address} is in ${chosen.zone} and ${other.address} in ${other.zone}: correct the subnets, or choose with --zone`
   }
   return { zone: zone ?? chosen.zone, advertisedHost: advertisedHost ?? chosen.address }
+}
+
+/** Returns the values of `--client-subnet`, or else those of its variable, or an error message. */
+export const clientSubnetsOf = (
+  flags: PlaceFlags & { readonly clientSubnets: ReadonlyArray<string> },
+  topology: Topology,
+  environment: NodeJS.ProcessEnv
+): OrProblem<ReadonlyArray<string>> => {
+  const given =
+    flags.clientSubnets.length > 0
+      ? { source: "--client-subnet", values: flags.clientSubnets }
+      : { source: CLIENT_SUBNETS_VARIABLE, values: environment[CLIENT_SUBNETS_VARIABLE]?.match(/[^\s,]+/g) ?? [] }
+  const subnets = parseSubnets(given, flags, topology)
+  return typeof subnets === "string" ? subnets : given.values
+}
+
+/** Parses the values of a flag or variable, whose zones must belong to the agent's region. */
+const parseSubnets = (
+  { source, values }: { readonly source: string; readonly values: ReadonlyArray<string> },
+  flags: PlaceFlags,
+  topology: Topology
+): OrProblem<ReadonlyArray<Subnet>> => {
+  const subnets: Array<Subnet> = []
+  for (const written of values) {
+    const subnet = parseSubnet(written)
+    if (typeof subnet === "string") return `${source} ${written}: ${subnet}`
+    const place = agentPlace(topology, { ...flags, zone: subnet.zone })
+    if ("path" in place) return `${place.path === "--zone" ? `${source} ${written}` : place.path}: ${place.message}`
+    subnets.push(subnet)
+  }
+  return subnets
 }
 
 /**

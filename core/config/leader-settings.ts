@@ -21,7 +21,7 @@ export const LEADER_SETTINGS = {
     defaultValue: true,
     doc:
       "Whether a client's leaders are agents of its own zone, which is found from zone=NAME in its client id, or " +
-      "else from the agents' --subnet flags. It applies only while all agents enable it."
+      "else from the agents' --client-subnet flags. It applies only while all agents enable it."
   }),
   leaderSpreadEnabled: boolean({
     name: "leader.spread.enable",

@@ -13,7 +13,7 @@ export interface LeaderRules {
 
 /** Agents report this to each other, together with their client addresses. */
 export interface ReportedPolicy extends LeaderRules {
-  /** The agent's `--subnet` values, as ZONE=CIDR. */
+  /** The agent's `--client-subnet` values, as ZONE=CIDR. */
   readonly subnets: ReadonlyArray<string>
   readonly isOverloaded: boolean
 }

@@ -19,6 +19,7 @@ secretMounts: []
 zone: ""
 # ZONE: [CIDR, …]
 subnets: {}
+clientSubnets: {}
 
 advertisedHost: $(POD_IP)
 listenHost: 0.0.0.0

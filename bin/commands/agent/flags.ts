@@ -46,7 +46,12 @@ export const agent = processCommand("agent", {
     subnets: repeated(
       "subnet",
       "ZONE=CIDR",
-      "Subnet of a zone, whose clients get that zone's agents as leaders; the one that contains the agent's address sets the defaults of --zone and --advertised-host; may be repeated"
+      "Subnet of a zone; the one that contains the agent's address sets the defaults of --zone and --advertised-host; may be repeated"
+    ),
+    clientSubnets: repeated(
+      "client-subnet",
+      "ZONE=CIDR",
+      "Subnet whose clients get the zone's agents as leaders; load balancers must preserve client addresses (default: MERIDIAN_CLIENT_SUBNETS); may be repeated"
     ),
     name: optional(
       text("name").pipe(

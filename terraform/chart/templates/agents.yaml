@@ -89,6 +89,11 @@ spec:
             - {{ printf "--subnet=%s=%s" $zone . | quote }}
             {{- end }}
             {{- end }}
+            {{- range $zone, $networks := .Values.clientSubnets }}
+            {{- range $networks }}
+            - {{ printf "--client-subnet=%s=%s" $zone . | quote }}
+            {{- end }}
+            {{- end }}
             - {{ printf "--host=%s" .Values.listenHost | quote }}
             - {{ printf "--advertised-host=%s" .Values.advertisedHost | quote }}
             - --advertised-peer-host=$(POD_IP)

@@ -46,7 +46,7 @@
 {{- if and .zone .subnets }}
 {{- fail "zone and subnets both determine an agent's zone: set only one of them" }}
 {{- end }}
-{{- range append (keys .subnets) .zone | compact }}
+{{- range append (keys .subnets (.clientSubnets | default dict)) .zone | compact }}
 {{- if not (has . $zones) }}
 {{- fail (printf "%s is not a zone of %s: the topology lists [%s]" . $.Values.region (join ", " $zones)) }}
 {{- end }}

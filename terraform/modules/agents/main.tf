@@ -6,6 +6,7 @@ locals {
   is_on_ec2         = var.instance_type != null
   capacity_provider = local.is_on_ec2 ? aws_ecs_capacity_provider.instances[0].name : "FARGATE"
   subnet_ids        = [for subnet in var.foundation.subnets : subnet.id]
+  zone_cidrs        = [for zone, subnet in var.foundation.subnets : "${zone}=${subnet.cidr}"]
 
   # Without a region, the AWS SDK calls STS in us-east-1 when a mirror assumes a role.
   default_environment = { AWS_REGION = var.region }
@@ -27,13 +28,14 @@ locals {
     })
   }
 
-  # Roles are passed in a variable instead of a flag, so that an image of a version without roles still starts after a rollback.
+  # Roles and client subnets are passed in variables instead of flags, so that an image of a version without them still starts.
   environments = {
     for name, pool in local.pools : name => merge(
       local.default_environment,
       var.environment,
       { MERIDIAN_TOPOLOGY = var.topology },
       pool.roles == null ? {} : { MERIDIAN_ROLES = join(",", pool.roles) },
+      var.sees_client_ips ? { MERIDIAN_CLIENT_SUBNETS = join(",", local.zone_cidrs) } : {},
     )
   }
 
@@ -53,7 +55,7 @@ locals {
     essential = true
     command = concat(
       ["agent", "--region", var.region, "--log-format", "json"],
-      flatten([for zone, subnet in var.foundation.subnets : ["--subnet", "${zone}=${subnet.cidr}"]]),
+      flatten([for zone_cidr in local.zone_cidrs : ["--subnet", zone_cidr]]),
     )
     secrets      = [for name, arn in merge(var.secret_arns, var.foundation.secret_arns) : { name = name, valueFrom = arn }]
     portMappings = [for port in concat(values(var.bootstrap_ports), var.other_ports) : { containerPort = port, hostPort = port, protocol = "tcp" }]

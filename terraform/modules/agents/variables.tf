@@ -92,6 +92,12 @@ variable "instance_type" {
   default     = null
 }
 
+variable "sees_client_ips" {
+  description = "Whether the load balancers preserve the clients' addresses, so that agents can find a client's zone from its subnet."
+  type        = bool
+  default     = false
+}
+
 variable "environment" {
   description = "Additional environment variables for the agents."
   type        = map(string)

@@ -5,19 +5,20 @@
 #
 #   version 1: guests bootstrap through Cloud Map, the HTTP port needs no token, and quotas are not read
 #   version 2: guests bootstrap through the load balancer, the HTTP port needs a token, and quotas are read
+#   version 3: the load balancers also preserve the clients' addresses, from which agents find each client's zone
 
 locals {
-  current_defaults_version = 2
+  current_defaults_version = 3
 
-  cluster_record       = local.is_global ? terraform_data.first.input : null
-  defaults_version     = try(local.cluster_record.defaults_version, jsondecode(data.aws_ssm_parameter.foundation[var.state].insecure_value).defaults_version, 1)
-  has_earlier_defaults = local.defaults_version < local.current_defaults_version
+  cluster_record   = local.is_global ? terraform_data.first.input : null
+  defaults_version = try(local.cluster_record.defaults_version, jsondecode(data.aws_ssm_parameter.foundation[var.state].insecure_value).defaults_version, 1)
 
   # A single state leaves Cloud Map in one apply. With separate states, the global state would delete it while the regions still use it.
-  keeps_cloud_map     = local.has_earlier_defaults && var.state != "all" && length(var.regions) > 1
+  keeps_cloud_map     = local.defaults_version < 2 && var.state != "all" && length(var.regions) > 1
   uses_cloud_map      = coalesce(var.cloud_map, local.keeps_cloud_map || !local.ports_fit_load_balancer)
-  requires_http_token = coalesce(var.require_http_token, !local.has_earlier_defaults)
-  checks_quotas       = coalesce(var.check_quotas, !local.has_earlier_defaults)
+  requires_http_token = coalesce(var.require_http_token, local.defaults_version >= 2)
+  checks_quotas       = coalesce(var.check_quotas, local.defaults_version >= 2)
+  preserves_client_ip = coalesce(var.preserve_client_ip, local.defaults_version >= 3)
 }
 
 check "earlier_defaults" {
@@ -34,5 +35,10 @@ check "earlier_defaults" {
   assert {
     condition     = var.check_quotas != null || local.checks_quotas
     error_message = "This cluster's vCPU quotas are not checked, so autoscaling may stop before agents_max. Allow Terraform servicequotas:GetServiceQuota and servicequotas:GetAWSDefaultServiceQuota, then set check_quotas = true."
+  }
+
+  assert {
+    condition     = var.preserve_client_ip != null || local.preserves_client_ip
+    error_message = "This cluster's agents do not find a client's zone from its address, so records cross zones. Check that no ACL names a load balancer's address, then set preserve_client_ip = true."
   }
 }

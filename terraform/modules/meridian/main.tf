@@ -67,6 +67,9 @@ locals {
       # The foundation of a region without agent groups lacks this field, as it did before they existed.
       for field in length(local.agent_groups[name]) == 0 ? [] : ["agent_group_target_group_arns"] :
       field => { for group, balancer in module.network[name].agent_group_load_balancers : group => balancer.target_groups }
+      }, {
+      # The same applies here, so that an upgrade of the module does not change the foundation.
+      for field in local.preserves_client_ip ? ["preserves_client_ip"] : [] : field => true
     })
   }
   own_foundations = merge(local.foundations, { for name, parameter in data.aws_ssm_parameter.foundation : name => jsondecode(parameter.insecure_value) })
@@ -128,7 +131,7 @@ module "network" {
   nat_gateways       = var.nat_gateways
   bootstrap_ports    = local.kafka_ports[each.key]
   agent_group_ports  = { for name in keys(local.agent_groups[each.key]) : name => local.agent_group_ports[each.key] }
-  preserve_client_ip = var.preserve_client_ip
+  preserve_client_ip = local.preserves_client_ip ? true : var.preserve_client_ip
   ports              = local.ports
   discovery_domain   = local.uses_cloud_map ? "${each.key}.agents.${local.domain}" : null
   tags               = local.tags
@@ -207,6 +210,11 @@ data "aws_ssm_parameter" "foundation" {
       ])
       error_message = "The global state lacks the load balancer of an agent group, or one of its ports. Apply it first."
     }
+
+    postcondition {
+      condition     = var.preserve_client_ip != true || can(jsondecode(self.insecure_value).preserves_client_ip)
+      error_message = "The load balancers of the global state do not preserve the clients' addresses yet. Apply it first."
+    }
   }
 }
 
@@ -254,6 +262,7 @@ module "agents" {
     })
   }
 
+  sees_client_ips     = local.preserves_client_ip && contains(keys(local.own_foundations[each.key]), "preserves_client_ip")
   sidecar_secret_arns = { for name in local.http_secrets : name => local.own_foundations[each.key].secret_arns[name] }
 
   # Agents get only the resources that the current inputs need, so that they can stop using a resource before the global state removes it.

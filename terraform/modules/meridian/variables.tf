@@ -391,10 +391,9 @@ variable "login_methods" {
 }
 
 variable "preserve_client_ip" {
-  description = "Whether the load balancers [preserve the clients' addresses](../../../docs/reference/aws.md#client-addresses), from which agents find a client's zone."
+  description = "Whether the load balancers [preserve the clients' addresses](../../../docs/reference/aws.md#client-addresses), from which agents find a client's zone. Null means true, except for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
-  default     = true
-  nullable    = false
+  default     = null
 }
 
 variable "cloud_map" {

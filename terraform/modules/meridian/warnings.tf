@@ -49,7 +49,7 @@ check "database_login" {
 
 check "hidden_client_addresses" {
   assert {
-    condition     = var.preserve_client_ip || (lookup(var.settings, "leader.zone.enable", "true") == "false" && lookup(var.settings, "leader.spread.by.address", "false") == "false")
-    error_message = "The load balancers hide the clients' addresses, so agents from 0.4.0 can reorder the records of producers without idempotence. Remove preserve_client_ip = false. Or, with an image of 0.4.0 or later, set \"leader.zone.enable\" and \"leader.spread.by.address\" to false in settings."
+    condition     = var.preserve_client_ip != false || lookup(var.settings, "leader.spread.by.address", "false") == "false"
+    error_message = "The load balancers hide the clients' addresses, so leader.spread.by.address can reorder the records of producers without idempotence. Set preserve_client_ip = true, or remove that setting."
   }
 }

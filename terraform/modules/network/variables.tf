@@ -62,9 +62,9 @@ variable "agent_group_ports" {
 }
 
 variable "preserve_client_ip" {
-  description = "Whether agents see a client's own address on connections through a load balancer."
+  description = "Whether agents see a client's own address on connections through a load balancer. Null leaves the target groups as they are."
   type        = bool
-  default     = true
+  default     = null
 }
 
 variable "ports" {

@@ -38,6 +38,7 @@ export const accepted = {
   everything: {
     ...zoned,
     subnets: { a: ["10.1.0.0/20", "fd00::/64"], b: ["10.1.16.0/20"] },
+    clientSubnets: { a: ["10.2.0.0/20"] },
     image: { repository: "registry.example.com/meridian", digest: `sha256:${"0".repeat(64)}` },
     imagePullSecrets: [{ name: "registry" }],
     autoscaling: { enabled: true },
@@ -104,6 +105,7 @@ export const refused: ReadonlyArray<readonly [Values, RegExp]> = [
   [{ secretMounts: [] }, /add meridian-ca to secretMounts/],
   [{ ...zoned, zone: "a", subnets: { a: ["10.0.0.0/8"] } }, /set only one of them/],
   [{ ...zoned, zone: "c" }, /c is not a zone of us-east-1: the topology lists \[a, b\]/],
+  [{ ...zoned, zone: "a", clientSubnets: { c: ["10.0.0.0/8"] } }, /c is not a zone of us-east-1/],
   [zoned, /Kubernetes v1.34.0 does not expose a pod's zone/],
   [{ ports: { http: 9296 } }, /must use different ports, but they use 7092, 9296, 9096, 9296, 9396/],
   [{ advertisedHost: "kafka.example.com" }, /advertisedHost is the same for all agents/],

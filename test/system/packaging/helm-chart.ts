@@ -255,7 +255,8 @@ async function serve(tools: Tools): Promise<void> {
     extraVolumes: [{ name: "shared", persistentVolumeClaim: { claimName: "shared" } }],
     extraVolumeMounts: [{ name: "shared", mountPath: "/shared" }]
   }
-  const inEast = await release(tools, "us-east-1", { ...values, subnets: { b: ["127.0.0.0/8"] } })
+  const subnets = { b: ["127.0.0.0/8"] }
+  const inEast = await release(tools, "us-east-1", { ...values, subnets, clientSubnets: subnets })
   const inWest = await release(tools, "us-west-2", values)
   const answers = (pod: Pod, what: Parameters<Pod["ask"]>[0], status: number) =>
     until(`${what} answers ${status}`, stepDeadlineMs, async () => (await pod.ask(what)) === status)

@@ -66,16 +66,27 @@ export async function upgradeSeparateStates(tools: Tools): Promise<void> {
   tools.say("separate states keep Cloud Map until cloud_map is false, and then delete nothing else")
 }
 
-/** A state of version 0.3.0 changes one attribute of its target groups, unless an input keeps that too. */
+/** A state of version 0.3.0 plans no change, until an input lets agents find the zones of clients. */
 export async function upgradeFormat5States(tools: Tools, states: readonly string[]): Promise<void> {
-  for (const example of await applyReleased(tools, FORMAT_5_COMMIT, states)) {
-    const changes = (await example.changes()).map(describeChange)
-    for (const change of changes) assert.equal(change, "update aws_lb_target_group: preserve_client_ip")
-    example.override({ preserve_client_ip: false })
-    assert.deepEqual((await example.changes()).map(describeChange), [])
-    example.override({})
-    tools.say(`the plan updates ${changes.length} target groups, and no resource with preserve_client_ip = false`)
+  const examples = await applyReleased(tools, FORMAT_5_COMMIT, states)
+  for (const example of examples) assert.deepEqual((await example.changes()).map(describeChange), [])
+  tools.say("the plan changes no resource")
+
+  examples[0]!.override({ preserve_client_ip: true })
+  for (const region of examples.slice(1))
+    assert.match(wordsOf(await region.run(["plan"], [1])), /do not preserve the clients' addresses yet/)
+  const changes: Change[] = []
+  for (const [index, example] of examples.entries()) {
+    changes.push(...(await example.changes("-refresh=false")))
+    await example.run(["apply", "-parallelism=50", `${states[index]}.plan`])
   }
+  assert.deepEqual(deletedTypes(changes), [TASK_DEFINITION])
+  assert(changes.map(describeChange).includes("update aws_lb_target_group: preserve_client_ip"))
+  for (const { change } of changes.filter(({ type }) => type === TASK_DEFINITION)) {
+    assert.doesNotMatch(JSON.stringify(change.before), /MERIDIAN_CLIENT_SUBNETS/)
+    assert.match(JSON.stringify(change.after), /MERIDIAN_CLIENT_SUBNETS/)
+  }
+  tools.say("preserve_client_ip = true updates the target groups in place, and gives agents the clients' subnets")
 }
 
 function describeChange({ type, change: { actions, before, after } }: Change): string {

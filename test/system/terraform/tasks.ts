@@ -89,6 +89,8 @@ async function containerOf(account: Account, region: string, cluster: string) {
     variables[name] = await secret(account, region, valueFrom)
   }
   assert.deepEqual(healthCheck.command.slice(0, 2), ["CMD", "/usr/local/bin/meridian"])
+  const subnets = command.filter((_, index) => command[index - 1] === "--subnet")
+  assert.equal(variables["MERIDIAN_CLIENT_SUBNETS"], subnets.join(), "a new cluster keeps clients in their zones")
   const address: string = command.at(-1).replace(/^.*=|\.0\/\d+$/g, "") + ".10"
   return { region, address, command, variables, healthCheck: healthCheck.command.slice(2) }
 }

@@ -38,7 +38,7 @@ const agentGroup = (fields: object) => ({ agent_groups: { "data-science": fields
 const fourRegions = { ...regions, "eu-west-1": { number: 4, zones: ["euw1-az1", "euw1-az2"] } }
 
 const accepted: readonly object[] = [
-  { postgres: {}, preserve_client_ip: false, settings: { "leader.zone.enable": false } },
+  { postgres: {}, preserve_client_ip: false },
   {
     regions: fourRegions,
     postgres: { regions: Object.keys(regions), key_names: { "us-east-1": "operator" } },
@@ -78,7 +78,7 @@ const warned: ReadonlyArray<readonly [readonly string[], object]> = [
     ["Nobody can log in", "a region without a database node"],
     { regions: fourRegions, postgres: { regions: Object.keys(regions), key_names: { "eu-west-1": "operator" } } }
   ],
-  [["hide the clients' addresses"], { preserve_client_ip: false }],
+  [["hide the clients' addresses"], { preserve_client_ip: false, settings: { "leader.spread.by.address": true } }],
   [["No client can administer this cluster", "would then reject every OAuth token"], { ...mtls, settings: jwks }]
 ]
 

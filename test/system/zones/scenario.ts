@@ -84,7 +84,8 @@ async function startAgents(): Promise<ReadonlyMap<Zone, Running>> {
   const config = join(dir, "topology.yaml")
   writeFileSync(config, JSON.stringify(TOPOLOGY))
   for (const name of REGIONS) mkdirSync(join(dir, name))
-  const more = [...FIXED_MEMORY, ...ZONES.map((zone) => `--subnet=${zone}=${subnetOf(zone)}`)]
+  const subnets = ZONES.map((zone) => `${zone}=${subnetOf(zone)}`)
+  const more = [...FIXED_MEMORY, ...subnets.flatMap((subnet) => [`--subnet=${subnet}`, `--client-subnet=${subnet}`])]
   const agents = new Map<Zone, Running>()
   for (const zone of ZONES) {
     const flags = { config, region: "home", name: zone, host: "0.0.0.0", more }

@@ -2,7 +2,7 @@
 import { Result } from "effect"
 import { assert, describe, it } from "vitest"
 import { parseTopology } from "#regions/topology/topology.ts"
-import { placeBySubnets } from "../../../bin/agent/subnets.ts"
+import { clientSubnetsOf, placeBySubnets } from "../../../bin/agent/subnets.ts"
 
 const TEXT = `cluster: c
 regions: [{ name: east, zones: [az1, az2] }]
@@ -53,5 +53,24 @@ describe("--subnet", () => {
     ["az3=10.0.0.0/8", '"az3" is not a zone of east']
   ])("%s is refused, also where the agent is in another one", (written, why) => {
     assert.include(placed({ subnets: [...SUBNETS, written] }) as string, `--subnet ${written}: ${why}`)
+  })
+})
+
+describe("--client-subnet", () => {
+  const parse = (clientSubnets, MERIDIAN_CLIENT_SUBNETS) =>
+    clientSubnetsOf({ ...FLAGS, clientSubnets }, topology, { MERIDIAN_CLIENT_SUBNETS })
+
+  it("is not implied by --subnet, because a released deployment may hide the clients' addresses", () => {
+    for (const variable of [undefined, ""]) assert.deepStrictEqual(parse([], variable), [])
+  })
+
+  it("overrides its variable, which is a list", () => {
+    assert.deepStrictEqual(parse([], SUBNETS.join(", ")), SUBNETS)
+    assert.deepStrictEqual(parse(["az2=fd00::/64"], SUBNETS.join()), ["az2=fd00::/64"])
+  })
+
+  it("reports the source of an invalid value", () => {
+    assert.include(parse(["az3=10.0.0.0/8"], ""), '--client-subnet az3=10.0.0.0/8: "az3" is not a zone of east')
+    assert.include(parse([], "az1=10.0.0.0/8,az2"), "MERIDIAN_CLIENT_SUBNETS az2: write ZONE=CIDR")
   })
 })
