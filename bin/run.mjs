@@ -112,7 +112,7 @@ const script = async (file, args) => {
 
 /** Slow tests run only if the caller names files or folders. */
 const test = (args) => {
-  const projects = args.every((arg) => arg.startsWith("-")) ? ["--project=!slow"] : []
+  const projects = args.every((arg) => arg.startsWith("-")) ? ["--project=!slow*"] : []
   return script("node_modules/vitest/vitest.mjs", ["run", "--config", "test/vitest.config.ts", ...projects, ...args])
 }
 

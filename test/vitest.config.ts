@@ -1,4 +1,4 @@
-// The tests that need no server, no root and no network. `npm test` runs all but the project "slow", which belongs to
+// The tests that need no server, no root and no network. `npm test` runs all but the slow projects, which belong to
 // `npm run test:system`. System tests have their own runner (test/system), because they start real peers.
 import { availableParallelism } from "node:os"
 import { join } from "node:path"
@@ -16,9 +16,9 @@ const SLOW = `${FOLDERS}/**/*.slow.test.ts`
 const APART = [
   "test/unit/object/directory/store.test.ts",
   "test/unit/object/directory/threads.test.ts",
-  "test/unit/bin/command-line.test.ts",
   "test/unit/bin/stores/buckets.test.ts"
 ]
+const SLOW_APART = ["test/unit/bin/command-line.slow.test.ts"]
 
 /** Node loads the sources itself. Vite would transform each file, and turn every use of an import into a getter call. */
 const SHARED = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } }
@@ -34,7 +34,8 @@ export default defineConfig({
         extends: true,
         test: { name: "shared", ...SHARED, include: [`${FOLDERS}/**/*.test.ts`], exclude: [...APART, SLOW] }
       },
-      { extends: true, test: { name: "slow", ...SHARED, include: [SLOW] } },
+      { extends: true, test: { name: "slow", ...SHARED, include: [SLOW], exclude: SLOW_APART } },
+      { extends: true, test: { name: "slow-apart", isolate: true, include: SLOW_APART } },
       { extends: true, test: { name: "apart", isolate: true, include: APART } }
     ],
     // Without this cache, a child process spends half of its time reading and compiling the same sources again.

@@ -155,7 +155,7 @@ export const postSocket = (socket: net.Socket): MessagePort | undefined => {
  * Node ignores `onread` for a TLS socket that wraps another socket. Node then allocates a buffer for each TLS record,
  * which costs more than the decryption. So this function sets the private fields that the option would set. If a future
  * version of Node removes those fields, this function falls back to copying the received bytes, and
- * test/unit/network/tls-server.test.ts fails.
+ * test/unit/network/tls-server.slow.test.ts fails.
  */
 export const readInPlace = (socket: net.Socket, reads: SinkReads): void => {
   const symbols = Object.getOwnPropertySymbols(socket)

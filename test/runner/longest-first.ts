@@ -11,7 +11,7 @@ const LONGEST = [
   "test/integration/operations/playground.slow.test.ts",
   "test/contract/metadata-store/sqlite.slow.test.ts",
   "test/simulation/determinism.slow.test.ts",
-  "test/unit/bin/command-line.test.ts",
+  "test/unit/bin/command-line.slow.test.ts",
   "test/integration/mirror/mirror.slow.test.ts",
   "test/unit/log/checkpoint/checkpoint.slow.test.ts",
   "test/contract/metadata-store/sqlite-contract.slow.test.ts"

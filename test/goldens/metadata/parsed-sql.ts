@@ -1,5 +1,5 @@
 /**
- * Records which SQL statements CockroachDB's parser has accepted. Building that parser takes minutes, so `npm test` only
+ * Records which SQL statements CockroachDB's parser has accepted. Building that parser takes minutes, so CI only
  * checks that the statements have not changed since the system test `sql-grammar` last passed.
  */
 import { hash } from "node:crypto"

@@ -1,6 +1,6 @@
 /**
  * Goal: the cleaner keeps what Kafka's keeps, changes nothing of a record that stays, and writes the same bytes for ever.
- * Method: hand-made batches and those of Java's classes; whole passes are in replication/compaction/compaction.test.ts.
+ * Method: hand-made batches and those of Java's classes; whole passes are in replication/compaction/compaction.slow.test.ts.
  */
 import { createHash } from "node:crypto"
 import { assert, describe, it } from "vitest"

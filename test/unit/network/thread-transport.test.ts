@@ -1,6 +1,6 @@
 /**
  * Checks what is special about TLS connections on worker threads: where they run, how they close, and what a lost thread
- * does. The tests use real threads and sockets on loopback. tls-server.test.ts has the behavior of all TLS connections.
+ * does. The tests use real threads and sockets on loopback. tls-server.slow.test.ts has the behavior of all TLS connections.
  */
 import { execFileSync } from "node:child_process"
 import { randomBytes } from "node:crypto"

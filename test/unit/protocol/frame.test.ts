@@ -1,6 +1,6 @@
 /**
  * Goal: headers follow Kafka's rules, and errors say enough to act on. Method: hand-made frames. (That our frames are
- * the same as Kafka's is golden.test.ts.)
+ * the same as Kafka's is golden.slow.test.ts.)
  */
 import { assert, describe, it } from "vitest"
 import { limits } from "#core/model/limits.ts"

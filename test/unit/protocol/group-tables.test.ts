@@ -1,7 +1,7 @@
 /**
  * Goal: what is peculiar about the tables of groups, offsets and admin tools holds at the edge between versions: nullable
  * structs, real numbers, names against ids, and fields that an older version must not swallow in silence.
- * Method: hand-made messages with the bytes written down. (That each table is Kafka's: golden.test.ts and
+ * Method: hand-made messages with the bytes written down. (That each table is Kafka's: golden.slow.test.ts and
  * test/system/clients/protocol-schema.ts.)
  */
 import { assert, describe, it } from "vitest"

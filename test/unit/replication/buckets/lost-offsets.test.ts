@@ -1,5 +1,5 @@
 // The list of lost offsets is exact and short, the command prints it, and a read_committed fetch ends its gap in time.
-// The tests use a log state whose runs are all in memory. test/integration/placements/abandon.test.ts covers index
+// The tests use a log state whose runs are all in memory. test/integration/placements/abandon.slow.test.ts covers index
 // pages.
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"

@@ -1,6 +1,6 @@
 /**
  * Goal: tiering neither waits for what freeing has taken, nor deletes it early.
- * Method: as tiering.test.ts.
+ * Method: as tiering.slow.test.ts.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
