@@ -43,7 +43,8 @@ export class DeliverySteps {
 
   flush(): void {
     while (this.#queued.length > 0 && this.#inFlight < shareLimits.shareCommandsInFlight) {
-      let [count, bytes] = [0, 0]
+      let count = 0
+      let bytes = 0
       while (count < this.#queued.length && bytes < shareLimits.shareCommandBytes)
         bytes += bytesMaxOf(this.#queued[count++]!.step)
       this.#inFlight++
@@ -53,10 +54,8 @@ export class DeliverySteps {
 
   #commit(batch: ReadonlyArray<Queued>): Effect.Effect<void> {
     const steps = batch.map(({ step }) => step)
-    const [settlements, acquisitions] = [
-      steps.filter((step) => "ranges" in step),
-      steps.filter((step) => "partitions" in step)
-    ]
+    const settlements = steps.filter((step) => "ranges" in step)
+    const acquisitions = steps.filter((step) => "partitions" in step)
     return Effect.map(Effect.exit(this.#log.submit({ kind: "deliver-shares", settlements, acquisitions })), (exit) => {
       this.#inFlight--
       this.flush()

@@ -19,9 +19,9 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { type Hold } from "#core/server/request.ts"
 import { shareLimits } from "./limits.ts"
 import { findEmptyFrom, type LockedRead, readLocked, type ReadServices } from "./locked-records.ts"
-import { type ShareQueue } from "./share-queues.ts"
+import { readableOffsetOf, type ShareQueue } from "./share-queues.ts"
 import { type ShareSession } from "./share-session.ts"
-import { type ShareSessions } from "./share-sessions.ts"
+import { type ShareSessions, storedLockMsOf } from "./share-sessions.ts"
 
 export interface DeliveryServices extends ReadServices {
   readonly shares: ShareSessions
@@ -32,7 +32,6 @@ export interface DeliveryServices extends ReadServices {
 export interface Candidate {
   readonly state: PartitionState
   readonly queue: ShareQueue
-  readonly readableOffset: number
   /** The records that the attempt expects from this partition. */
   readonly claim: number
 }
@@ -66,36 +65,31 @@ export const attemptDelivery = (services: DeliveryServices, demand: Demand): Eff
   )
 
 const startAttempt = ({ shares, entropy, cluster: { region } }: DeliveryServices, demand: Demand) => {
-  const {
-    session: { groupId },
-    config: { lockMs, pendingMax, deliveryLimit },
-    candidates,
-    recordsMax
-  } = demand
+  const { session, config, candidates, recordsMax } = demand
   // The first 48 bits of a version 4 UUID are random.
   const lockId = 1 + Number.parseInt(entropy.uuid().slice(0, 12), 16)
   const attempt: Attempt = { ...demand, lockId, startedMs: shares.nowMs(), empty: new Map(), delivered: new Map() }
-  const partitions = candidates.map(({ queue: { topicId, partition, yielding }, readableOffset }): WantedShare => ({
+  const partitions = candidates.map(({ queue: { topicId, partition, yielding }, state }): WantedShare => ({
     topicId,
     partition,
-    readableOffset,
+    readableOffset: readableOffsetOf(state, config),
     hasYielded: yielding !== undefined
   }))
   const decided = shares.steps.add({
-    groupId,
+    groupId: session.groupId,
     region,
     lockId,
-    lockMs: lockMs + shareLimits.shareLockGraceMs,
+    lockMs: storedLockMsOf(config),
     recordsMax,
-    pendingMax,
-    deliveryLimit,
+    pendingMax: config.pendingMax,
+    deliveryLimit: config.deliveryLimit,
     partitions
   })
   for (const { queue, claim } of candidates) queue.claimed += claim
   const endClaims = (): void => {
     for (const { queue, claim } of candidates) {
       queue.claimed -= claim
-      shares.queues.wake(queue)
+      shares.queues.wake(queue, config)
     }
   }
   shares.fork(Effect.map(decided, endClaims))
@@ -104,15 +98,9 @@ const startAttempt = ({ shares, entropy, cluster: { region } }: DeliveryServices
 }
 
 const readAndDeliver = Effect.fnUntraced(function* (services: DeliveryServices, attempt: Attempt) {
-  const [
-    { log, shares, cluster },
-    {
-      session,
-      lockId,
-      bytesMax,
-      config: { isCommittedOnly }
-    }
-  ] = [services, attempt]
+  const { log, shares, cluster } = services
+  const { session, lockId, bytesMax } = attempt
+  const { isCommittedOnly } = attempt.config
   // A topic may have been deleted, or pinned to another region, during a wait.
   const isReadable = ({ topic }: PartitionState): boolean =>
     log.state.topicById(topic.topicId) === topic && !isForeignTopic(topic, cluster.region)
@@ -150,7 +138,8 @@ const handOver = (
   queue: ShareQueue,
   read: LockedRead
 ): LockedRead => {
-  const [{ session, lockId, config }, nowMs] = [attempt, shares.nowMs()]
+  const { session, lockId, config } = attempt
+  const nowMs = shares.nowMs()
   const isTooLate = nowMs - attempt.startedMs >= shareLimits.shareLockGraceMs || session.isClosed
   const ranges = isTooLate ? [] : rangesInside(read.ranges, lockedBy(log.state.shares.partition(queue), lockId))
   session.hold(

@@ -14,6 +14,8 @@ export const shareLimits = {
   sharePartitionsPerAcquisition: 64,
   /** How often an agent looks for closed connections and expired locks. */
   shareSweepMs: 250,
+  /** An agent forgets that it has fetched a share partition after this time without a fetch. */
+  shareQueueIdleMs: 60_000,
   /** A lock lasts this much longer in the log than for its consumer. The commit and the read must fit into that time. */
   shareLockGraceMs: 10_000,
   /** A request that has waited this long for its commit gets a retriable error. franz-go would disconnect after 5 s. */

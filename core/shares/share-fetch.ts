@@ -22,13 +22,15 @@ export const fetchShares = Effect.fnUntraced(function* (
   services: DeliveryServices,
   fetching: ShareFetching
 ): Effect.fn.Return<ReadonlyArray<LockedRead>> {
-  const [{ shares }, woken] = [services, Latch.makeUnsafe()]
+  const { shares } = services
+  const woken = Latch.makeUnsafe()
   let untilMs = shares.nowMs() + fetching.waitMs
   fetching.onEndLongPolls(() => {
     untilMs = -Infinity
     woken.openUnsafe()
   })
-  for (let [current, misses] = [fetching, 0]; ; current = { ...fetching, acknowledged: new Set() }) {
+  let misses = 0
+  for (let current = fetching; ; current = { ...fetching, acknowledged: new Set() }) {
     woken.closeUnsafe()
     const { queues, dueMs, ...plan } = planAttempt(services, current)
     if (plan.candidates.length > 0) {
@@ -61,14 +63,15 @@ const planAttempt = ({ log, shares }: DeliveryServices, fetching: ShareFetching)
     Math.min(fetching.recordsMax, Math.floor((config.pendingMax * (stocked.length || 1)) / members))
   )
   const candidates: Array<Candidate> = []
-  let [unclaimed, dueMs] = [recordsMax, Infinity]
-  for (const { state, queue, readableOffset, backlog, available } of stocked) {
+  let unclaimed = recordsMax
+  let dueMs = Infinity
+  for (const { state, queue, backlog, available } of stocked) {
     const count = (fetching.acknowledged.has(state) ? backlog : available) - queue.claimed
     if (count <= 0 || candidates.length >= shareLimits.sharePartitionsPerAcquisition) continue
     const fromMs = shares.queues.takeTurn(queue, backlog <= recordsMax)
     if (fromMs > shares.nowMs()) dueMs = Math.min(dueMs, fromMs)
     else {
-      candidates.push({ state, queue, readableOffset, claim: Math.min(count, unclaimed) })
+      candidates.push({ state, queue, claim: Math.min(count, unclaimed) })
       unclaimed -= candidates.at(-1)!.claim
     }
   }

@@ -77,12 +77,13 @@ export class ShareMembers {
 
   /** A removal that fails is tried again after another session timeout. */
   removeSilent(): void {
-    const [{ log, fork }, nowMs] = [this.#parts, this.#parts.nowMs()]
+    const { log, fork } = this.#parts
+    const nowMs = this.#parts.nowMs()
     for (const { groupId, members } of log.state.shares.groups()) {
+      const { sessionTimeoutMs } = shareGroupConfigOf(log.state, groupId)
       for (const member of members) {
         const heardAtMs = this.#heardAtMs.get(member)
-        if (heardAtMs !== undefined && nowMs - heardAtMs < shareGroupConfigOf(log.state, groupId).sessionTimeoutMs)
-          continue
+        if (heardAtMs !== undefined && nowMs - heardAtMs < sessionTimeoutMs) continue
         this.#heardAtMs.set(member, nowMs)
         if (heardAtMs !== undefined)
           fork(Effect.asVoid(this.#change({ groupId, memberId: member.memberId }, undefined)))
@@ -95,7 +96,8 @@ export class ShareMembers {
   }
 
   #refusalOf(request: Request, member: ShareMember | undefined): Outcome | undefined {
-    const [{ groupId, memberEpoch }, problem] = [request, formProblem(request)]
+    const { groupId, memberEpoch } = request
+    const problem = formProblem(request)
     if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
     if (memberEpoch === JOINING_EPOCH) return undefined
     if (member === undefined)
@@ -108,7 +110,8 @@ export class ShareMembers {
   }
 
   #store(request: Request, before: ShareMember | undefined): Effect.Effect<Outcome> {
-    const [{ log, nowMs }, { memberId, clientId, clientHost, subscribedTopicNames: names }] = [this.#parts, request]
+    const { log, nowMs } = this.#parts
+    const { memberId, clientId, clientHost, subscribedTopicNames: names } = request
     if (request.memberEpoch === LEAVING_EPOCH) return this.#change(request, undefined)
     if (before !== undefined) this.#heardAtMs.set(before, nowMs())
     const topicNames = names === null ? before!.topicNames : [...new Set(names)].sort()

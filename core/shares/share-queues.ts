@@ -33,7 +33,6 @@ export interface ShareQueue extends SharePlace {
 }
 
 export interface Supply {
-  readonly readableOffset: number
   /** The records that are not locked, and those of them that the limit on pending records lets a consumer have now. */
   readonly backlog: number
   readonly available: number
@@ -47,8 +46,6 @@ interface Parts {
 
 export const readableOffsetOf = (state: PartitionState, { isCommittedOnly }: ShareGroupConfig): number =>
   isCommittedOnly ? lastStableOffsetOf(state) : state.highWatermark
-
-const NO_SUPPLY: Supply = { readableOffset: 0, backlog: 0, available: 0 }
 
 export class ShareQueues {
   readonly #parts: Parts
@@ -80,17 +77,19 @@ export class ShareQueues {
   }
 
   supplyOf(queue: ShareQueue, config: ShareGroupConfig): Supply {
+    const backlog = this.#countAvailable(queue, config, Infinity)
+    return { backlog, available: backlog === 0 ? 0 : this.#countAvailable(queue, config, config.pendingMax) }
+  }
+
+  #countAvailable(queue: ShareQueue, config: ShareGroupConfig, pendingMax: number): number {
     const { log } = this.#parts
-    const [share, state] = [
-      log.state.shares.partition(queue),
-      log.state.topicById(queue.topicId)?.partitions[queue.partition]
-    ]
-    if (share === undefined || state === undefined) return NO_SUPPLY
-    const [{ logStartOffset }, readableOffset] = [state, readableOffsetOf(state, config)]
-    if (share.pending.length === 0 && share.endOffset >= readableOffset) return NO_SUPPLY
-    const countWith = (pendingMax: number): number =>
-      offsetCountOf(availableOf(share, { logStartOffset, readableOffset, pendingMax, nowMs: log.nowMs() }))
-    return { readableOffset, backlog: countWith(Infinity), available: countWith(config.pendingMax) }
+    const share = log.state.shares.partition(queue)
+    const state = log.state.topicById(queue.topicId)?.partitions[queue.partition]
+    if (share === undefined || state === undefined) return 0
+    const { logStartOffset } = state
+    const readableOffset = readableOffsetOf(state, config)
+    if (share.pending.length === 0 && share.endOffset >= readableOffset) return 0
+    return offsetCountOf(availableOf(share, { logStartOffset, readableOffset, pendingMax, nowMs: log.nowMs() }))
   }
 
   /** Starts or ends a yield, and returns the time from which this agent may acquire the queue's records. */
@@ -112,9 +111,9 @@ export class ShareQueues {
     )
   }
 
-  wake(queue: ShareQueue): void {
+  wake(queue: ShareQueue, config: ShareGroupConfig): void {
     if (queue.waiters.size === 0) return
-    let left = this.supplyOf(queue, shareGroupConfigOf(this.#parts.log.state, queue.groupId)).available - queue.claimed
+    let left = this.#countAvailable(queue, config, config.pendingMax) - queue.claimed
     for (const { recordsMax, woken } of queue.waiters) {
       if (left <= 0) return
       if (woken.openUnsafe()) left -= recordsMax
@@ -136,11 +135,14 @@ export class ShareQueues {
       if (queue.yielding?.region !== effect.turns[0]) queue.yielding = undefined
       changed.add(queue)
     }
-    for (const queue of changed) this.wake(queue)
+    for (const [groupId, queues] of Map.groupBy(changed, (queue) => queue.groupId)) {
+      const config = shareGroupConfigOf(this.#parts.log.state, groupId)
+      for (const queue of queues) this.wake(queue, config)
+    }
   }
 
   dropUnused(): void {
-    const usedFromMs = this.#parts.nowMs() - shareLimits.shareCommitWaitMs
+    const usedFromMs = this.#parts.nowMs() - shareLimits.shareQueueIdleMs
     for (const [key, byGroup] of this.#queues) {
       for (const { groupId, usedAtMs, claimed } of byGroup.values())
         if (usedAtMs < usedFromMs && claimed === 0) byGroup.delete(groupId)

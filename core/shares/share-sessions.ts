@@ -28,6 +28,9 @@ export interface SessionRequest extends Pick<ShareSession, "groupId" | "connecti
   readonly forgotten: ReadonlyArray<TopicPartition>
 }
 
+/** Returns the duration of a lock in the log, which outlasts the consumer's lock. */
+export const storedLockMsOf = ({ lockMs }: ShareGroupConfig): number => lockMs + shareLimits.shareLockGraceMs
+
 export const makeShareSessions = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
   region: string
@@ -118,7 +121,7 @@ export class ShareSessions {
     ranges: ReadonlyArray<CausedRange>
   ): Effect.Effect<StepResult> {
     if (ranges.length === 0) return Effect.succeed("settled")
-    const lockMs = this.configOf(groupId).lockMs + shareLimits.shareLockGraceMs
+    const lockMs = storedLockMsOf(this.configOf(groupId))
     const decided = this.steps.add({ groupId, topicId, partition, ranges, lockMs })
     this.telemetry.noteSettlement({ groupId, topicId, partition }, ranges, decided)
     return decided
@@ -144,7 +147,8 @@ export class ShareSessions {
     session: ShareSession,
     { added, forgotten }: Pick<SessionRequest, "added" | "forgotten">
   ): ShareSession | Outcome {
-    const [{ partitions }, { shareSessionPartitionsMax, shareSessionsPartitionsMax }] = [session, shareLimits]
+    const { partitions } = session
+    const { shareSessionPartitionsMax, shareSessionsPartitionsMax } = shareLimits
     this.#partitionCount -= partitions.size
     for (const place of forgotten) partitions.delete(partitionKeyOf(place))
     for (const { topicId, partition } of added)

@@ -51,7 +51,8 @@ export class ShareTelemetry {
 
   /** Call this before the settlement is sent. */
   noteSettlement(place: SharePlace, ranges: ReadonlyArray<CausedRange>, decided: Effect.Effect<StepResult>): void {
-    const [{ log, fork }, key] = [this.#parts, `${partitionKeyOf(place)} ${place.groupId}`]
+    const { log, fork } = this.#parts
+    const key = `${partitionKeyOf(place)} ${place.groupId}`
     const inFlight = this.#ending.get(key) ?? new Set()
     let locked: ReadonlyArray<CausedRange> = splitRanges(ranges, log.state.shares.partition(place)?.pending ?? [])
       .filter(([{ cause, lockId }, pending]) => cause !== undefined && lockId === pending?.lockId)
@@ -81,7 +82,8 @@ export class ShareTelemetry {
     for (const { cause, baseOffset, nextOffset } of ranges) this.records[cause!] += nextOffset - baseOffset
     const discarded = ranges.filter(({ outcome }) => outcome === "discarded")
     if (discarded.length === 0) return
-    const [records, { baseOffset, deliveryCount }] = [offsetCountOf(discarded), discarded[0]!]
+    const records = offsetCountOf(discarded)
+    const { baseOffset, deliveryCount } = discarded[0]!
     this.records.discarded += records
     this.#warn("share.records_discarded", groupId, {
       group: truncate(groupId),

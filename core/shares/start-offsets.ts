@@ -45,7 +45,8 @@ const findStartOffset = Effect.fnUntraced(function* (
   state: PartitionState,
   config: ShareGroupConfig
 ) {
-  const [{ offsetReset }, latest] = [config, readableOffsetOf(state, config)]
+  const { offsetReset } = config
+  const latest = readableOffsetOf(state, config)
   // The group may have a backlog at a mirror's source, whose start offset has not been copied yet.
   if (isInBothClusters(services.log.state, state.topic)) return state.logStartOffset
   if (offsetReset === "earliest") return state.logStartOffset

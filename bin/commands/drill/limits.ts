@@ -39,7 +39,7 @@ export const drillLimits = {
   drillHealedMs: 3_000,
   /** How long clients may take to complete their outstanding work at the end. */
   drillDrainMs: 60_000,
-  /** The same for the share group, which may first have to wait 40 s for the locks of a failed agent. */
+  /** How long the share group may take to finish its jobs at the end. The locks of a failed agent alone last 40 s. */
   drillJobsDrainMs: 120_000,
   /** How long the drill waits for one of the operator's commands, and for the operator to confirm a prompt. */
   drillCommandMs: 600_000,
@@ -68,7 +68,10 @@ export const drillLimits = {
   drillCopiesCounted: 100_000,
   /** A pause of at least this length is reported in the timeline when the client resumes. */
   drillPauseReportedMs: 1_000,
-  /** The same for a processor or a worker, whose cycles need several round trips between regions. */
+  /**
+   * The shortest pause of a transactional processor or a share consumer that is reported in the timeline. Each of their
+   * normal cycles needs several round trips between regions.
+   */
   drillProcessorPauseMs: 3_000,
   /** The maximum number of pauses stored for each client, and of events in the timeline. */
   drillPausesMax: 200,

@@ -51,7 +51,8 @@ export const startShareGroup = Effect.fnUntraced(function* (
   for (const [index, region] of regions.entries()) {
     const client = clientOf("worker", region.name, drillLimits.drillProcessorPauseMs)
     client.pauses.start(screen.now())
-    const [cluster, ids] = [yield* connectCluster(region, client), { groupId, memberId: memberIdOf(index) }]
+    const cluster = yield* connectCluster(region, client)
+    const ids = { groupId, memberId: memberIdOf(index) }
     const worker: Worker = { client, cluster, ids, topic, check, screen, accepted: 0, isFinishing: false }
     workers.push({
       worker,

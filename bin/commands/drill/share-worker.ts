@@ -52,7 +52,8 @@ export const [FIRST_EPOCH, LAST_EPOCH] = [0, -1]
 
 /** The worker ignores its assignment, because Meridian assigns all partitions to every member. */
 export const sendHeartbeats = Effect.fnUntraced(function* (worker: Worker): Effect.fn.Return<never> {
-  const [{ cluster, ids, topic, screen, client }, operation] = [worker, ShareGroupHeartbeat.name]
+  const { cluster, ids, topic, screen, client } = worker
+  const operation = ShareGroupHeartbeat.name
   const coordinator = { type: "group", key: ids.groupId, operation, timeoutMs: drillLimits.drillTopicMs } as const
   for (let memberEpoch: number = FIRST_EPOCH; ;) {
     const body = { ...ids, memberEpoch, subscribedTopicNames: [topic] }
@@ -129,7 +130,8 @@ const acceptJobs = Effect.fnUntraced(function* (
   { leader, topicId }: Session,
   acquired: ReadonlyArray<Fetched>
 ): Effect.fn.Return<void, Failure> {
-  const [{ check, cluster, ids }, jobs] = [worker, acquired.flatMap(jobsOf)]
+  const { check, cluster, ids } = worker
+  const jobs = acquired.flatMap(jobsOf)
   for (const job of jobs) check.noteDelivery(job)
   const partitions = acquired.map(({ partitionIndex, acquiredRecords }) => ({
     partitionIndex,

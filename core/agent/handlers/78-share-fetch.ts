@@ -133,7 +133,9 @@ const fetchParts = Effect.fnUntraced(function* (
 /** Sorts the session's partitions by whether this agent can deliver their records now. */
 const resolve = ({ services: { log, cluster }, session, access, context }: Serving, check: "allows" | "authorize") => {
   const served = new ServedTopics(cluster, context.listener)
-  const [ready, unstarted, refused]: [Array<PartitionState>, Array<PartitionState>, Array<Part>] = [[], [], []]
+  const ready: Array<PartitionState> = []
+  const unstarted: Array<PartitionState> = []
+  const refused: Array<Part> = []
   for (const place of session.partitions.values()) {
     const state = served.isEmpty ? ELSEWHERE : findReadable(log.state, access, place, check)
     if ("errorCode" in state) refused.push({ ...place, ...state })

@@ -22,7 +22,8 @@ import {
 
 export const shareAcknowledge = defineHandler(ShareAcknowledge, READS_GROUP, (services) =>
   Effect.fnUntraced(function* (request, context, access) {
-    const [{ log, shares }, { shareSessionEpoch: epoch, isRenewAck }] = [services, request]
+    const { log, shares } = services
+    const { shareSessionEpoch: epoch, isRenewAck } = request
     if (epoch === OPENING_EPOCH)
       return failureOf(refusal(errorCodes.INVALID_SHARE_SESSION_EPOCH, "Only ShareFetch opens a share session."))
     const session = admitSession(services, request, context, { added: [], forgotten: [] })

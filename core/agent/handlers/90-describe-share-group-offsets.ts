@@ -58,7 +58,8 @@ const describeTopic = (state: LogState, access: Access, groupId: string, { topic
   const topic = isAllowed ? state.topicByName(topicName) : undefined
   const topicId = topic?.topicId ?? UUID_ZERO
   const described = partitions.map((partition) => {
-    const [share, stored] = [state.shares.partition({ groupId, topicId, partition }), topic?.partitions[partition]]
+    const share = state.shares.partition({ groupId, topicId, partition })
+    const stored = topic?.partitions[partition]
     const progress =
       share && stored
         ? { startOffset: startOffsetOf(share, stored), lag: lagOf(share, stored) }

@@ -140,10 +140,8 @@ const queueAcknowledgement = (
   const state = problem === undefined ? findReadable(log.state, access, place, "authorize") : invalid(problem)
   if ("errorCode" in state) return Effect.succeed(state)
   if (batches.length === 0) return Effect.succeed(DONE)
-  const [share, config] = [
-    log.state.shares.partition({ groupId: session.groupId, ...place }),
-    shares.configOf(session.groupId)
-  ]
+  const share = log.state.shares.partition({ groupId: session.groupId, ...place })
+  const config = shares.configOf(session.groupId)
   if (share === undefined) return Effect.succeed(UNKNOWN_PARTITION)
   const ranges = settledRangesOf(batches, {
     held: session.heldIn(place),

@@ -8,7 +8,8 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 export const observeShares = Effect.fnUntraced(function* (
   shares: ShareSessions
 ): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
-  const [{ observe }, { records }] = [yield* Metrics, shares.telemetry]
+  const { observe } = yield* Metrics
+  const { records } = shares.telemetry
   yield* observe("shareSessions", () => [{ value: shares.size }])
   yield* observe("shareDelivered", () => [{ value: records.delivered }])
   yield* observe("shareRedelivered", () => [{ value: records.redelivered }])

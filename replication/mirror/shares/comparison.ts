@@ -41,14 +41,20 @@ export const comparePartitions = Effect.fnUntraced(function* (
   round: GroupRound,
   topics: ReadonlyMap<string, TopicState>
 ): Effect.fn.Return<ReadonlyArray<ComparedPartition>, Failure> {
-  const [{ log, source, groupId, note }, timeoutMs] = [round, mirrorLimits.mirrorRequestMs]
+  const { log, source, groupId, note } = round
+  const timeoutMs = mirrorLimits.mirrorRequestMs
   const found = yield* fetchStartOffsets(source, { groupId, timeoutMs }, topics)
   const idsThere = new Map(found.map(({ topic, topicId }) => [topics.get(topic)!, topicId]))
   const idsHere = new Set(log.state.shares.partitionsOf(groupId).map(({ topicId }) => topicId))
   const read = [...topics.values()].filter((topic) => idsThere.has(topic) || idsHere.has(topic.topicId))
   const started = found.filter(({ offset }) => offset >= 0)
-  const ends = offsetsByPlace(yield* listOffsetsAt(source, started, "latest", timeoutMs))
-  const logStarts = offsetsByPlace(yield* listOffsetsAt(source, found, "earliest", timeoutMs))
+  const { ends, logStarts } = yield* Effect.all(
+    {
+      ends: Effect.map(listOffsetsAt(source, started, "latest", timeoutMs), offsetsByPlace),
+      logStarts: Effect.map(listOffsetsAt(source, found, "earliest", timeoutMs), offsetsByPlace)
+    },
+    { concurrency: 2 }
+  )
   const recreated = new Set(yield* findRecreated(round, read))
   for (const [topic, topicId] of idsThere) if (hasNewId(recordedIdOf(log.state, topic), topicId)) recreated.add(topic)
   yield* log.ownBarrier
@@ -56,13 +62,16 @@ export const comparePartitions = Effect.fnUntraced(function* (
   const compared: Array<ComparedPartition> = []
   for (const state of read.flatMap(({ partitions }) => partitions)) {
     const place = placeText({ topic: sourceTopicOf(log.state, state.topic), partition: state.partition })
-    const [start, end] = [byPlace.get(place), ends.get(place)]
+    const start = byPlace.get(place)
+    const end = ends.get(place)
+    // The end is read before the translation, which is only an estimate beyond it.
+    const sharedEnd = sharedEndOf(log.state, state)
+    const there = yield* translateSource(round, state, start, logStarts.get(place))
     compared.push({
       state,
-      // The end is read before the translation, which is only an estimate beyond it.
-      sharedEnd: sharedEndOf(log.state, state),
-      there: yield* translateSource(round, state, start, logStarts.get(place)),
-      hasOlderJobs: yield* findOlderJobs(round, state, start, logStarts.get(place)),
+      sharedEnd,
+      there,
+      hasOlderJobs: yield* findOlderJobs(round, state, there, logStarts.get(place)),
       here: yield* translateLocal(round, state),
       noted: note.offsetsOf(state),
       logStartOffset: state.logStartOffset,
@@ -94,12 +103,13 @@ const translateSource = Effect.fnUntraced(function* (
 const findOlderJobs = Effect.fnUntraced(function* (
   round: GroupRound,
   state: PartitionState,
-  start: StartOffset | undefined,
+  there: Comparison["there"],
   logStartThere = 0
 ): Effect.fn.Return<boolean, Failure> {
   const isInStep = round.epoch > 0 && round.note.offsetsOf(state) !== undefined
-  if (start === undefined || state.logStartOffset === 0 || isInStep) return false
-  return (yield* toLocalOffset(round, state, Math.max(start.offset, logStartThere))) < state.logStartOffset
+  if (there === "absent" || state.logStartOffset === 0 || isInStep) return false
+  if (there !== "unset" && there.offset >= logStartThere) return there.translated < state.logStartOffset
+  return (yield* toLocalOffset(round, state, logStartThere)) < state.logStartOffset
 })
 
 const translateLocal = Effect.fnUntraced(function* (

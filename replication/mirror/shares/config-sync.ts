@@ -45,7 +45,8 @@ const syncConfig = Effect.fnUntraced(function* (
   const { log, groupId, note } = round
   const resource = { type: "group", name: groupId } as const
   const own = log.state.configsOf(resource).get(name)
-  const [value, agreed] = [shownValue(type, own ?? defaultValue), note.configOf(name) ?? defaultValue]
+  const value = shownValue(type, own ?? defaultValue)
+  const agreed = note.configOf(name) ?? defaultValue
   if (there === undefined)
     return mayFeed && value !== defaultValue ? [`${name} is not fed, because the source does not support it`] : []
   const agree = (common: string): Warnings => {

@@ -41,7 +41,8 @@ export class GroupNote {
   #stored: Configs
 
   constructor(mirror: OpenMirror, groupId: string) {
-    const [{ state }, resource] = [mirror.log, resourceOf(mirror.document.name, groupId)]
+    const { state } = mirror.log
+    const resource = resourceOf(mirror.document.name, groupId)
     this.#mirror = mirror
     this.#resource = resource
     this.#stored = state.configsOf(resource)
@@ -60,7 +61,8 @@ export class GroupNote {
   }
 
   setOffsets({ topic, partition }: PartitionState, noted: NotedOffsets | undefined): void {
-    const [texts, { here = "", there = "" } = {}] = [this.#topics.get(TOPIC + topic.topicId) ?? [], noted]
+    const texts = this.#topics.get(TOPIC + topic.topicId) ?? []
+    const { here = "", there = "" } = noted ?? {}
     texts[partition] = here === there ? `${here}` : `${here}:${there}`
     this.#topics.set(TOPIC + topic.topicId, texts)
   }

@@ -98,7 +98,8 @@ const reset: Copy = Effect.fnUntraced(function* ({ log, groupId, epoch, note }, 
 
 /** A group with members can still get the start offsets of the partitions from which they have not fetched. */
 const startMissing: Copy = Effect.fnUntraced(function* (round, steps) {
-  const [{ log, groupId }, missing] = [round, steps.filter(({ here }) => here === undefined)]
+  const { log, groupId } = round
+  const missing = steps.filter(({ here }) => here === undefined)
   if (missing.length === 0) return []
   yield* requireDone(yield* toOutcome(log.submit({ kind: "start-shares", groupId, offsets: missing.map(copyOf) })))
   return missing.filter(({ state, decision }) => {

@@ -37,7 +37,10 @@ export interface SyncedShares {
 }
 
 interface Options {
-  /** The selected share groups of the source. Those that read the topics in this cluster are synced in any case. */
+  /**
+   * The source's share groups that the mirror's `groups` selects. A selected group that has a start offset for one of
+   * the topics in this cluster is synced even if it is not in this list.
+   */
   readonly listed: ReadonlyArray<ListedGroup>
   readonly isDryRun: boolean
 }
@@ -87,7 +90,8 @@ export const syncShareGroups = Effect.fnUntraced(function* (
 export const shareWarningOf = (groupId: string, text: string): string => `share group ${truncate(groupId)}: ${text}`
 
 const localGroupsOf = ({ log, document }: OpenMirror, topics: ReadonlyArray<TopicState>): ReadonlyArray<string> => {
-  const [{ shares }, topicIds] = [log.state, new Set(topics.map(({ topicId }) => topicId))]
+  const { shares } = log.state
+  const topicIds = new Set(topics.map(({ topicId }) => topicId))
   return shares
     .groups()
     .map(({ groupId }) => groupId)

@@ -95,7 +95,8 @@ export class Jobs {
     const drainedOffset = this.drainedOffsets.get(partitionKeyOf(place))
     if (drainedOffset === undefined) return
     for (const [name, copies] of Map.groupBy(contents, ([, each]) => each)) {
-      const [jobs, excuses] = [copies.map(([offset]) => this.at(place, offset)), model.records.get(name)?.excuses]
+      const jobs = copies.map(([offset]) => this.at(place, offset))
+      const excuses = model.records.get(name)?.excuses
       if (jobs.some(({ offset, isProcessed }) => isProcessed || offset >= drainedOffset)) continue
       // An old copy can bring such a record back after the group has passed its gap.
       if (excuses?.has("compacted") || excuses?.has("abandoned")) continue

@@ -94,7 +94,8 @@ export class ShareConsumer {
   readonly fetch = Effect.fnUntraced(function* (this: ShareConsumer, verdicts: Verdicts, limits: FetchLimits) {
     const { world, swarm, random, client } = this.#user
     if (!(yield* Effect.isSuccess(client.session))) return new Set<string>()
-    const [sent, acknowledgements] = [{ sentAtMs: world.nowMs }, this.#decide(verdicts)]
+    const sent = { sentAtMs: world.nowMs }
+    const acknowledgements = this.#decide(verdicts)
     const forgottenTopicsData = this.#inSession.filter(
       ({ topicId }) => this.#sessionEpoch > 0 && !this.#assignment.some((each) => each.topicId === topicId)
     )
@@ -166,7 +167,8 @@ export class ShareConsumer {
   }
 
   #confirm(acknowledgements: ReadonlyArray<Acknowledgement>, errorCode: number): void {
-    const [{ name, world, swarm }, place] = [this.#user, acknowledgements[0]?.job]
+    const { name, world, swarm } = this.#user
+    const place = acknowledgements[0]?.job
     // The request has not listed a topic that is no longer assigned.
     if (place === undefined || !this.#assignment.some(({ topicId }) => topicId === place.topicId)) return
     world.trace.add(name, () => {
@@ -180,7 +182,8 @@ export class ShareConsumer {
 
   #receive(fetched: Fetched, sent: SentFetch): void {
     const { name, world, swarm } = this.#user
-    const [{ model, jobs, plan }, { topicId, partition, records, acquiredRecords }] = [swarm, fetched]
+    const { model, jobs, plan } = swarm
+    const { topicId, partition, records, acquiredRecords } = fetched
     if (acquiredRecords.length === 0) return
     const topic = model.names.get(topicId)!
     const batches = batchHeader.splitBatches(records!).filter((bytes) => !batchHeader.isControl(bytes, 0))
@@ -188,7 +191,8 @@ export class ShareConsumer {
     for (const { firstOffset, lastOffset, deliveryCount } of acquiredRecords) {
       world.trace.add(name, () => `acquires ${topic}/${partition} ${firstOffset}-${lastOffset}#${deliveryCount}`)
       for (let offset = firstOffset; offset <= lastOffset; offset++) {
-        const [job, record] = [jobs.at(fetched, offset), names.get(offset)]
+        const job = jobs.at(fetched, offset)
+        const record = names.get(offset)
         jobs.delivered(job, sent, deliveryCount)
         this.held.push({ job, isGap: record === undefined })
         if (record !== undefined && (plan.shares.isCommittedOnly || !model.records.get(record)?.transaction))

@@ -52,13 +52,15 @@ export const startWorkers = (swarm: Swarm): void => {
 }
 
 const runWorker = Effect.fnUntraced(function* (user: SwarmUser) {
-  const [{ swarm, random }, consumer] = [user, new ShareConsumer(user)]
+  const { swarm, random } = user
+  const consumer = new ShareConsumer(user)
   const verdicts: Verdicts = ({ offset }) =>
     offset % POISON_EVERY === 2 || random.chance(0.15) ? RELEASE : random.chance(0.15) ? REJECT : ACCEPT
   yield* configureShareGroup(user)
   while (!swarm.isOver) {
     if (yield* consumer.join()) {
-      const [maxRecords, maxBytes] = [random.pick([1, 4, 20, 20]), random.chance(0.2) ? 1 : BYTES_MAX]
+      const maxRecords = random.pick([1, 4, 20, 20])
+      const maxBytes = random.chance(0.2) ? 1 : BYTES_MAX
       const fetching = consumer.fetch(verdicts, { maxRecords, maxBytes, maxWaitMs: WAIT_MS })
       const served = yield* random.chance(0.03) ? within(user, random.between(1, WAIT_MS), fetching) : fetching
       if (!served?.size) yield* consumer.disconnect
@@ -83,7 +85,8 @@ const processJobs = Effect.fnUntraced(function* (user: SwarmUser, consumer: Shar
 
 /** One last worker accepts all jobs, until the group has passed the current end of every partition. */
 export const drainJobs = Effect.fnUntraced(function* (user: SwarmUser) {
-  const [{ model, jobs }, consumer] = [user.swarm, new ShareConsumer(user)]
+  const { model, jobs } = user.swarm
+  const consumer = new ShareConsumer(user)
   const shareOf = (place: TopicPartition) => model.state.shares.partition({ groupId: SHARE_GROUP, ...place })
   const ends = model.state
     .topics()
@@ -91,7 +94,8 @@ export const drainJobs = Effect.fnUntraced(function* (user: SwarmUser) {
       partitions.map(({ partition, highWatermark }) => ({ topic, topicId, partition, highWatermark }))
     )
   const isDrained = (end: (typeof ends)[number]): boolean => {
-    const [share, state] = [shareOf(end), model.state.topicById(end.topicId)?.partitions[end.partition]]
+    const share = shareOf(end)
+    const state = model.state.topicById(end.topicId)?.partitions[end.partition]
     return state === undefined || (share ? startOffsetOf(share, state) : state.logStartOffset) >= end.highWatermark
   }
   const drain = Effect.fnUntraced(function* (end: (typeof ends)[number]) {

@@ -65,14 +65,17 @@ const findLostRanges = (share: SharePartition, ranges: ReadonlyArray<SettledRang
 }
 
 export const acquire = (context: ShareContext, acquisition: Acquisition): void => {
-  const [{ overlay, nowMs }, { groupId, lockId, lockMs, pendingMax, partitions }] = [context, acquisition]
+  const { overlay, nowMs } = context
+  const { groupId, lockId, lockMs, pendingMax, partitions } = acquisition
   const shareOf = (wanted: WantedShare) => overlay.shares.partition({ groupId, ...wanted })
   if (partitions.some((wanted) => lockedBy(shareOf(wanted), lockId).length > 0)) return
   const taken: Array<PendingRange> = []
   for (const wanted of partitions) {
-    const [share, stored] = [shareOf(wanted), overlay.topic(wanted.topicId)?.partition(wanted.partition)]
+    const share = shareOf(wanted)
+    const stored = overlay.topic(wanted.topicId)?.partition(wanted.partition)
     if (share === undefined || stored === undefined || isComplete(acquisition, taken)) continue
-    const [{ logStartOffset }, readableOffset] = [stored, Math.min(wanted.readableOffset, stored.nextOffset)]
+    const { logStartOffset } = stored
+    const readableOffset = Math.min(wanted.readableOffset, stored.nextOffset)
     const ranges = takeRanges(
       acquisition,
       taken,

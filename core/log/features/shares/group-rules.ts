@@ -57,7 +57,8 @@ export const resetShares = (context: ShareContext, command: ResetShares): ShareV
 }
 
 const reset = (context: ShareContext, command: Omit<ResetShares, "kind" | "groupEpoch">): ShareVerdict => {
-  const [{ overlay }, { groupId, removed, ends }] = [context, command]
+  const { overlay } = context
+  const { groupId, removed, ends } = command
   const offsets = command.offsets.filter((place) => overlay.hasPartition(place))
   const added = offsets.filter((place) => overlay.shares.partition({ groupId, ...place }) === undefined)
   if (overlay.shares.usage.partitions + added.length > shareLogLimits.partitionsMax) return "full"

@@ -46,7 +46,8 @@ export class ShareTable {
   }
 
   partition(place: SharePlace): SharePartition | undefined {
-    const [own, key] = [this.#partitions.get(place.groupId), partitionKeyOf(place)]
+    const own = this.#partitions.get(place.groupId)
+    const key = partitionKeyOf(place)
     return own?.has(key) === true ? own.get(key) : this.#below?.partition(place)
   }
 

@@ -34,16 +34,15 @@ const describeGroup = (
   { groupId, members }: ShareGroup
 ): ShareGroupStatus => {
   const largest = new Largest<SharePartitionStatus>(statusLimits.statusGroupPartitionsMax)
-  const [sums, nowMs] = [{ lag: 0, locked: 0 }, databaseMs()]
+  const sums = { lag: 0, locked: 0 }
+  const nowMs = databaseMs()
   for (const share of state.shares.partitionsOf(groupId)) {
     const log = state.topicById(share.topicId)?.partitions[share.partition]
     if (log === undefined) continue
     const { topic, partition, logStartOffset, highWatermark: endOffset } = log
     const held = share.pending.filter(({ lockedUntilMs }) => lockedUntilMs > nowMs)
-    const [lag, locked] = [
-      lagOf(share, log),
-      offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset)))
-    ]
+    const lag = lagOf(share, log)
+    const locked = offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset)))
     sums.lag += lag
     sums.locked += locked
     largest.add(lag, () => ({
