@@ -46,7 +46,7 @@ export const reportGroup = Effect.fnUntraced(function* (
   return {
     copied: moved ? { state: "moved", why: moved } : stateOf(steps, "behindHere"),
     fed: twoWay.length === 0 ? undefined : (unfed ?? stateOf(twoWay, "behindThere")),
-    warnings: [...linesOf(steps, riskOf), ...(unfed?.state === "waiting" ? [unfed.why] : [])],
+    warnings: [...linesOf(steps, riskOf), ...(unfed?.state === "failed" ? [unfed.why] : [])],
     readers
   }
 })

@@ -21,7 +21,7 @@ export interface GroupRound extends OpenMirror {
 export const isFed = ({ document, log }: OpenMirror, topic: TopicState): boolean =>
   document.reverse === true && isTwoWay(log.state, topic)
 
-/** Returns whether a retry cannot help. Such a failure causes a warning, and blocks neither a promotion nor a rollback. */
+/** Returns whether a retry cannot help. */
 export const isRefusal = (failure: Failure): failure is ClusterError =>
   failure instanceof ClusterError && failure.reason === "Refused" && failure.cause !== "UNKNOWN_SERVER_ERROR"
 

@@ -67,10 +67,10 @@ const feed = (round: GroupRound, steps: ReadonlyArray<Step>): Effect.Effect<Pend
   }))
   return Effect.match(alterStartOffsets(source, { groupId, timeoutMs: mirrorLimits.mirrorRequestMs }, offsets), {
     onSuccess: (result) => (result === "stored" ? undefined : HAS_MEMBERS),
-    onFailure: (failure: Failure): Pending =>
-      isRefusal(failure)
-        ? { state: "waiting", why: `its start offsets are not fed: ${refusalText(failure, "Read")}` }
-        : { state: "failed", why: failureText(failure) }
+    onFailure: (failure: Failure): Pending => ({
+      state: "failed",
+      why: isRefusal(failure) ? `its start offsets are not fed: ${refusalText(failure, "Read")}` : failureText(failure)
+    })
   })
 }
 

@@ -4,11 +4,13 @@
  *
  * Invariants:
  * - A group that changes clusters skips no job, unless a warning says so. It may get finished jobs again.
+ * - A group whose start offsets cannot be read or written is `failed`, which blocks a promotion and a rollback.
  * - A failure affects only its own group.
  * - Without share groups, nothing is sent to the source.
  */
 import { Effect } from "effect"
 import { type ListedGroup } from "#core/client/admin/groups.ts"
+import { isUnsupported } from "#core/client/leaders.ts"
 import { SHARES_FORMAT } from "#core/log/features/shares/format.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
@@ -31,7 +33,7 @@ import { syncOffsets } from "./offset-sync.ts"
 export interface SyncedShares {
   readonly groups: ReadonlyArray<GroupSync>
   readonly fedGroups: ReadonlyArray<GroupSync>
-  /** What could not be synced, although a retry would not help. */
+  /** What could not be synced, and why a group may skip jobs. */
   readonly warnings: ReadonlyArray<string>
   readonly readers: ReadonlyArray<ShareReader>
 }
@@ -57,6 +59,7 @@ export const syncShareGroups = Effect.fnUntraced(function* (
   if (groupIds.length === 0) return { groups: [], fedGroups: [], warnings: [], readers: [] }
   const syncedAtMs = Math.floor(mirror.log.databaseMs())
   const bySourceName = new Map(topics.map((topic) => [sourceTopicOf(state, topic), topic]))
+  const listedIds = new Set(listed.map(({ groupId }) => groupId))
   const active = new Set(listed.filter((each) => each.state === "Stable").map(({ groupId }) => groupId))
   const hasFeed = topics.some((topic) => isFed(mirror, topic))
   const reports = yield* Effect.forEach(
@@ -66,7 +69,9 @@ export const syncShareGroups = Effect.fnUntraced(function* (
         Effect.retry({ while: (failure) => failure === CONTESTED, times: mirrorLimits.mirrorConflictsMax }),
         Effect.catch((failure) =>
           Effect.succeed(
-            hasFeature(state, SHARES_FORMAT) ? reportOfFailure(failure, hasFeed) : unsynced(TOO_EARLY, false)
+            hasFeature(state, SHARES_FORMAT)
+              ? reportOfFailure(failure, hasFeed, listedIds.has(groupId))
+              : unsynced(TOO_EARLY, false)
           )
         ),
         Effect.map((report) => ({ ...report, group: groupId }))
@@ -127,14 +132,15 @@ const creationProblem = ({ log: { state }, groupId }: GroupRound): string | unde
   return state.group(groupId) === undefined ? groupIdProblem(groupId) : "a consumer group has its id in this cluster"
 }
 
-const unsynced = (cause: string, hasFeed: boolean): GroupReport => {
+const unsynced = (cause: string, hasFeed: boolean, state: Pending["state"] = "failed"): GroupReport => {
   const why = `its start offsets and configs are not synced, so it may skip jobs if it changes clusters: ${cause}`
-  return { ...stopped({ state: "waiting", why }, hasFeed), warnings: [why] }
+  return { ...stopped({ state, why }, hasFeed), warnings: [why] }
 }
 
-const reportOfFailure = (failure: Failure, hasFeed: boolean): GroupReport =>
+/** A source that lacks the API and does not list the group cannot run it, so no job can be skipped. */
+const reportOfFailure = (failure: Failure, hasFeed: boolean, isListed: boolean): GroupReport =>
   isRefusal(failure)
-    ? unsynced(refusalText(failure, "Describe"), hasFeed)
+    ? unsynced(refusalText(failure, "Describe"), hasFeed, isUnsupported(failure) && !isListed ? "waiting" : "failed")
     : stopped({ state: "failed", why: failureText(failure) }, hasFeed)
 
 const stopped = (pending: Pending, hasFeed: boolean): GroupReport => ({

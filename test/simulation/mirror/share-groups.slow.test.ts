@@ -194,17 +194,25 @@ describe("a mirror with a share group", () => {
     m.untilStatus(/limit is 8 here and 9 at the source/)
   })
 
-  it("refuses a promotion after a temporary failure, and only warns of missing permissions", () => {
+  it("refuses a promotion or a rollback without the start offsets, and only warns of configs", () => {
     const { m, setThere, work } = setUp()
     const { errors } = setThere()
     errors.set("DescribeShareGroupOffsets", errorCodes.UNKNOWN_SERVER_ERROR)
     assertEnds(promote(m), 1, /group workers: .*try again/)
+    errors.set("DescribeShareGroupOffsets", errorCodes.GROUP_AUTHORIZATION_FAILED)
+    assertEnds(promote(m), 1, /user Describe on the group: .*groups.exclude/)
     errors.clear()
     for (const api of ["DescribeConfigs", "AlterShareGroupOffsets"])
       errors.set(api, errorCodes.GROUP_AUTHORIZATION_FAILED)
     assertEnds(promote(m), 0, /configs are not synced: .*user DescribeConfigs on the group/)
     assert.equal(work([4, 6]), 4)
-    assertEnds(rollBack(m), 0, /start offsets are not fed: .*user Read on the group/)
+    assertEnds(rollBack(m), 1, /start offsets are not fed: .*user Read on the group/)
+  })
+
+  it("is not promoted while the source has a group whose start offsets it cannot describe", () => {
+    const { m, setThere } = setUp({}, { isOldKafka: true })
+    setThere()
+    assertEnds(promote(m), 1, /does not support DescribeShareGroupOffsets: .*groups.exclude/)
   })
 
   it("is promoted and rolled back although the source is too old for share groups", () => {
