@@ -5,6 +5,7 @@
  * - Whatever the attempt has locked and not delivered is released with its old delivery count, also if the consumer has
  *   disconnected. A record that nobody has seen therefore never reaches the delivery limit.
  * - Records are delivered only while their lock is certain to last, so not after another consumer has accepted them.
+ *   After a read that has used up the grace of the lock, the attempt renews the lock first.
  */
 import { Effect, Option } from "effect"
 import { type ShareGroupConfig } from "#core/config/share-config.ts"
@@ -116,7 +117,16 @@ const readAndDeliver = Effect.fnUntraced(function* (services: DeliveryServices, 
     isCommittedOnly,
     hold: (each) => void releases.push(each)
   })
-  const results = reads.map((read, at) => handOver(services, attempt, locked[at]!.queue, read))
+  const lockedAtMs = isGraceOver(shares, attempt.startedMs)
+    ? yield* renewLocks(
+        services,
+        attempt,
+        locked.map(({ queue }) => queue)
+      )
+    : locked.map(() => attempt.startedMs)
+  const results = reads.map((read, at) =>
+    handOver(services, attempt, { queue: locked[at]!.queue, lockedAtMs: lockedAtMs[at]! }, read)
+  )
   const sizes = results.flatMap(({ batches }) => batches.map(({ baseOffset, nextOffset }) => nextOffset - baseOffset))
   if (sizes.length > 0) session.batchOffsets = sizes.reduce((largest, size) => Math.max(largest, size))
   else {
@@ -132,15 +142,41 @@ const readAndDeliver = Effect.fnUntraced(function* (services: DeliveryServices, 
   return results.filter(({ ranges, isUnreadable }) => ranges.length > 0 || isUnreadable)
 })
 
+const isGraceOver = (shares: ShareSessions, lockedAtMs: number): boolean =>
+  shares.nowMs() - lockedAtMs >= shareLimits.shareLockGraceMs
+
+/** Returns for each queue the earliest time at which its lock can have started or been renewed. */
+const renewLocks = (
+  { log, shares }: DeliveryServices,
+  { session, lockId, startedMs }: Attempt,
+  queues: ReadonlyArray<ShareQueue>
+): Effect.Effect<ReadonlyArray<number>> => {
+  const renewedMs = shares.nowMs()
+  const renewals = queues.map((queue) => {
+    const ranges = lockedBy(log.state.shares.partition(queue), lockId)
+    const decided = shares.settle(
+      session,
+      queue,
+      ranges.map((range) => ({ ...range, outcome: "renewed" }))
+    )
+    return Effect.map(decided, (result) => (result === "settled" ? renewedMs : startedMs))
+  })
+  shares.steps.flush()
+  return Effect.timeoutOrElse(Effect.all(renewals), {
+    duration: shareLimits.shareCommitWaitMs,
+    orElse: () => Effect.succeed(queues.map(() => startedMs))
+  })
+}
+
 const handOver = (
   { log, shares }: DeliveryServices,
   attempt: Attempt,
-  queue: ShareQueue,
+  { queue, lockedAtMs }: { readonly queue: ShareQueue; readonly lockedAtMs: number },
   read: LockedRead
 ): LockedRead => {
   const { session, lockId, config } = attempt
   const nowMs = shares.nowMs()
-  const isTooLate = nowMs - attempt.startedMs >= shareLimits.shareLockGraceMs || session.isClosed
+  const isTooLate = isGraceOver(shares, lockedAtMs) || session.isClosed
   const ranges = isTooLate ? [] : rangesInside(read.ranges, lockedBy(log.state.shares.partition(queue), lockId))
   session.hold(
     queue,

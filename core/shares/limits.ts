@@ -16,7 +16,7 @@ export const shareLimits = {
   shareSweepMs: 250,
   /** An agent forgets that it has fetched a share partition after this time without a fetch. */
   shareQueueIdleMs: 60_000,
-  /** A lock lasts this much longer in the log than for its consumer. The commit and the read must fit into that time. */
+  /** A lock lasts this much longer in the log than for its consumer. A slower commit and read need a renewal. */
   shareLockGraceMs: 10_000,
   /** A request that has waited this long for its commit gets a retriable error. franz-go would disconnect after 5 s. */
   shareCommitWaitMs: 4_000,

@@ -60,6 +60,10 @@ export class ShareQueues {
     return this.#queues.size
   }
 
+  has(place: SharePlace): boolean {
+    return this.#queues.get(partitionKeyOf(place))?.has(place.groupId) === true
+  }
+
   open(place: SharePlace): ShareQueue {
     const key = partitionKeyOf(place)
     const byGroup = this.#queues.get(key) ?? new Map<string, ShareQueue>()
@@ -89,7 +93,9 @@ export class ShareQueues {
     const { logStartOffset } = state
     const readableOffset = readableOffsetOf(state, config)
     if (share.pending.length === 0 && share.endOffset >= readableOffset) return 0
-    return offsetCountOf(availableOf(share, { logStartOffset, readableOffset, pendingMax, nowMs: log.nowMs() }))
+    return offsetCountOf(
+      availableOf(share, { logStartOffset, readableOffset, pendingMax, databaseMs: log.databaseMs() })
+    )
   }
 
   /** Starts or ends a yield, and returns the time from which this agent may acquire the queue's records. */

@@ -35,7 +35,8 @@ export const makeShareSessions = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
   region: string
 ): Effect.fn.Return<ShareSessions, never, Scope.Scope> {
-  const [clock, run] = [yield* Clock.Clock, yield* FiberSet.makeRuntime<never, void>()]
+  const clock = yield* Clock.Clock
+  const run = yield* FiberSet.makeRuntime<never, void>()
   const sessions = new ShareSessions({
     log,
     region,
@@ -166,12 +167,16 @@ export class ShareSessions {
   /** If the release fails, the lock expires in the log, and the delivery is not counted. */
   #releaseExpired(session: ShareSession, nowMs: number): void {
     const cause = session.isClosed ? "session_closed" : "timeout"
+    // A stopping agent has sent the consumer away, which must not bring its jobs closer to the delivery limit.
+    const isCounted = !(session.isClosed && this.isDraining)
     for (const held of session.takeExpired(nowMs)) {
       const config = this.configOf(session.groupId)
       void this.settle(
         session,
         held,
-        held.ranges.map((range) => ({ ...settledAs(range, RELEASE, config), cause }))
+        held.ranges.map((range) =>
+          isCounted ? { ...settledAs(range, RELEASE, config), cause } : { ...range, outcome: "released", cause }
+        )
       )
     }
   }

@@ -8,9 +8,12 @@ import { Effect } from "effect"
 import { type ShareGroupConfig, shareGroupConfigOf } from "#core/config/share-config.ts"
 import { firstAtOrAfter, type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { isInBothClusters } from "#core/log/features/ownership/topic-ownership.ts"
+import { mayHaveLostStarts } from "#core/log/features/shares/lost-starts.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { isForeignTopic } from "#core/model/topic-placement.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { SHARE_OUTCOMES } from "./share-errors.ts"
 import { readableOffsetOf } from "./share-queues.ts"
 import { type ShareSessions } from "./share-sessions.ts"
@@ -25,7 +28,9 @@ export const startPartitions = Effect.fnUntraced(function* (
   // The config may just have been set through another agent.
   yield* log.barrier
   if (log.state.shares.group(groupId) === undefined) return "unknown"
-  const config = shareGroupConfigOf(log.state, groupId)
+  const own = shareGroupConfigOf(log.state, groupId)
+  const isOverridden = own.offsetReset !== "earliest" && mayHaveLostStarts(log.state, log.databaseMs())
+  const config: ShareGroupConfig = isOverridden ? { ...own, offsetReset: "earliest" } : own
   // A search reads records, and the topic may have been pinned to another region during a wait.
   const find = (state: PartitionState) =>
     isForeignTopic(state.topic, cluster.region)
@@ -37,6 +42,8 @@ export const startPartitions = Effect.fnUntraced(function* (
   const offsets = (yield* Effect.forEach(partitions, find, { concurrency: limits.indexPageReadsInFlight })).flat()
   const { result } = yield* log.submit({ kind: "start-shares", groupId, offsets })
   if (result === "full") services.shares.telemetry.noteLimitReached(groupId, SHARE_OUTCOMES.full)
+  if (result === "done" && isOverridden)
+    yield* logEvent("share.started_after_recovery", { group: truncate(groupId), partitions: offsets.length })
   return result
 })
 

@@ -39,6 +39,7 @@ import {
   type RecoverySets
 } from "#replication/recovery/recovery-sets.ts"
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
+import { noteLostShareStarts } from "#replication/recovery/share-starts.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
 import { adoptRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -174,6 +175,7 @@ const accept = Effect.fnUntraced(function* (parts: RecoverParts, { replay, surve
       if (isOld) yield* recovery.noteGaps
       yield* refillAll({ ...replay, recovery }, { losses: surveyed.known, isOld })
       const ledger = yield* replaySegments({ ...replay, ...facts, recovery, isDryRun: false })
+      yield* noteLostShareStarts({ ...replay, recovery })
       return ledger.summary(false)
     })
   )

@@ -23,7 +23,7 @@ import { SHARE_OUTCOMES } from "#core/shares/share-errors.ts"
 import { fetchShares } from "#core/shares/share-fetch.ts"
 import { CLOSING_EPOCH, OPENING_EPOCH } from "#core/shares/share-sessions.ts"
 import { startPartitions } from "#core/shares/start-offsets.ts"
-import { defineHandler } from "../handler.ts"
+import { type AgentServices, defineHandler } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 import {
   acknowledge,
@@ -36,7 +36,8 @@ import {
   NO_LEADER,
   READS_GROUP,
   type RequestedPartition,
-  requestedOf
+  requestedOf,
+  unclassified
 } from "../shares/session-requests.ts"
 import { ServedTopics } from "../topics/replicas.ts"
 
@@ -62,11 +63,15 @@ export const shareFetch = defineHandler(ShareFetch, READS_GROUP, (services) =>
     const acknowledged = added.filter(({ batches }) => batches.length > 0)
     const problem = formProblem(request, acknowledged)
     if (problem !== undefined) return failureOf(invalid(problem))
+    if (![BATCH_OPTIMIZED, RECORD_LIMIT].includes(request.shareAcquireMode))
+      return failureOf(unclassified("ShareAcquireMode must be 0 or 1."))
     const forgotten = request.forgottenTopicsData.flatMap(({ topicId, partitions }) =>
       partitions.map((partition) => ({ topicId, partition }))
     )
     const session = admitSession(services, request, context, { added, forgotten })
     if ("errorCode" in session) return yield* Effect.as(pauseAfterError(request), failureOf(session))
+    if (epoch === OPENING_EPOCH && (yield* hasUnknownTopic(services, added)))
+      return yield* Effect.as(pauseAfterError(request), failureOf(unclassified("The request has an unknown topic id.")))
 
     const serving = { services, session, access, isRenewAck, request, context }
     const committed = acknowledge(serving, acknowledged)
@@ -88,12 +93,20 @@ export const shareFetch = defineHandler(ShareFetch, READS_GROUP, (services) =>
 )
 
 const formProblem = (request: Request, acknowledged: ReadonlyArray<RequestedPartition>): string | undefined => {
-  const { maxBytes, minBytes, maxRecords, maxWaitMs, shareAcquireMode: mode } = request
+  const { maxBytes, minBytes, maxRecords, maxWaitMs } = request
   if (request.isRenewAck && [maxBytes, minBytes, maxRecords, maxWaitMs].some((value) => value !== 0))
     return "With IsRenewAck, MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0."
   if (request.shareSessionEpoch === OPENING_EPOCH && acknowledged.length > 0)
     return "A request that opens a share session must have no AcknowledgementBatches."
-  return mode === BATCH_OPTIMIZED || mode === RECORD_LIMIT ? undefined : "ShareAcquireMode must be 0 or 1."
+  return undefined
+}
+
+/** A barrier confirms the result, because the topic may just have been created through another agent. */
+const hasUnknownTopic = ({ log }: AgentServices, places: ReadonlyArray<TopicPartition>): Effect.Effect<boolean> => {
+  const isUnknown = ({ topicId }: TopicPartition): boolean => log.state.topicById(topicId) === undefined
+  return places.some(isUnknown)
+    ? Effect.map(confirmState(log), (certainty) => certainty !== "unconfirmed" && places.some(isUnknown))
+    : Effect.succeed(false)
 }
 
 /** Consumers retry errors in a tight loop. */

@@ -10,13 +10,13 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { LOG_EPOCH } from "#core/model/leader-epoch.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeShareGroupOffsets } from "#core/protocol/api/90-describe-share-group-offsets.ts"
-import { DONE } from "#core/protocol/error-codes.ts"
+import { DONE, type Outcome } from "#core/protocol/error-codes.ts"
 import { groupResource, topicResource } from "#core/security/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { LOG_UNAVAILABLE } from "#core/shares/share-errors.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { GROUP_DENIED, TOPIC_DENIED } from "../security/access-checks.ts"
-import { byTopic } from "../shares/session-requests.ts"
+import { byTopic, NEGATIVE_PARTITION, unclassified } from "../shares/session-requests.ts"
 
 interface RequestedTopic {
   readonly topicName: string
@@ -36,6 +36,11 @@ export const describeShareGroupOffsets = defineHandler(
             if (!access.authorize("Describe", groupResource(groupId))) return { groupId, topics: [], ...GROUP_DENIED }
             if (certainty === "unconfirmed") return { groupId, topics: [], ...LOG_UNAVAILABLE }
             const requested = topics ?? visibleTopicsOf(log.state, access, groupId)
+            const problem = refusalOf(
+              groupId,
+              requested.filter(({ topicName }) => isVisible(log.state, access, topicName))
+            )
+            if (problem !== undefined) return { groupId, topics: [], ...problem }
             return {
               groupId,
               topics: requested.map((topic) => describeTopic(log.state, access, groupId, topic)),
@@ -46,10 +51,19 @@ export const describeShareGroupOffsets = defineHandler(
       }))
 )
 
+const isVisible = (state: LogState, access: Access, topicName: string): boolean =>
+  state.topicByName(topicName) !== undefined && access.allows("Describe", topicResource(topicName))
+
+/** As in Kafka, a request is checked only if it has offsets to look up. */
+const refusalOf = (groupId: string, visible: ReadonlyArray<RequestedTopic>): Outcome | undefined => {
+  if (groupId === "" && visible.length > 0) return unclassified("GroupId must not be empty.")
+  return visible.some(({ partitions }) => partitions.some((index) => index < 0)) ? NEGATIVE_PARTITION : undefined
+}
+
 const visibleTopicsOf = (state: LogState, access: Access, groupId: string): ReadonlyArray<RequestedTopic> =>
   byTopic(state.shares.partitionsOf(groupId)).flatMap(({ topicId, partitions }) => {
     const topicName = state.topicById(topicId)?.name
-    if (topicName === undefined || !access.allows("Describe", topicResource(topicName))) return []
+    if (topicName === undefined || !isVisible(state, access, topicName)) return []
     return { topicName, partitions: partitions.map(({ partition }) => partition).sort((left, right) => left - right) }
   })
 

@@ -2,7 +2,8 @@
  * AlterShareGroupOffsets (key 91), v0.
  *
  * Sets start offsets of a share group without members, and creates the group if necessary. The partitions lose their locks
- * and delivery counts. With the offset -1, a partition follows `share.auto.offset.reset` again.
+ * and delivery counts. With the offset -1, a partition follows `share.auto.offset.reset` again. With a lower
+ * offset, it starts at the log start offset.
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
@@ -15,7 +16,7 @@ import { resetShareGroup } from "#core/shares/reset-group.ts"
 import { LOG_UNAVAILABLE } from "#core/shares/share-errors.ts"
 import { defineHandler } from "../handler.ts"
 import { GROUP_DENIED, TOPIC_DENIED } from "../security/access-checks.ts"
-import { invalid, UNKNOWN_PARTITION } from "../shares/session-requests.ts"
+import { invalid, NEGATIVE_PARTITION, UNKNOWN_PARTITION } from "../shares/session-requests.ts"
 
 const UNSET = -1
 const OFFSET_MAX = 2 ** 52
@@ -32,10 +33,17 @@ export const alterShareGroupOffsets = defineHandler(
         const checked = partitions.map((each) => ({ ...each, ...(isAllowed ? outcomeOf(topic, each) : TOPIC_DENIED) }))
         return { topicName, topicId: topic?.topicId ?? UUID_ZERO, partitions: checked }
       })
+      const known = responses.filter(({ topicId }) => topicId !== UUID_ZERO)
+      if (known.some(({ partitions }) => partitions.some(({ partitionIndex }) => partitionIndex < 0)))
+        return { ...NEGATIVE_PARTITION, responses: [] }
       const valid = responses.flatMap(({ topicId, partitions }) =>
         partitions
           .filter(({ errorCode }) => errorCode === DONE.errorCode)
-          .map(({ partitionIndex, startOffset }) => ({ topicId, partition: partitionIndex, offset: startOffset }))
+          .map(({ partitionIndex, startOffset }) => ({
+            topicId,
+            partition: partitionIndex,
+            offset: startOffset < UNSET ? 0 : startOffset
+          }))
       )
       const outcome = yield* resetShareGroup(
         log,
@@ -51,5 +59,5 @@ const outcomeOf = (
   { partitionIndex, startOffset }: { readonly partitionIndex: number; readonly startOffset: number }
 ): Outcome => {
   if (topic?.partitions[partitionIndex] === undefined) return UNKNOWN_PARTITION
-  return startOffset >= UNSET && startOffset <= OFFSET_MAX ? DONE : invalid(`StartOffset must be -1 to ${OFFSET_MAX}.`)
+  return startOffset <= OFFSET_MAX ? DONE : invalid(`StartOffset must be at most ${OFFSET_MAX}.`)
 }

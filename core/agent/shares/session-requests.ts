@@ -37,6 +37,11 @@ export const failureOf = (outcome: Outcome) => ({
 
 export const invalid = (problem: string): Outcome => refusal(errorCodes.INVALID_REQUEST, problem)
 
+/** Kafka has no specific error code for some invalid requests. */
+export const unclassified = (problem: string): Outcome => refusal(errorCodes.UNKNOWN_SERVER_ERROR, problem)
+
+export const NEGATIVE_PARTITION = unclassified("A partition index must not be negative.")
+
 export const READS_GROUP = {
   of: ({ groupId }: Request) => ["Read", groupResource(groupId ?? "")] as const,
   denied: () => failureOf(GROUP_DENIED)
@@ -142,7 +147,9 @@ const queueAcknowledgement = (
   if (batches.length === 0) return Effect.succeed(DONE)
   const share = log.state.shares.partition({ groupId: session.groupId, ...place })
   const config = shares.configOf(session.groupId)
-  if (share === undefined) return Effect.succeed(UNKNOWN_PARTITION)
+  // As in Kafka, a share partition is unknown until it has been fetched. Every acquisition leaves a turn.
+  if (share === undefined || (share.turns.length === 0 && !shares.queues.has(share)))
+    return Effect.succeed(UNKNOWN_PARTITION)
   const ranges = settledRangesOf(batches, {
     held: session.heldIn(place),
     share,

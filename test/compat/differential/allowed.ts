@@ -241,23 +241,6 @@ const inShareGroups: ReadonlyArray<Allowed> = [
     reason: "Kafka lists a partition without batches only if another one has batches. Meridian always lists it"
   },
   {
-    where: /^ShareAcknowledge v\d of a partition that was never fetched\/.*\/errorCode 3 121$/,
-    reason: "Kafka returns INVALID_RECORD_STATE only once the broker has loaded the partition. Agents always have it"
-  },
-  {
-    where: /^ShareFetch v\d of an unknown topic\/(errorCode -1 0|acquisitionLockTimeoutMs|responses)$/,
-    reason: "Kafka fails the whole request with an internal error. Meridian returns UNKNOWN_TOPIC_ID for that topic"
-  },
-  {
-    where:
-      /^(Alter|Describe)ShareGroupOffsets v\d of (a negative partition|an empty group id)\/(.*\/)?(errorCode -1 0|responses|topics)$/,
-    reason: "Kafka fails with an internal error. Meridian responds as for any other unknown partition or group"
-  },
-  {
-    where: /^AlterShareGroupOffsets v0 to -2\/.*\/errorCode 0 42$/,
-    reason: "Meridian rejects a start offset below -1, which has no meaning"
-  },
-  {
     where: /^DescribeShareGroupOffsets v1 when all records are finished\/.*\/startOffset$/,
     when: (their, our) => Number(their) < 12 && our === 12,
     reason: "Kafka reports the start offset from before the last acknowledgement, and Meridian the current one"
@@ -270,10 +253,6 @@ const inShareGroups: ReadonlyArray<Allowed> = [
   {
     where: /^ShareFetch v2 with a small BatchSize\/.*\/acquiredRecords$/,
     reason: "Meridian ignores BatchSize, and returns adjacent offsets as one range"
-  },
-  {
-    where: /^ShareFetch v2 with an unknown acquire mode\/errorCode -1 42$/,
-    reason: "Kafka fails with an internal error. Meridian returns INVALID_REQUEST"
   },
   {
     where: /^JoinGroup v9 of a share group, as a member\/memberId$/,

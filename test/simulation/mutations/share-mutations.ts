@@ -30,6 +30,17 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["job-counted"]
   },
   {
+    name: "lost-share-start-forgotten",
+    doc: "a share group whose start offset was lost with the database starts at the latest offset again",
+    edits: [
+      { file: "core/shares/start-offsets.ts", find: "mayHaveLostStarts(log.state, log.databaseMs())", replace: "false" }
+    ],
+    scenario: "swarm",
+    features: ["share-groups", "database-loss"],
+    suits: ({ shares, lossAtMs }) => shares.offsetReset === "latest" && lossAtMs! > 800 && lossAtMs! < 2_500,
+    caughtBy: ["job-skipped"]
+  },
+  {
     name: "aborted-jobs-delivered",
     doc: "a read_committed share group gets the records of aborted transactions",
     edits: [{ file: "core/shares/locked-records.ts", find: "!isAborted(batch)", replace: "true" }],

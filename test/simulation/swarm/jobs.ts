@@ -4,7 +4,7 @@
  * A *job* is one offset of a partition. A response that never arrives may have carried jobs, and counts as their delivery.
  * The model accepts that explanation once for each such response, and only if the log has locked the job once more.
  */
-import { type ShareUpdated } from "#core/log/features/shares/format.ts"
+import { type ShareOffset, type SharesReset, type ShareUpdated } from "#core/log/features/shares/format.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CheckName } from "../engine/check-failed.ts"
 import { type Contents } from "./records.ts"
@@ -35,6 +35,8 @@ export class Jobs {
   readonly drainedOffsets = new Map<string, number>()
   readonly #swarm: Swarm
   readonly #jobs = new Map<string, Job>()
+  /** With `latest`, the lowest start offset that each partition has ever had. The records below it are no jobs. */
+  readonly #starts = new Map<string, ShareOffset>()
 
   constructor(swarm: Swarm) {
     this.#swarm = swarm
@@ -44,6 +46,14 @@ export class Jobs {
     const key = `${topicId}/${partition}/${offset}`
     if (!this.#jobs.has(key)) this.#jobs.set(key, { topicId, partition, offset, lockIds: new Set(), deliveries: [] })
     return this.#jobs.get(key)!
+  }
+
+  noteStarts({ offsets }: Pick<SharesReset, "offsets">): void {
+    if (this.#swarm.plan.shares.offsetReset !== "latest") return
+    for (const start of offsets) {
+      const key = partitionKeyOf(start)
+      if (start.offset < (this.#starts.get(key)?.offset ?? Infinity)) this.#starts.set(key, start)
+    }
   }
 
   noteLocks(effect: ShareUpdated): void {
@@ -70,9 +80,11 @@ export class Jobs {
   rewind(): void {
     const { state } = this.#swarm.model
     this.checkCounts()
+    const endOf = ({ topicId, partition }: TopicPartition): number =>
+      state.storedTopicById(topicId)?.partitions[partition]?.highWatermark ?? 0
+    this.noteStarts({ offsets: Array.from(this.#starts.values(), (start) => ({ ...start, offset: endOf(start) })) })
     for (const [key, job] of this.#jobs) {
-      const { highWatermark = 0 } = state.storedTopicById(job.topicId)?.partitions[job.partition] ?? {}
-      if (job.offset >= highWatermark) this.#jobs.delete(key)
+      if (job.offset >= endOf(job)) this.#jobs.delete(key)
       else if (job.confirmed !== undefined && job.confirmed.seq > state.seq) job.confirmed = undefined
     }
   }
@@ -94,10 +106,12 @@ export class Jobs {
     const { model, plan } = this.#swarm
     const drainedOffset = this.drainedOffsets.get(partitionKeyOf(place))
     if (drainedOffset === undefined) return
+    const startOffset = this.#starts.get(partitionKeyOf(place))?.offset ?? 0
     for (const [name, copies] of Map.groupBy(contents, ([, each]) => each)) {
       const jobs = copies.map(([offset]) => this.at(place, offset))
       const excuses = model.records.get(name)?.excuses
       if (jobs.some(({ offset, isProcessed }) => isProcessed || offset >= drainedOffset)) continue
+      if (jobs.every(({ offset }) => offset < startOffset)) continue
       // An old copy can bring such a record back after the group has passed its gap.
       if (excuses?.has("compacted") || excuses?.has("abandoned")) continue
       if (jobs.some((job) => this.#responsesMaxOf(job, Infinity) >= plan.shares.deliveryLimit))

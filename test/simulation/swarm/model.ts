@@ -295,6 +295,8 @@ export class Model {
           if (transaction !== undefined) transaction.endSeq ??= this.state.seq
         }
         return
+      case "shares-reset":
+        return this.#swarm.jobs.noteStarts(effect)
       case "share-updated":
         return this.#swarm.jobs.noteLocks(effect)
       case "region-abandoned":

@@ -29,7 +29,11 @@ export interface SwarmPlan {
   readonly sourceTopics: ReadonlyArray<NewTopic>
   /** The topic configs in the mirror file. */
   readonly mirrorSettings: Readonly<Record<string, string>>
-  readonly shares: { readonly deliveryLimit: number; readonly isCommittedOnly: boolean }
+  readonly shares: {
+    readonly deliveryLimit: number
+    readonly isCommittedOnly: boolean
+    readonly offsetReset: "earliest" | "latest"
+  }
   readonly activeMs: number
   readonly backupAtMs: number
   /** The database is lost at this time, whatever faults are active, or never. */
@@ -137,7 +141,12 @@ export const makeSwarmPlan = (seed: number): SwarmPlan => {
     mirrorSettings: random.chance(0.5) ? drawPlaced() : {},
     shares: {
       deliveryLimit: streamOf(seed, "swarm/delivery limit").pick([2, 3, 5]),
-      isCommittedOnly: streamOf(seed, "swarm/isolation").chance(0.75)
+      isCommittedOnly: streamOf(seed, "swarm/isolation").chance(0.75),
+      // With `latest`, a start offset that is lost with the database would skip jobs.
+      offsetReset:
+        (features.has("database-loss") || features.has("restore")) && streamOf(seed, "swarm/offset reset").chance(0.7)
+          ? "latest"
+          : "earliest"
     },
     activeMs,
     backupAtMs: random.magnitude(700, activeMs),

@@ -35,7 +35,7 @@ export const configureShareGroup = Effect.fnUntraced(function* (user: SwarmUser)
   yield* insist(
     alterGroup(user, SHARE_GROUP, {
       [LOCK_CONFIG]: String(LOCK_MS),
-      "share.auto.offset.reset": "earliest",
+      "share.auto.offset.reset": plan.shares.offsetReset,
       "share.delivery.count.limit": String(plan.shares.deliveryLimit),
       "share.isolation.level": plan.shares.isCommittedOnly ? "read_committed" : "read_uncommitted"
     })
@@ -100,8 +100,7 @@ export const drainJobs = Effect.fnUntraced(function* (user: SwarmUser) {
   }
   const drain = Effect.fnUntraced(function* (end: (typeof ends)[number]) {
     while (!isDrained(end)) {
-      // An agent gives up a read that outlasts the lowered grace of its lock, so some fetches are small.
-      const limits = { maxRecords: user.random.chance(0.1) ? 10 : 500, maxBytes: BYTES_MAX, maxWaitMs: 0 }
+      const limits = { maxRecords: 500, maxBytes: BYTES_MAX, maxWaitMs: 0 }
       const served = (yield* consumer.join()) ? yield* consumer.fetch(() => ACCEPT, limits) : undefined
       if (consumer.held.length > 0 || isDrained(end)) continue
       if (served?.has(partitionKeyOf(end)) === false)

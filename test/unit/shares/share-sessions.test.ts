@@ -90,3 +90,20 @@ it.effect("a leaving agent waits until its consumers hold no records", () =>
     yield* Effect.andThen(TestClock.adjust(100), Fiber.join(draining))
   })
 )
+
+it.effect("a session that ends while its agent stops does not use up a job's last delivery", () =>
+  Effect.gen(function* () {
+    const { shares, admit, commands } = yield* start
+    for (const isDraining of [false, true]) {
+      const session = admit({})
+      session.hold(PLACE, [{ ...HELD, deliveryCount: 4 }])
+      shares.isDraining = isDraining
+      shares.close(session)
+    }
+    const ranges = commands.flatMap(({ settlements }) => settlements[0].ranges)
+    assert.deepEqual(
+      ranges.map(({ outcome, deliveryCount }) => `${outcome} ${deliveryCount}`),
+      ["discarded 5", "released 4"]
+    )
+  })
+)

@@ -20,6 +20,7 @@ import { offsetCountOf, splitRanges } from "./offset-ranges.ts"
 import {
   availableOf,
   deletedRangesOf,
+  isLocked,
   lockedBy,
   type PendingRange,
   type SharePartition,
@@ -35,7 +36,7 @@ export const settle = (context: ShareContext, settlement: Settlement): Settlemen
   if (lost.values().some(({ outcome }) => outcome === "finished" || outcome === "renewed")) return "lock-lost"
   const ranges = settlement.ranges.filter((range) => !lost.has(range))
   if (ranges.length === 0) return "settled"
-  const lockedUntilMs = context.nowMs + settlement.lockMs
+  const lockedUntilMs = context.databaseMs + settlement.lockMs
   const isStored = update(context, share, {
     endOffset: Math.max(share.endOffset, ranges.at(-1)!.nextOffset),
     turns: share.turns,
@@ -65,7 +66,7 @@ const findLostRanges = (share: SharePartition, ranges: ReadonlyArray<SettledRang
 }
 
 export const acquire = (context: ShareContext, acquisition: Acquisition): void => {
-  const { overlay, nowMs } = context
+  const { overlay, databaseMs } = context
   const { groupId, lockId, lockMs, pendingMax, partitions } = acquisition
   const shareOf = (wanted: WantedShare) => overlay.shares.partition({ groupId, ...wanted })
   if (partitions.some((wanted) => lockedBy(shareOf(wanted), lockId).length > 0)) return
@@ -79,7 +80,7 @@ export const acquire = (context: ShareContext, acquisition: Acquisition): void =
     const ranges = takeRanges(
       acquisition,
       taken,
-      availableOf(share, { logStartOffset, readableOffset, pendingMax, nowMs })
+      availableOf(share, { logStartOffset, readableOffset, pendingMax, databaseMs })
     )
     // A region that has lost the race for the records gets a turn, unless it already has one.
     if (ranges.length === 0 && share.turns.includes(acquisition.region)) continue
@@ -90,7 +91,7 @@ export const acquire = (context: ShareContext, acquisition: Acquisition): void =
         -shareLogLimits.turnsMax
       ),
       finished: deletedRangesOf(share, logStartOffset),
-      changed: ranges.map((range) => ({ ...range, lockId, lockedUntilMs: nowMs + lockMs }))
+      changed: ranges.map((range) => ({ ...range, lockId, lockedUntilMs: databaseMs + lockMs }))
     })
   }
 }
@@ -125,7 +126,7 @@ const update = (context: ShareContext, share: SharePartition, change: ShareUpdat
   const { groupId, topicId, partition, pending } = share
   if (context.overlay.shares.usage.ranges >= shareLogLimits.rangesMax) {
     // An acquisition may have to split a range before anything can be finished.
-    const isIdle = pending.every(({ lockedUntilMs }) => lockedUntilMs <= context.nowMs)
+    const isIdle = pending.every((range) => !isLocked(range, context.databaseMs))
     const allowed = Math.max(pending.length + Number(isIdle), shareLogLimits.rangesAssured)
     if (updated(share, change).pending.length > allowed) return false
   }

@@ -16,5 +16,9 @@ export const shareLogLimits = {
   /** The most ranges that one acquisition locks. */
   lockRangesMax: 128,
   /** The most regions that take turns in one share partition. */
-  turnsMax: 8
+  turnsMax: 8,
+  /** It exceeds the longest lock and its grace, so a lock that ends later is from before the clock was set back. */
+  lockAheadMaxMs: 80_000,
+  /** How long after a recovery a group may return without its start offset. Kafka keeps committed offsets equally long. */
+  lostStartsMs: 7 * 86_400_000
 } as const

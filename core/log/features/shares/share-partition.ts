@@ -11,6 +11,7 @@
  * Invariant: no update makes a finished offset pending again. Only a reset of the start offset does that.
  */
 import { type OffsetRange, type TopicPartition } from "#core/log/format/partition.ts"
+import { shareLogLimits } from "./limits.ts"
 import { areTouching, joinRanges, offsetCountOf, rangesOutside, splitRanges } from "./offset-ranges.ts"
 
 export interface PendingRange extends OffsetRange {
@@ -18,11 +19,15 @@ export interface PendingRange extends OffsetRange {
   readonly deliveryCount: number
   /** The random id of the acquisition that holds the records, or 0. */
   readonly lockId: number
-  /** The log's time from which another acquisition may take the records. */
+  /** The database's time from which another acquisition may take the records. */
   readonly lockedUntilMs: number
 }
 
 export const UNLOCKED = { lockId: 0, lockedUntilMs: 0 }
+
+/** A lock must not last until a clock that was set back has caught up. */
+export const isLocked = ({ lockedUntilMs }: PendingRange, databaseMs: number): boolean =>
+  databaseMs < lockedUntilMs && lockedUntilMs <= databaseMs + shareLogLimits.lockAheadMaxMs
 
 export interface SharePlace extends TopicPartition {
   readonly groupId: string
@@ -96,17 +101,17 @@ interface Availability {
   readonly readableOffset: number
   /** New offsets are available only while fewer than this are pending. */
   readonly pendingMax: number
-  readonly nowMs: number
+  readonly databaseMs: number
 }
 
 /** Returns the ranges that an acquisition may lock. */
 export const availableOf = (
   share: SharePartition,
-  { logStartOffset, readableOffset, pendingMax, nowMs }: Availability
+  { logStartOffset, readableOffset, pendingMax, databaseMs }: Availability
 ): ReadonlyArray<PendingRange> => {
   const pending = rangesOutside(share.pending, deletedRangesOf(share, logStartOffset))
   const baseOffset = Math.max(share.endOffset, logStartOffset)
-  const unlocked = pending.filter(({ lockedUntilMs }) => lockedUntilMs <= nowMs)
+  const unlocked = pending.filter((range) => !isLocked(range, databaseMs))
   const added = newRange(baseOffset, baseOffset + pendingMax - offsetCountOf(pending))
   return rangesOutside([...unlocked, added], [{ baseOffset: readableOffset, nextOffset: Infinity }])
 }

@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { type ShareGroup } from "#core/log/features/shares/format.ts"
 import { offsetCountOf, rangesOutside } from "#core/log/features/shares/offset-ranges.ts"
-import { deletedRangesOf, lagOf, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
+import { deletedRangesOf, isLocked, lagOf, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
 import { byName } from "#regions/status/assemble.ts"
@@ -40,7 +40,7 @@ const describeGroup = (
     const log = state.topicById(share.topicId)?.partitions[share.partition]
     if (log === undefined) continue
     const { topic, partition, logStartOffset, highWatermark: endOffset } = log
-    const held = share.pending.filter(({ lockedUntilMs }) => lockedUntilMs > nowMs)
+    const held = share.pending.filter((range) => isLocked(range, nowMs))
     const lag = lagOf(share, log)
     const locked = offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset)))
     sums.lag += lag

@@ -248,3 +248,14 @@ it("never changes in entries and checkpoints", () => {
   assert.deepEqual(decodeEntry(readGoldenBytes("entry-v1-shares")), effects)
   assert.include(bodyOf(state).toString("hex"), readGolden("checkpoint-sections-shares"))
 })
+
+it("a lock expires on time while the log's time is ahead of the database's", () => {
+  const state = buildState()
+  commit(state, [acquireOf(1, 1, 1)])
+  const holders = [0, LOCK_MS - 1, LOCK_MS].map((elapsedMs, at) => {
+    const times = { nowMs: NOW_MS, databaseMs: NOW_MS - 3_600_000 + elapsedMs }
+    applyRow(state, rowAfter(state, decide(state, [acquireOf(2 + at, 1, 1)], times).effects))
+    return state.shares.partition(PLACE).pending[0].lockId
+  })
+  assert.deepEqual(holders, [2, 2, 4])
+})
