@@ -38,6 +38,7 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
     scenario: "swarm",
     features: ["share-groups", "database-loss"],
     suits: ({ shares, lossAtMs }) => shares.offsetReset === "latest" && lossAtMs! > 800 && lossAtMs! < 2_500,
+    firstSeed: 4244,
     caughtBy: ["job-skipped"]
   },
   {
