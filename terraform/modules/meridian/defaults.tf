@@ -39,6 +39,6 @@ check "earlier_defaults" {
 
   assert {
     condition     = var.preserve_client_ip != null || local.preserves_client_ip
-    error_message = "This cluster's agents do not find a client's zone from its address, so records cross zones. Check that no ACL names a load balancer's address, then set preserve_client_ip = true."
+    error_message = "This cluster's agents do not find a client's zone from its address, so records cross zones. Check that no ACL names a load balancer's address, then set preserve_client_ip = true. Until then, leave leader.spread.by.address off, because it can reorder the records of producers without idempotence."
   }
 }
