@@ -72,6 +72,7 @@ export const makeDatabase: Effect.Effect<MemoryDatabase> = Effect.sync(() => {
     confirm: () => Effect.void,
     discard: (strays) => Effect.sync(() => discard(tables, strays)),
     verifyPrimary: Effect.undefined,
+    serverId: Effect.succeed(""),
     now: Clock.currentTimeMillis,
     tail: (shard) => Effect.sync(() => tailOf(tables, shard)),
     trim: (options) => Effect.sync(() => trim(tables, options)),

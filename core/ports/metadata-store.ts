@@ -347,6 +347,8 @@ export interface MetadataCalls {
    * replaced primary is known to be running, the call returns a message for the operator.
    */
   readonly verifyPrimary: Effect.Effect<string | undefined, MetadataError>
+  /** Returns an id that changes with every failover or crash that may have lost acknowledged writes. */
+  readonly serverId: Effect.Effect<string, MetadataError>
   /**
    * Returns the seq and nonce of the newest row, which may be unconfirmed or behind a hole. The read is linearizable,
    * and `CommitLog.barrier` relies on it.

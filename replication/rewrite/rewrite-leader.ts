@@ -14,7 +14,7 @@
 import { Effect } from "effect"
 import { type JoinedPiece, type RewriteStep, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type HiddenPages, type OpenRewrite, outputsOf, standingOf } from "#core/log/features/rewrites/rewrites.ts"
-import { requirePages } from "#core/log/tail/bulk-pages.ts"
+import { requireSameServer } from "#core/log/tail/same-server.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
@@ -89,6 +89,7 @@ const advance = Effect.fnUntraced(function* (leader: Leader, planId: string) {
     const isCurrent = yield* isJoinCurrent(leader, rewrite.plan.joined ?? [])
     yield* submit(leader, { name: isCurrent ? "sealed" : "dropped", planId })
   }
+  const serverId = yield* leader.store.serverId
   // Confirm that the database still has the `sealed` entry. If it has lost the entry, the plan's index pages would
   // conflict with the pages of the next plan.
   yield* leader.log.ownBarrier
@@ -98,16 +99,15 @@ const advance = Effect.fnUntraced(function* (leader: Leader, planId: string) {
   const wrong = yield* writeVerifiedPages(leader.store, pages)
   if (wrong.length > 0) return yield* unfit(`an index page of plan ${planId} does not read back as it was written`)
   yield* recordCopies(leader, sealed)
-  // The repeated step only appends the entry that `requirePages` needs. The barrier leads to a server that has it.
+  // The repeated step only appends the entry that `requireSameServer` needs.
   if (!(yield* submit(leader, { name: "sealed", planId }))) return
   yield* leader.log.ownBarrier
   if (find() === undefined) return
-  yield* requirePages(leader.store, pages)
-  yield* recordCopies(leader, sealed)
+  yield* requireSameServer(leader.store, serverId)
   yield* submit(leader, { name: "swapped", planId })
 })
 
-/** Records the missing copies of the outputs, and the old copies of a move. A second call repairs a lost write. */
+/** Records the missing copies of the outputs, and the old copies of a move. */
 const recordCopies = Effect.fnUntraced(function* (leader: Leader, sealed: OpenRewrite) {
   yield* recordMissing(leader.store, missingCopiesOf(leader, sealed))
   if (sealed.plan.kind === "move") yield* recordOldCopies(leader.store, leader.log.state, sealed)

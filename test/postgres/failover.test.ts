@@ -95,12 +95,20 @@ it.live("a store for a recovery writes nothing after a failover, and a new one w
   })
 )
 
-it.live("a store knows that it cannot see a failover if the server hides its timeline", () =>
+it.live("a store for a recovery notices a failover although the server hides its timeline", () =>
   Effect.gen(function* () {
-    const { urls, opened } = yield* startPair
-    assert.isFalse(opened.hidesFailovers())
+    const { east, west, urls } = yield* startPair
     yield* Effect.promise(() => sql(urls[0], "ALTER FUNCTION pg_control_system RENAME TO hidden"))
-    assert.isTrue((yield* openStore(...urls)).hidesFailovers())
+    const { store, stopAtFailover } = yield* openStore(...urls)
+    yield* stopAtFailover
+    yield* store.append(rowOf(2))
+    yield* Effect.promise(() => east.kill("SIGINT"))
+    yield* Effect.promise(() => west.promote())
+    const append = Effect.orDie(Effect.flip(store.append(rowOf(3))))
+    yield* untilEffect(
+      "the refusal",
+      Effect.map(append, ({ message }) => message.includes("run the command again"))
+    )
   })
 )
 

@@ -13,6 +13,7 @@ import { fill, rowOf, writeCheckpoint } from "../contract/metadata-store/rows.ts
 import { isPgBouncerInstalled, startPgBouncer } from "../peers/postgres/pgbouncer.ts"
 import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { scopedServer } from "../support/local-server.ts"
+import { untilEffect } from "../support/until.ts"
 import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
@@ -25,6 +26,24 @@ const pooled = Effect.gen(function* () {
 })
 
 describe.skipIf(!isPgBouncerInstalled())("a server behind PgBouncer in transaction mode (needs pgbouncer)", () => {
+  it.live("gets no write from a recovery after a crash, although the connections to the pooler stay open", () =>
+    Effect.gen(function* () {
+      const { database, url } = yield* pooled
+      const { store, prepare, stopAtFailover } = yield* postgres.open(optionsOf(serverOf(url)))
+      yield* Effect.andThen(prepare({ migrate: "auto" }), stopAtFailover)
+      yield* fill(store, 2, 0)
+      assert.equal(yield* store.append(rowOf(2)), "taken")
+      assert.equal(yield* store.append(rowOf(3)), "appended", "a failed statement leaves no transaction open")
+      const findWriter = () => sql(database, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")
+      const pid = (yield* Effect.promise(findWriter))[0]!["pid"]
+      process.kill(Number(pid), "SIGKILL")
+      const hasRestarted = async () => (await findWriter().catch(() => [])).some((row) => row["pid"] !== pid)
+      yield* untilEffect("the restart", Effect.promise(hasRestarted))
+      assert.include((yield* Effect.flip(store.append(rowOf(4)))).message, "run the command again")
+      assert.lengthOf(yield* Effect.promise(() => sql(database, "SELECT seq FROM commit_log")), 3)
+    })
+  )
+
   it.live(
     "serves all calls of several agents, keeps nothing in its sessions, and acknowledges no append that its standby lacks",
     () =>

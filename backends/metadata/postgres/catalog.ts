@@ -32,6 +32,7 @@ import {
   readStandbyNames,
   sessionStatements,
   type Statement,
+  transactionStatements,
   transferStatements
 } from "./statements.ts"
 
@@ -51,7 +52,13 @@ export const everyStatement = ({ dialect, database, regionConfig }: CatalogOptio
     ...Object.values(migrationStatements),
     ...(dialect === "cockroachdb"
       ? cockroachDbStatements(database, regionConfig, migrations)
-      : [readConnections, readReplication, readStandbyNames, ...Object.values(confirmStatements)]),
+      : [
+          readConnections,
+          readReplication,
+          readStandbyNames,
+          ...Object.values(confirmStatements),
+          ...Object.values(transactionStatements)
+        ]),
     ...Object.values(sessionStatements),
     ...setUp,
     ...role,

@@ -15,7 +15,7 @@ import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
-import { type StatementResult } from "./connection.ts"
+import { type PostgresConnection, type StatementResult } from "./connection.ts"
 import { type DialectName } from "./dialect.ts"
 import { PostgresFailure, refusal } from "./failure.ts"
 import { type CallClass } from "#backends/metadata/call-classes.ts"
@@ -46,6 +46,8 @@ interface CallOptions {
 
 export class PostgresDatabase {
   readonly servers: PostgresServers
+  /** If this is set, all statements pass through it (server-pin.ts). */
+  pin: ((connection: PostgresConnection, run: Run) => Run) | undefined
   private callsInFlight = 0
 
   constructor(servers: PostgresServers) {
@@ -114,12 +116,13 @@ export class PostgresDatabase {
   private async runOnce(call: Call, statement: Statement, values: ReadonlyArray<unknown>): Promise<StatementResult> {
     if (call.signal.aborted) throw refusal("TimedOut", "the caller cancelled the call", "statement")
     const { connection, release } = await this.servers.acquire(call.callClass, call.deadlineMs, call.signal)
-    const run: Run = async (sent, ...parameters) => {
+    const send: Run = async (sent, ...parameters) => {
       const timeoutMs = Math.min(limits.metadataTimeoutMs, Math.ceil(call.deadlineMs - performance.now()))
       if (timeoutMs <= 0)
         throw refusal("TimedOut", "the deadline passed before the statement could be sent", "statement")
       return await connection.run(sent, parameters, timeoutMs)
     }
+    const run = this.pin?.(connection, send) ?? send
     try {
       const result = await run(statement, ...values)
       await call.afterStatement?.(run, { statement, result, dialect: connection.facts.dialect.name })

@@ -82,6 +82,7 @@ const logOperations = ({ servers }: PostgresDatabase) =>
       await confirmCommits(run)
       return servers.describeSecondPrimary()
     },
+    serverId: async (run) => String((await run(logStatements.serverId)).rows[0]!["id"]),
     tail: (run, shard) => tail(run, shard),
     now: async (run) => Number((await run(logStatements.now)).rows[0]?.["nowMs"]),
     cut: async (run, { shard, after }) => {

@@ -25,8 +25,6 @@ interface ServerEvent {
   readonly fields: Readonly<Record<string, string>>
 }
 
-const FAILED_OVER = "a standby was promoted, and may lack the last writes of this command: run the command again"
-
 export class PostgresServers {
   private readonly endpoints: ReadonlyArray<Endpoint>
   private databaseId: string | undefined
@@ -46,9 +44,6 @@ export class PostgresServers {
   private lastUsed: Endpoint | undefined
   /** True once endpoints in several regions have accepted writes at the same time. */
   private hasProxies = false
-  private stopsAtFailover = false
-  /** True once a promotion has replaced a server to which calls were sent. */
-  private hasFailedOver = false
 
   /** `servers` is in order of preference. */
   constructor(servers: ReadonlyArray<PostgresServer>) {
@@ -66,15 +61,9 @@ export class PostgresServers {
     this.databaseId = databaseId
   }
 
-  /** From now on, every call fails once a standby has been promoted. */
-  stopAtFailover(): void {
-    this.stopsAtFailover = true
-  }
-
   /** Returns a connection to the primary. If there is none, it rejects with a definite failure that gives the reasons. */
   acquire(callClass: CallClass, deadlineMs: number, signal: AbortSignal): Promise<AcquiredConnection> {
-    const acquiring = this.withPrimary(callClass, deadlineMs, (found) => found.acquire(callClass, deadlineMs, signal))
-    return this.stopsAtFailover ? acquiring.then((acquired) => this.requireNoFailover(acquired)) : acquiring
+    return this.withPrimary(callClass, deadlineMs, (found) => found.acquire(callClass, deadlineMs, signal))
   }
 
   /** Opens a dedicated connection with a long statement timeout, for migrations. The caller must close it. */
@@ -173,12 +162,6 @@ export class PostgresServers {
     await Promise.all(this.endpoints.map((endpoint) => endpoint.close()))
   }
 
-  private requireNoFailover(acquired: AcquiredConnection): AcquiredConnection {
-    if (!this.hasFailedOver) return acquired
-    acquired.release()
-    throw refusal("Unavailable", FAILED_OVER, "statement")
-  }
-
   /** Tries each primary once. While there is none, it waits for the probes that may find one. */
   private async withPrimary<A>(
     callClass: CallClass,
@@ -235,7 +218,6 @@ export class PostgresServers {
   private noteTimeline(timeline: Timeline): boolean {
     const highest = this.timelines.get(timeline.systemId) ?? ""
     if (timeline.number > highest) {
-      this.hasFailedOver ||= highest !== "" && this.lastUsed !== undefined
       this.timelines.set(timeline.systemId, timeline.number)
       for (const endpoint of this.endpoints) endpoint.leaveTimelinesBefore(timeline)
     }

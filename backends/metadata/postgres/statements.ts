@@ -110,6 +110,15 @@ export const logStatements = {
     postgresSql: onOneLine(`SELECT ${LOG_ROW}, ${HAS_STANDBY} AS "hasStandby" ${FROM_NEXT_ROWS}`)
   },
   tail: read("tail", "SELECT seq, nonce FROM commit_log WHERE shard = $1::INT4 ORDER BY seq DESC LIMIT 1"),
+  /**
+   * The start time, in microseconds, distinguishes servers. The postmaster survives the crash of a backend, but the crash
+   * resets the statistics. Every user may read both times. CockroachDB loses no commits, so its id never changes.
+   */
+  serverId: {
+    ...read("server-id", "SELECT '' AS id"),
+    postgresSql: onOneLine(`SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ',
+      (SELECT extract(epoch FROM stats_reset) FROM pg_stat_bgwriter)) AS id`)
+  },
   /** Each statement runs in its own transaction, so `now()` is the time at which the statement started. */
   now: read("now", `SELECT (extract(epoch FROM now()) * 1000)::INT8 AS "nowMs"`),
   /**
@@ -154,6 +163,9 @@ export const confirmStatements = {
      FOR KEY SHARE OF database_identity`
   )
 }
+
+/** Only a recovery on PostgreSQL sends these statements (server-pin.ts). */
+export const transactionStatements = { begin: session("begin", "BEGIN"), commit: session("commit", "COMMIT") }
 
 const LIST_OF_COUNT = `l.shard = t.shard AND l.bucket_set = t.bucket_set AND l.period_ms = t.period_ms
   AND l.through_seq = t.through_seq AND l.segment_count = t.count_before`

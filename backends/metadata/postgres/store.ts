@@ -28,6 +28,7 @@ import { makeStore } from "./operations.ts"
 import { type RegionConfig } from "./region-config.ts"
 import { RegionConfigWatch } from "./region-config-watch.ts"
 import { configure, type Configured, readDatabaseRegions } from "./configure-regions.ts"
+import { makeServerPin } from "./server-pin.ts"
 import { PostgresServers } from "./servers.ts"
 
 export interface PostgresOptions {
@@ -51,13 +52,8 @@ export interface Postgres {
   readonly store: MetadataStore["Service"]
   /** The store for commands that change nothing. It may return rows that no standby has. */
   readonly reportStore: MetadataStore["Service"]
-  /**
-   * Makes all calls after a failover fail. An asynchronous standby has a prefix of the writes, so for a command that can
-   * resume after a crash, a failover is then as safe as a crash.
-   */
+  /** Makes all calls after a failover fail. See server-pin.ts. */
   readonly stopAtFailover: Effect.Effect<void>
-  /** Returns whether the PostgreSQL server in use is behind a pooler or hides its timeline, which defeats `stopAtFailover`. */
-  readonly hidesFailovers: () => boolean
   /** Completes when the database is ready for use. It is idempotent. */
   readonly prepare: (options: PrepareOptions) => Effect.Effect<Migrated, MetadataError>
   readonly schema: Effect.Effect<SchemaState, MetadataError>
@@ -100,11 +96,7 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
     return {
       store: makeStore(database, "action"),
       reportStore: makeStore(database, "report"),
-      stopAtFailover: Effect.sync(() => servers.stopAtFailover()),
-      hidesFailovers: () => {
-        const { facts } = servers
-        return facts?.dialect.name === "postgres" && (facts.isPooled || facts.timeline === undefined)
-      },
+      stopAtFailover: Effect.sync(() => void (database.pin = makeServerPin())),
       schema,
       prepare: (how) => prepare(database, schema, options, how),
       configure: Effect.suspend(() =>

@@ -114,6 +114,7 @@ const makeOperations = (
   // SQLite has no replicas, so every visible row is final.
   confirm: () => undefined,
   verifyPrimary: () => undefined,
+  serverId: () => "",
   tail: (shard) => {
     const row = statements.tail.get(shard) as unknown as LogTail | undefined
     return row === undefined ? { seq: 0, nonce: UUID_ZERO } : { seq: row.seq, nonce: row.nonce }

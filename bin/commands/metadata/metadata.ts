@@ -9,7 +9,7 @@ import { dirname } from "node:path"
 import { Effect, type Scope } from "effect"
 import { type DialectName } from "#backends/metadata/postgres/dialect.ts"
 import { type RegionConfig, regionConfigText, shortenLogTtl } from "#backends/metadata/postgres/region-config.ts"
-import { type Postgres } from "#backends/metadata/postgres/store.ts"
+import { type SchemaState } from "#backends/metadata/postgres/migrator.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -21,7 +21,7 @@ import { type TopologySource } from "../../process/topology-source.ts"
 import { openPostgres } from "../../stores/metadata-database.ts"
 import { threadProgram } from "../../stores/thread-program.ts"
 import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
-import { dryRunNote, type Lines, linesText, print, quietly, report } from "../shared/output.ts"
+import { dryRunNote, type Lines, linesText, quietly, report } from "../shared/output.ts"
 import { readStatus, statusText } from "./status-text.ts"
 
 export const migrate = Effect.fnUntraced(function* (flags: {
@@ -122,29 +122,38 @@ export const openToRead = Effect.fnUntraced(function* (
         )
       }
       return yield* openFile(metadata)
-    case "postgres": {
-      const postgres = yield* openPostgres(topology, topology.home)
-      const { version, versionKnown, identity } = yield* Effect.mapError(postgres.schema, explainServer)
-      if (version < versionKnown) {
-        return yield* invalid(
-          `the metadata database has schema version ${version} of ${versionKnown}: run \`meridian metadata migrate\``
-        )
-      }
-      if (identity !== undefined && identity.cluster !== topology.cluster) {
-        return yield* invalid(`the metadata database: ${otherClusterText(identity.cluster, topology.cluster)}`)
-      }
-      if (use === "recovery") yield* stopAtFailover(postgres)
-      return use === "report" ? postgres.reportStore : postgres.store
-    }
+    case "postgres":
+      return yield* requireUsable(yield* connect(topology, use), topology)
   }
 })
 
-const stopAtFailover = (postgres: Postgres): Effect.Effect<void> =>
-  Effect.andThen(postgres.stopAtFailover, postgres.hidesFailovers() ? print(HIDDEN_FAILOVERS) : Effect.void)
+interface Connected extends SchemaState {
+  readonly store: MetadataStore["Service"]
+}
 
-const HIDDEN_FAILOVERS =
-  "warning: this command cannot detect a failover, because the database is behind a connection pooler or hides its timeline. " +
-  "If an asynchronous standby takes over before the command ends, start no agent, and begin again with an empty database or the backup\n"
+const connect = Effect.fnUntraced(function* (
+  topology: Topology,
+  use: Use
+): Effect.fn.Return<Connected, CommandFailed, Scope.Scope> {
+  const postgres = yield* openPostgres(topology, topology.home)
+  const schema = yield* Effect.mapError(postgres.schema, explainServer)
+  if (use === "recovery") yield* postgres.stopAtFailover
+  return { ...schema, store: use === "report" ? postgres.reportStore : postgres.store }
+})
+
+const requireUsable = (
+  { version, versionKnown, identity, store }: Connected,
+  { cluster }: Topology
+): Effect.Effect<MetadataStore["Service"], CommandFailed> => {
+  if (version < versionKnown) {
+    return invalid(
+      `the metadata database has schema version ${version} of ${versionKnown}: run \`meridian metadata migrate\``
+    )
+  }
+  return identity === undefined || identity.cluster === cluster
+    ? Effect.succeed(store)
+    : invalid(`the metadata database: ${otherClusterText(identity.cluster, cluster)}`)
+}
 
 /** Like `openToRead`, but returns undefined if the file or the tables do not exist yet. */
 export const openIfPresent = Effect.fnUntraced(function* (topology: Topology, use: Use) {
@@ -154,13 +163,11 @@ export const openIfPresent = Effect.fnUntraced(function* (topology: Topology, us
     if (existsSync(directory)) return undefined
     return yield* invalid(`metadata.url refers to the directory ${directory}, which does not exist: create it`)
   }
-  if (metadata.kind === "postgres") {
-    const readSchema = Effect.flatMap(openPostgres(topology, topology.home), ({ schema }) => schema)
-    const { version, versionKnown, identity } = yield* Effect.mapError(Effect.scoped(readSchema), explainServer)
-    // An interrupted rebuild may have created only some of the tables.
-    if (version < versionKnown && identity === undefined) return undefined
-  }
-  return yield* openToRead(topology, use)
+  if (metadata.kind !== "postgres") return yield* openToRead(topology, use)
+  const found = yield* connect(topology, use)
+  // An interrupted rebuild may have created only some of the tables.
+  if (found.version < found.versionKnown && found.identity === undefined) return undefined
+  return yield* requireUsable(found, topology)
 })
 
 /** Creates the file or the tables for a rebuild, as `migrate` does. */
@@ -168,7 +175,7 @@ export const openOrCreate = Effect.fnUntraced(function* (topology: Topology) {
   if (topology.metadata.kind === "sqlite") return yield* openFile(topology.metadata)
   const postgres = yield* openPostgres(topology, topology.home)
   yield* Effect.mapError(Effect.andThen(postgres.prepare({ migrate: "auto" }), postgres.configure), explainServer)
-  yield* stopAtFailover(postgres)
+  yield* postgres.stopAtFailover
   return postgres.store
 })
 

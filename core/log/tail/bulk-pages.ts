@@ -16,7 +16,7 @@ import {
   type IndexPageRange,
   isFullPageRead,
   type MetadataCalls,
-  MetadataError,
+  type MetadataError,
   type PartitionOffset
 } from "#core/ports/metadata-store.ts"
 
@@ -71,17 +71,6 @@ export const writePages = (
     discard: true
   })
 
-/**
- * Fails if a failover to an asynchronous standby has lost one of these pages, which the caller must then write again.
- * An entry must separate the write from this check, because agents notice a failover only if it loses a log row. A
- * later failover then keeps the pages, or loses that entry too.
- */
-export const requirePages = (
-  store: Pick<MetadataCalls, "readIndexPages">,
-  pages: PageKeys
-): Effect.Effect<void, MetadataError> =>
-  Effect.flatMap(hasPages(store, pages), (isFound) => (isFound ? Effect.void : lostWritesError("readIndexPages")))
-
 type PageKeys = ReadonlyArray<Pick<IndexPage, "topicId" | "partition" | "baseOffset">>
 
 export const hasPages = Effect.fnUntraced(function* (
@@ -94,11 +83,6 @@ export const hasPages = Effect.fnUntraced(function* (
   const lists = yield* readPageRanges(store, ranges)
   return lists.every(([found], index) => found?.baseOffset === pages[index]!.baseOffset)
 })
-
-export const lostWritesError = (operation: string): MetadataError => {
-  const cause = new Error("the database lacks index pages or lists that it had accepted, so they are written again")
-  return new MetadataError({ reason: "Unavailable", outcome: "definite", operation, cause })
-}
 
 const splitIntoWrites = (pages: PageList): ReadonlyArray<PageList> =>
   sizedGroupsOf(pages, ({ page }) => page.length, {

@@ -19,6 +19,7 @@ import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type WindowTask } from "#core/log/log-peers.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
+import { requireSameServer } from "#core/log/tail/same-server.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -62,9 +63,11 @@ interface Flush {
   readonly window: Window
   readonly runCount: number
   readonly tasks: ReadonlyArray<TaskProgress>
-  /** The checks that have not passed yet. It is undefined until an entry follows the writes. */
-  checks?: Array<Effect.Effect<unknown, MetadataError>>
+  /** The steps of `secureWrites` that have not succeeded yet. It is undefined until the tasks are complete. */
+  checks?: Array<Check>
 }
+
+type Check = Effect.Effect<unknown, MetadataError | CommitLogError>
 
 interface TaskProgress {
   readonly task: WindowTask
@@ -83,8 +86,8 @@ export class WindowFlusher {
   private readonly earlyFlushes = new EarlyFlushes()
   private seen: SeenWindow | undefined
   private started: Flush | undefined
-  /** The epoch in which this agent has last found all pages of a flush. */
-  private securedEpoch: number | undefined
+  /** The epoch and the database server of the last flush whose writes this agent has secured. */
+  private secured: { readonly epoch: number; readonly serverId: string } | undefined
 
   constructor(parts: WindowFlusherParts) {
     this.parts = parts
@@ -139,37 +142,38 @@ export class WindowFlusher {
     yield* logEvent("index.flushed", { shard, through, ...written, result })
   })
 
-  /** Appends an entry, and then looks for the writes, as `requirePages` explains. If one is lost, the flush starts again. */
+  /** Looks for the writes, and then appends an entry, as same-server.ts explains. After a failover, the flush starts again. */
   private readonly secureWrites = Effect.fnUntraced(function* (this: WindowFlusher, flush: Flush) {
-    const { noteTime, state } = this.parts
-    const { epoch } = state()
+    const { noteTime, state, store } = this.parts
     if (noteTime === undefined || isOvertaken(state(), flush.window)) return
-    if (flush.checks === undefined) {
-      yield* noteTime
-      flush.checks = this.planChecks(flush, epoch !== this.securedEpoch)
-    }
+    flush.checks ??= this.planChecks(flush, yield* store.serverId, noteTime)
     while (flush.checks.length > 0) {
       yield* flush.checks[0]!
       flush.checks.shift()
     }
-    this.securedEpoch = epoch
   })
 
   /**
    * The last page of a write normally proves the whole write. Lists, and the shares of older agents, have no reported
-   * pages. In the first flush of an epoch, a page may be from another sequencer, which divided the window differently.
-   * In those cases, the check looks for everything that the task writes.
+   * pages. In the first flush of an epoch or on a new database server, a page may be from another agent, which divided
+   * the window differently. In those cases, the check looks for everything that the task writes.
    */
-  private planChecks({ tasks }: Flush, isFirst: boolean): Array<Effect.Effect<unknown, MetadataError>> {
-    const store = makeCheckingStore(this.parts.store, () => {
+  private planChecks({ tasks }: Flush, serverId: string, noteTime: Check): Array<Check> {
+    const { epoch } = this.parts.state()
+    const isFirst = this.secured?.epoch !== epoch || this.secured.serverId !== serverId
+    const restart = (): void => {
       this.started = undefined
-      this.securedEpoch = undefined
-    })
+      this.secured = undefined
+    }
+    const store = makeCheckingStore(this.parts.store, restart)
     const reported = isFirst ? [] : tasks.flatMap(({ lastPages }) => lastPages)
     const unproven = tasks.filter(({ lastPages }) => isFirst || lastPages.length === 0)
     return [
       store.writeIndexPages(reported),
-      ...unproven.map(({ task }) => makeTaskWriter({ ...this.parts, store }, task))
+      ...unproven.map(({ task }) => makeTaskWriter({ ...this.parts, store }, task)),
+      noteTime,
+      requireSameServer(store, serverId, restart),
+      Effect.sync(() => (this.secured = { epoch, serverId }))
     ]
   }
 

@@ -1,7 +1,8 @@
 /** Performs one task of a window's flush, or checks that the database has everything that the task writes. */
 import { Effect } from "effect"
 import { type WindowTask } from "#core/log/log-peers.ts"
-import { hasPages, lostWritesError } from "#core/log/tail/bulk-pages.ts"
+import { hasPages } from "#core/log/tail/bulk-pages.ts"
+import { lostWritesError } from "#core/log/tail/same-server.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
 import { makeListsWriter } from "./window-lists.ts"

@@ -19,7 +19,8 @@ import { lastPromotionsOf } from "#core/log/features/ownership/topic-ownership.t
 import { jumpPageKeyOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { fullPagesOf, type Jumps, type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
-import { deletePagesBefore, requirePages, writePages } from "#core/log/tail/bulk-pages.ts"
+import { deletePagesBefore, writePages } from "#core/log/tail/bulk-pages.ts"
+import { requireSameServer } from "#core/log/tail/same-server.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { DataUnreadable, type Failure } from "../mirror-error.ts"
@@ -169,11 +170,12 @@ export const pageOffsetMaps = Effect.fnUntraced(function* (
     .filter(({ map }) => fullPagesOf(map) > 0)
   if (due.length === 0) return
   const pages = due.flatMap(({ map }) => encodeJumpPages(map))
+  const serverId = yield* store.serverId
   yield* writePages(store, pages)
-  // This command only appends the entry that `requirePages` needs.
+  // This command only appends the entry that `requireSameServer` needs.
   yield* log.submit({ kind: "page-jumps", ranges: [] })
   yield* log.ownBarrier
-  yield* requirePages(store, pages)
+  yield* requireSameServer(store, serverId)
   const ranges = yield* Effect.forEach(
     due,
     Effect.fnUntraced(function* ({ state, map }) {

@@ -16,6 +16,8 @@ describe("the statements of the PostgreSQL adapter", () => {
       [...names].toSorted(),
       [
         "append",
+        "begin",
+        "commit",
         "cluster-regions",
         "confirm-commits-on-standby",
         "confirm-rows-on-standby",
@@ -35,6 +37,7 @@ describe("the statements of the PostgreSQL adapter", () => {
         "read",
         "replication",
         "role",
+        "server-id",
         "set-up-durability",
         "standby-names",
         "timeline"

@@ -7,7 +7,7 @@ import { Clock, Effect } from "effect"
 import { type Command } from "#core/log/format/command.ts"
 import { listsBegin } from "#core/log/format/segment-list.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { requirePages } from "#core/log/tail/bulk-pages.ts"
+import { hasPages } from "#core/log/tail/bulk-pages.ts"
 import { LogTail } from "#core/log/tail/log-tail.ts"
 import { Delegation } from "#core/log/upkeep/delegation.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
@@ -73,13 +73,14 @@ const failingOver = (store: Store, { atCalls, lostWrites }: { atCalls: Array<num
     Effect.suspend(() => Effect.orDie(Effect.all(atCalls.includes(calls.push(name)) ? undo.splice(-lostWrites) : [])))
   const failing: Store = {
     ...store,
+    serverId: Effect.map(call("server"), () => String(atCalls.filter((at) => at <= calls.length).length)),
     append: (row) =>
       call("append").pipe(Effect.tap(Effect.sync(() => undo.splice(0))), Effect.andThen(store.append(row))),
     readIndexPages: (ranges) => Effect.andThen(call("read"), store.readIndexPages(ranges)),
     segmentLists: (query) => Effect.andThen(call("read lists"), store.segmentLists(query)),
     writeIndexPages: Effect.fnUntraced(function* (pages) {
       yield* call("pages")
-      if (yield* Effect.isSuccess(requirePages(store, pages))) return
+      if (yield* hasPages(store, pages)) return
       yield* store.writeIndexPages(pages)
       const cuts = pages.map((page) => ({ ...page, offset: page.baseOffset, toOffset: page.nextOffset }))
       undo.push(Effect.forEach(cuts, (cut) => store.cutIndexPages(cut)))
@@ -177,8 +178,8 @@ describe("a failover to a standby that has every log row", () => {
     (writer) =>
       Effect.gen(function* () {
         yield* withLimits({ delegatedRunsMin: 1 })
-        for (let first = 1; first <= 4; first += 1) {
-          for (let second = first + 1; second <= 9; second += 1) {
+        for (let first = 1; first <= 6; first += 1) {
+          for (let second = first + 1; second <= 12; second += 1) {
             const log = yield* withWindow
             yield* flusherOf(log, log.store).runOnce
             const { failing } = failingOver(log.store, { atCalls: [first, second], lostWrites: Infinity })
@@ -189,13 +190,36 @@ describe("a failover to a standby that has every log row", () => {
       })
   )
 
-  it.effect("costs a later flush one entry and two reads", () =>
+  it.effect("loses no page that a slow agent writes again between two failovers", () =>
+    Effect.gen(function* () {
+      for (let second = 4; second <= 9; second += 1) {
+        const log = yield* withWindow
+        yield* flusherOf(log, log.store).runOnce
+        const { failing } = failingOver(log.store, { atCalls: [3, second], lostWrites: Infinity })
+        const duplicates: Array<ReturnType<Store["writeIndexPages"]>> = []
+        yield* flushAndCheck(log, {
+          ...failing,
+          writeIndexPages: (pages) => (duplicates.push(failing.writeIndexPages(pages)), failing.writeIndexPages(pages)),
+          readIndexPages: (ranges) => Effect.andThen(Effect.all(duplicates.splice(0)), failing.readIndexPages(ranges))
+        })
+      }
+    })
+  )
+
+  it.effect("costs a later flush one entry and four reads", () =>
     Effect.gen(function* () {
       yield* withLimits(SMALL_STATEMENTS)
       const log = yield* withWindow
       const { failing, calls } = failingOver(log.store, { atCalls: [], lostWrites: 0 })
       yield* flushAndCheck(log, failing)
-      assert.deepEqual(calls.slice(calls.lastIndexOf("pages") + 1), ["append", "read", "read lists", "append"])
+      assert.deepEqual(calls.slice(calls.lastIndexOf("pages") + 1), [
+        "server",
+        "read",
+        "read lists",
+        "append",
+        "server",
+        "append"
+      ])
     })
   )
 

@@ -25,6 +25,7 @@ it.effect.each(["before", "after"])(
       })
       const failing: Store = {
         ...store,
+        serverId: Effect.sync(() => (isFailoverDue ? "primary" : "standby")),
         writeIndexPages: (pages) =>
           Effect.map(store.writeIndexPages(pages), () => void (last = { pages, seq: cluster.state.seq })),
         readIndexPages: (ranges) =>

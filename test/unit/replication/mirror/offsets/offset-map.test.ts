@@ -99,8 +99,8 @@ describe("an offset map", () => {
   it("keeps a page that a failover of the database loses without losing a log row", async () => {
     const world = new World()
     feedTransactions(world, JUMPS_PER_PAGE)
-    const failOver = world.mirror.log.onApplied(() => (world.pages.clear(), failOver()))
-    await expect(page(world)).rejects.toThrow(/lacks index pages/)
+    const failOver = world.mirror.log.onApplied(() => (world.pages.clear(), (world.failovers += 1), failOver()))
+    await expect(page(world)).rejects.toThrow(/may have lost index pages/)
     await page(world)
     assert.equal(await world.toSource(10), 5)
   })

@@ -123,6 +123,7 @@ export class World {
   /** The batches that a carry-over has committed. */
   readonly carried: Array<Buffer> = []
   nowMs = NOW_MS
+  failovers = 0
   pageReads = 0
   #segments = 0
   readonly #listeners = new Set<(applied: AppliedEntry) => void>()
@@ -157,8 +158,7 @@ export class World {
     runs: { read: () => [] },
     store: {
       writeIndexPages: (pages) => Effect.sync(() => pages.forEach((page) => this.pages.set(page.baseOffset, page))),
-      readIndexPages: (ranges) =>
-        Effect.sync(() => ranges.map(({ fromOffset }) => [this.pages.get(fromOffset) ?? []].flat())),
+      serverId: Effect.sync(() => String(this.failovers)),
       findIndexPage: ({ query }) => Effect.sync(() => ((this.pageReads += 1), this.pages.get(query.offset))),
       deleteIndexPagesBefore: ([{ offset }]) =>
         Effect.sync(() => {
