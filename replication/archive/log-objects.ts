@@ -117,6 +117,8 @@ export interface LogRead {
   readonly gap: string | undefined
   /** Whether the archive has a row after `end`, which follows another row than `end`. */
   readonly isForked: boolean
+  /** A damaged object after `end` that only a minority of buckets has. It is no gap, because anyone may have added it. */
+  readonly ignored: LogObjectName | undefined
 }
 
 /** Passes the rows after `from` to `take`, in order. */
@@ -153,7 +155,12 @@ export const readLog = Effect.fnUntraced(function* <E>(
   const later = end.seq < untilSeq ? names.filter((name) => isAfter(name, end)) : []
   const next = Option.getOrUndefined(yield* Effect.findFirst(later, (name) => isGenuine(access, listing, name)))
   const state = next && unusable.get(next)
-  return { end, gap: next && gapText(end, next, state), isForked: state === "forked" }
+  return {
+    end,
+    gap: next && gapText(end, next, state),
+    isForked: state === "forked",
+    ignored: next === undefined ? later[0] : undefined
+  }
 })
 
 const gapText = (end: LogPlace, next: LogObjectName, state: "damaged" | "forked" | undefined): string => {

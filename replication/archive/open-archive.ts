@@ -48,7 +48,8 @@ export const readNewestBase = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Base, ArchiveUnavailable> {
   const { buckets, timeline, base } = archive
   const { names } = yield* listBases(buckets, timeline.number)
-  return (yield* readFirstBase(archive, names)) ?? base
+  const newer = names.filter(({ key }) => key > base.name.key)
+  return (yield* readFirstBase(archive, newer)) ?? base
 })
 
 const inTooFewBuckets = ({ key }: BaseName): ArchiveGap =>

@@ -38,6 +38,7 @@ export interface ArchiveView {
   readonly state: MutableLogState
   /** Describes the first rows that cannot be read, if the archive continues after the view. */
   readonly gap: string | undefined
+  readonly ignored: LogRead["ignored"]
   /** Adds the rows that have been archived since. */
   readonly advance: (untilSeq?: number) => Effect.Effect<LogRead, ArchiveError | MetadataError>
 }
@@ -60,14 +61,14 @@ export const openView = Effect.fnUntraced(function* (
     readLog(archive, { from: state, untilSeq: lastSeq }, (rows) =>
       replayRows({ store, state, pageRuns }, rows, storesRows)
     )
-  const { gap } = yield* replay(false, untilSeq)
+  const { gap, ignored } = yield* replay(false, untilSeq)
   yield* loadRecords(reader, scratch)
   yield* skipLosses(scratch, state.shard, { through: archive.base.losses, opensNext: false })
   yield* startLogAt(scratch, state, (yield* inSlices(checkpointSlices(state))).chunks)
   const { unreadable } = archive
   const isBeforeBase = unreadable !== undefined && state.seq < Math.min(unreadable.seq, untilSeq ?? Infinity)
   const ofBase = isBeforeBase ? noValidCopy(unreadable.key).message : undefined
-  return { reader, store, state, gap: ofBase ?? gap, advance: (lastSeq) => replay(true, lastSeq) }
+  return { reader, store, state, gap: ofBase ?? gap, ignored, advance: (lastSeq) => replay(true, lastSeq) }
 })
 
 const overlay = (reader: BaseReader, scratch: Store): Store => ({

@@ -37,7 +37,28 @@ const ARCHIVE_HEADING =
   "the log is exact up to the end of the archive. The rest of this report is about the time after it"
 
 const AFTER_ARCHIVE =
-  "uncertain: restored records may have other offsets, and any offset commits, transactions and inline records that were in no bucket are lost"
+  "uncertain: restored records may have other offsets, and any offset commits, transactions, inline records and changes of topics, users or ACLs that were in no bucket are lost"
+
+const UNPACKED =
+  "uncertain: any inline records and transactions that only the lost rows had cannot be listed or restored"
+
+const VANISHED =
+  "uncertain: if a recent segment has vanished from all buckets, this report may not show that its records are gone"
+
+/** The marker of a transaction identifies its batches only by their sequences. */
+const SUBSTITUTED = ", or that a restored transaction has the records of a failed write instead"
+
+const REORDERED =
+  "uncertain: records are restored by the clocks of their agents, so only the order within an idempotent producer is checked"
+
+const RESUMED =
+  "uncertain: this report does not repeat the findings of earlier invocations, and a batch that they have restored may appear twice"
+
+const FILLED =
+  "records that an earlier recovery has skipped follow newer ones, may repeat their retries, and override newer values in a compacted topic"
+
+const UNCOMPARED =
+  "batches count as retries because their sequence numbers are old, but their records were not compared"
 
 /** A segment does not record whether its commit succeeded, and equal records are no proof of a retry. */
 const FAILED_WRITES =
@@ -60,6 +81,9 @@ export class RecoveryLedger {
   /** The topics that this invocation has created or undeleted. */
   readonly #restored = new Set<Uuid>()
   readonly #unchecked = new Set<PartitionState>()
+  readonly #uncompared = new Tally<PartitionState>()
+  readonly #filled = new Set<PartitionState>()
+  readonly #isResumed: boolean
   /**
    * The numbers of transactions. The lost log had committed the `incomplete` ones, and had aborted the `aborted` ones.
    * No marker was found for the `unmarked` ones. The `partial` ones are committed without some of their records.
@@ -72,7 +96,8 @@ export class RecoveryLedger {
   /** Whether a segment that an earlier recovery has skipped has transactional batches. */
   hasLateTransactions = false
 
-  constructor(state: LogState, followsArchive = false) {
+  constructor(state: LogState, followsArchive = false, isResumed = false) {
+    this.#isResumed = isResumed
     this.#state = state
     this.#followsArchive = followsArchive
     this.#exactUntil = exactUntilText({ followsArchive })
@@ -172,6 +197,19 @@ export class RecoveryLedger {
     this.#unchecked.add(partition)
   }
 
+  /** Counts a batch that is dropped only because of its sequence number. */
+  notCompared(partition: PartitionState): void {
+    this.#uncompared.add(partition, 1)
+  }
+
+  /** Records the partitions that got records from a segment which an earlier recovery has skipped. */
+  gapFilled({ runs }: CommitBatches, verdicts: ReadonlyArray<ReadonlyArray<Verdict>>): void {
+    for (const [index, { topicId, partition }] of runs.entries()) {
+      if (verdicts[index]!.includes("restored"))
+        this.#filled.add(this.#state.topicById(topicId)!.partitions[partition]!)
+    }
+  }
+
   topicRestored(topicId: Uuid, found: { readonly formerName: string | undefined; readonly key: string }): void {
     const { formerName, key } = found
     this.#restored.add(topicId)
@@ -223,7 +261,7 @@ export class RecoveryLedger {
       ...Array.from(this.#topics.values(), (text) => text(isDryRun)),
       ...this.#state.topics().flatMap((topic) => unconfirmedProblem(topic) ?? []),
       ...Array.from(this.#unchecked, ({ topic, partition }) => `${topic.name}/${partition}: ${NOT_CHECKED}`),
-      ...(this.#records === 0 ? [] : [FAILED_WRITES]),
+      ...this.#uncertainLines(),
       `segments: ${restored} ${isDryRun ? "to restore" : "restored"}, ${duplicate} with duplicates only, ${refused} refused, ${leftOut} left out`,
       ...(duplicates === 0 ? [] : [`${duplicates} batches are duplicates of batches in the log`]),
       ...(this.#outOfSequence === 0
@@ -235,6 +273,20 @@ export class RecoveryLedger {
       ...(this.#followsArchive ? [AFTER_ARCHIVE] : []),
       `${this.#records} records ${isDryRun ? "can come back" : "are back"}\n`
     ].join("\n")
+  }
+
+  #uncertainLines(): ReadonlyArray<string> {
+    const { restored, partial } = this.#transactions
+    const lineOf = ({ topic, partition }: PartitionState, text: string): string =>
+      `uncertain: in ${topic.name}/${partition}, ${text}`
+    return [
+      ...Array.from(this.#filled, (partition) => lineOf(partition, FILLED)),
+      ...Array.from(this.#uncompared.entries(), ([partition, count]) => lineOf(partition, `${count} ${UNCOMPARED}`)),
+      ...(this.#isResumed ? [RESUMED] : []),
+      ...(this.#followsArchive ? [] : [UNPACKED]),
+      restored + partial === 0 ? VANISHED : VANISHED + SUBSTITUTED,
+      ...(this.#records === 0 && !this.#isResumed ? [] : [REORDERED, FAILED_WRITES])
+    ]
   }
 
   #transactionLines(isDryRun: boolean): ReadonlyArray<string> {

@@ -138,7 +138,7 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   const { store, state, recovery, buckets, notedGaps, unsearched } = parts
   const range = committableRange(state)
   const retries = new Retries()
-  const ledger = new RecoveryLedger(state, parts.followsArchive)
+  const ledger = new RecoveryLedger(state, parts.followsArchive, recovery.isResumed)
   const ended = new EndedTransactions()
   const inlineCommits = parts.hasPacks ? yield* openInlineCommits(buckets, state) : new InlineCommits(state)
   const listNext = yield* openListing(buckets, range)
@@ -379,6 +379,7 @@ const commitPlanned = Effect.fnUntraced(function* (
   })
   segment.runs.forEach((run, index) => trackCopiesAhead(replay, run, verdicts[index]![0]!))
   noteUnwritten(replay, segment)
+  if (isLate) ledger.gapFilled(segment, verdicts)
   const listed = ledger.committed(found.stored.key, segment, verdicts)
   if (listed !== "") yield* report(listed)
   // If the log refers to no part of this segment, mark it as settled. Otherwise a later recovery would mistake it for a

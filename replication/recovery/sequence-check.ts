@@ -108,7 +108,11 @@ const checkDuplicate = Effect.fnUntraced(function* (parts: SequenceParts, reject
   if ([...accepted, ...unsequenced].some((other) => isSameBatch(other, rejected))) return true
   if (!isDuplicate(outcome.result)) return yield* findRetry(parts, rejected)
   if (accepted.some((other) => doSequencesOverlap(other.batch, batch))) return false
-  if (outcome.result === "duplicateWithoutOffset") return !isRecutBatch(partition, batch)
+  if (outcome.result === "duplicateWithoutOffset") {
+    if (isRecutBatch(partition, batch)) return false
+    parts.ledger.notCompared(partition)
+    return true
+  }
   // If the original batch is deleted, it must be in the backup, unless an earlier invocation accepted a gap. Only
   // agents delete records, and without an accepted gap no agent can have run since the restore.
   const isDeleted = outcome.baseOffset < partition.logStartOffset

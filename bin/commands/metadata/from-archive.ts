@@ -108,8 +108,13 @@ const recover = Effect.fnUntraced(function* (
   yield* requireNoForgedAccess(cluster, view.state)
   const { seq, timeMs } = view.state
   yield* report(`the archive ends at row ${seq} of timeline ${archive.timeline.number}, at about ${isoTime(timeMs)}\n`)
+  if (view.ignored !== undefined) yield* report(ignoredText(view.ignored.key))
   return yield* continueFrom({ ...run, archive, view })
 })
+
+const ignoredText = (key: string): string =>
+  `uncertain: ${key} is ignored, because it is damaged and only a minority of the buckets has it. ` +
+  "If a lost bucket had it too, its changes may have been reported as archived\n"
 
 /** The topology file may still list an evacuated region. Only a log shows that its bucket has left the quorum. */
 const chooseAccess = Effect.fnUntraced(function* (cluster: ArchivedCluster, declared: ArchiveAccess) {

@@ -126,6 +126,15 @@ describe("rebuild", () => {
     assert.deepEqual(outcomeOf(w), { ...ALL, topics: ["orders"] })
   })
 
+  it("names the newest log object if its only copy is damaged", () => {
+    const { w } = start()
+    w.crash()
+    const key = w.keys("/log/").at(-1)!
+    w.set(key, undefined)
+    w.set(key, JUNK, ["b1"])
+    assert.match(w.rebuild(), new RegExp(`uncertain: ${key} is ignored[^]*${STARTS}`))
+  })
+
   it("refuses a database that has a log or running agents", () => {
     const { w, agent, restoreBackup } = start()
     assertChangesNothing(w, REBUILD, /FAILED: .*not empty/)
