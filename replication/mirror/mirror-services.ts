@@ -21,7 +21,7 @@ export interface MirrorServices {
   /** The database, which holds the pages of offset maps. */
   readonly store: Pick<
     MetadataStore["Service"],
-    "findIndexPage" | "readIndexPages" | "writeIndexPages" | "deleteIndexPagesBefore"
+    "findIndexPage" | "serverId" | "writeIndexPages" | "deleteIndexPagesBefore"
   >
   readonly runs: RunReader["Service"]
   readonly entropy: Entropy["Service"]

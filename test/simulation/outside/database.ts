@@ -134,7 +134,6 @@ export class SimDatabase {
   #home: Place
   #isLeaseMoving = false
   #server = 0
-  #restores = 0
   /** The active outages. The latest one determines the behaviour. */
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
   readonly faults = new RandomFaults<DatabaseFault>()
@@ -172,10 +171,7 @@ export class SimDatabase {
     this.truth = store
     this.snapshot = () => {
       const parts = [snapshot(), this.#joined.snapshot()]
-      return () => {
-        this.#restores++
-        parts.forEach((putBack) => putBack())
-      }
+      return () => parts.forEach((putBack) => putBack())
     }
     this.drop = this.snapshot()
     const runTruth = Effect.runSyncExitWith(context)
@@ -275,7 +271,6 @@ export class SimDatabase {
         this.#call(process, operation, () => this.#runTruth(effect))
       ),
       append: (row) => this.#call(process, "append", () => this.#append(process, row), row),
-      serverId: this.#call(process, "serverId", () => Exit.succeed(`${this.#server} ${this.#restores}`)),
       discard: (strays) => this.#call(process, "discard", () => this.#discard(process, strays)),
       load: (loaded) =>
         this.#call(process, "load", () => {
