@@ -195,7 +195,7 @@ describe("a failover to a standby that has every log row", () => {
       for (let second = 4; second <= 9; second += 1) {
         const log = yield* withWindow
         yield* flusherOf(log, log.store).runOnce
-        const { failing } = failingOver(log.store, { atCalls: [3, second], lostWrites: Infinity })
+        const { failing } = failingOver(log.store, { atCalls: [3, second], lostWrites: 1 })
         const duplicates: Array<ReturnType<Store["writeIndexPages"]>> = []
         yield* flushAndCheck(log, {
           ...failing,
