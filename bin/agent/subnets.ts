@@ -57,12 +57,16 @@ export const clientSubnetsOf = (
   topology: Topology,
   environment: NodeJS.ProcessEnv
 ): OrProblem<ReadonlyArray<string>> => {
-  const given =
+  const { source, list = "" } =
     flags.clientSubnets.length > 0
-      ? { source: "--client-subnet", values: flags.clientSubnets }
-      : { source: CLIENT_SUBNETS_VARIABLE, values: environment[CLIENT_SUBNETS_VARIABLE]?.match(/[^\s,]+/g) ?? [] }
-  const subnets = parseSubnets(given, flags, topology)
-  return typeof subnets === "string" ? subnets : given.values
+      ? { source: "--client-subnet", list: flags.clientSubnets.join() }
+      : { source: CLIENT_SUBNETS_VARIABLE, list: environment[CLIENT_SUBNETS_VARIABLE] }
+  const values = [...new Set(list.match(/[^\s,]+/g))]
+  const subnets = parseSubnets({ source, values }, flags, topology)
+  if (typeof subnets === "string") return subnets
+  const byCidr = Map.groupBy(values, (value) => value.split("=")[1])
+  const conflict = byCidr.values().find(({ length }) => length > 1)
+  return conflict === undefined ? values : `${source} ${conflict.join()}: give the subnet only one zone`
 }
 
 /** Parses the values of a flag or variable, whose zones must belong to the agent's region. */

@@ -64,7 +64,8 @@ describe("--client-subnet", () => {
     for (const variable of [undefined, ""]) assert.deepStrictEqual(parse([], variable), [])
   })
 
-  it("overrides its variable, which is a list", () => {
+  it("overrides its variable, and both accept lists", () => {
+    assert.deepStrictEqual(parse([SUBNETS.join(), SUBNETS[0]], ""), SUBNETS)
     assert.deepStrictEqual(parse([], SUBNETS.join(", ")), SUBNETS)
     assert.deepStrictEqual(parse(["az2=fd00::/64"], SUBNETS.join()), ["az2=fd00::/64"])
   })
@@ -72,5 +73,6 @@ describe("--client-subnet", () => {
   it("reports the source of an invalid value", () => {
     assert.include(parse(["az3=10.0.0.0/8"], ""), '--client-subnet az3=10.0.0.0/8: "az3" is not a zone of east')
     assert.include(parse([], "az1=10.0.0.0/8,az2"), "MERIDIAN_CLIENT_SUBNETS az2: write ZONE=CIDR")
+    assert.include(parse(["az1=10.0.0.0/8", "az2=10.0.0.0/8"], ""), "give the subnet only one zone")
   })
 })
