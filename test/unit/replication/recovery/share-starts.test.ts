@@ -10,7 +10,7 @@ it.live("a share group that the backup lacks gets the restored jobs", () =>
     const world = yield* makeRecoveryWorld()
     yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
     yield* world.put(1, [produced("job")])
-    assert.include(yield* world.recover({ accept: true }), "1 records are back")
+    assert.match(yield* world.recover({ accept: true }), /earliest offset for the next 7 days[^]*1 records are back/)
     const state = yield* world.state
     const nowMs = yield* world.store.now
     state.shares.apply({ kind: "shares-reset", groupId: "workers", offsets: [], removed: [], ends: false })
