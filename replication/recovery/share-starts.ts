@@ -14,6 +14,8 @@ export const noteLostShareStarts = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, ReplayError> {
   const { store, state, recovery, report } = parts
   if (!hasFeature(state, SHARES_FORMAT)) return
-  const { result } = yield* recovery.submit(buildLostStartsNote(state, yield* store.now))
+  const note = buildLostStartsNote(state, yield* store.now)
+  if (note === undefined) return
+  const { result } = yield* recovery.submit(note)
   if (result !== "configured") yield* report(NOT_NOTED)
 })

@@ -2,8 +2,8 @@
  * Remembers that the log may have lost the start offsets of share groups [pure].
  *
  * A group that started in the lost entries looks like a new group afterwards, and `latest` would skip its unfinished
- * jobs. Its configs may be lost too, so only the log start offset is safe. A recovery therefore stores its time in a
- * reserved broker, and groups without a start offset ignore `share.auto.offset.reset` for a while.
+ * jobs. Its configs may be lost too, so only the log start offset is safe. A recovery therefore stores a deadline in a
+ * reserved broker, and groups without a start offset ignore `share.auto.offset.reset` until then.
  */
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
@@ -15,10 +15,15 @@ interface State {
 }
 
 const RESOURCE: ConfigResource = { type: "broker", name: "lost-share-starts" }
-const RECOVERED_AT = "recoveredAtMs"
+const UNTIL = "untilMs"
 
-export const buildLostStartsNote = (state: State, databaseMs: number): Configure =>
-  buildConfigure(RESOURCE, state.configsOf(RESOURCE), new Map([[RECOVERED_AT, String(Math.ceil(databaseMs))]]))
+/** The deadline has a margin, so that a resumed recovery needs no new note. The result is then undefined. */
+export const buildLostStartsNote = (state: State, databaseMs: number): Configure | undefined => {
+  const neededMs = Math.ceil(databaseMs) + shareLogLimits.lostStartsMs
+  if (mayHaveLostStarts(state, neededMs)) return undefined
+  const untilMs = neededMs + shareLogLimits.lostStartsMarginMs
+  return buildConfigure(RESOURCE, state.configsOf(RESOURCE), new Map([[UNTIL, String(untilMs)]]))
+}
 
 export const mayHaveLostStarts = (state: State, databaseMs: number): boolean =>
-  databaseMs < Number(state.configsOf(RESOURCE).get(RECOVERED_AT) ?? -Infinity) + shareLogLimits.lostStartsMs
+  databaseMs < Number(state.configsOf(RESOURCE).get(UNTIL) ?? -Infinity)

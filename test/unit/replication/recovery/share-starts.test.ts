@@ -16,7 +16,7 @@ it.live("a share group that the backup lacks gets the restored jobs", () =>
     state.shares.apply({ kind: "shares-reset", groupId: "workers", offsets: [], removed: [], ends: false })
     const started = []
     const submit = ({ offsets }) => Effect.sync(() => (started.push(offsets[0].offset), { result: "done" }))
-    for (const laterMs of [0, shareLogLimits.lostStartsMs + 60_000]) {
+    for (const laterMs of [0, shareLogLimits.lostStartsMs + 2 * shareLogLimits.lostStartsMarginMs]) {
       const log = { state, submit, barrier: Effect.void, databaseMs: () => nowMs + laterMs }
       yield* startPartitions({ log, cluster: { region: "b1" } }, "workers", state.topicByName("orders").partitions)
     }
