@@ -73,7 +73,7 @@ export const clusterDenial = (principal: string, operation: Operation): Outcome 
 /** The services of an agent that handlers use. */
 export interface AgentServices {
   readonly log: CommitLog["Service"]
-  readonly archive: Pick<ArchiveWaits, "forChanges">
+  readonly archive: Pick<ArchiveWaits, "forChanges" | "mayBeReplaced">
   readonly cluster: ClusterView["Service"]
   readonly coordinator: GroupCoordinator["Service"]
   readonly buffer: SegmentBuffer["Service"]

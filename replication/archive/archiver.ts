@@ -11,7 +11,7 @@
  * The rows come from memory, so the archive reaches the end of the log even after the database has been lost. A term
  * has no state that a successor would need.
  */
-import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
+import { Clock, Context, Effect, Fiber, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -34,6 +34,7 @@ import { deleteObsolete } from "./maintenance.ts"
 import { archivedNoteOf } from "./notes.ts"
 import { Pace } from "./pace.ts"
 import { ArchiveProgress } from "./progress.ts"
+import { reopen } from "./reopening.ts"
 import { newSecret } from "./sealing.ts"
 import { timelineIn } from "./timelines.ts"
 import { urgencyOf } from "./urgency.ts"
@@ -130,7 +131,17 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
   const baseLagMs = (): number => archiver.keeper?.lagMsAt(monotonicMsOf(clock)) ?? 0
   const status = { mode, progress, failure, baseLagMs, repairLagMs }
-  return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waitsOf(archiver)))
+  const waits = { ...waitsOf(archiver), mayBeReplaced: yield* startReopening(archiver) }
+  return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waits))
+})
+
+/** Waits briefly, so that producers normally get no error. The result returns whether the task is still running. */
+const startReopening = Effect.fnUntraced(function* (
+  archiver: Archiver
+): Effect.fn.Return<() => boolean, never, Scope.Scope> {
+  const task = yield* Effect.forkScoped(untilDone(archiver, "reopening", reopen(archiver)))
+  yield* Effect.timeoutOption(Fiber.await(task), archiveLimits.startCheckMs)
+  return () => task.pollUnsafe()?._tag !== "Success"
 })
 
 const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =>
@@ -142,7 +153,7 @@ const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =
  * A command's result can arrive before its entry, and a repeated request may find its change made by another agent. The
  * barrier ensures that this agent knows the entry for which it must wait.
  */
-const waitsOf = ({ tail, state, mode, progress }: Archiver): ArchiveWaits => {
+const waitsOf = ({ tail, state, mode, progress }: Archiver): Omit<ArchiveWaits, "mayBeReplaced"> => {
   // During a rolling restart, the sequencer may have other settings than this agent.
   const isOn = (): boolean => mode() === "on" || state.archive.key !== undefined
   const barrier = Effect.ignore(Effect.timeout(tail.ownBarrier, archiveLimits.changeBarrierMs))

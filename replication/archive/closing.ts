@@ -10,6 +10,7 @@ import { Effect, Layer } from "effect"
 import { number } from "#core/log/format/field.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess, writerPartsOf } from "./agent-access.ts"
@@ -20,6 +21,7 @@ import { type Timeline } from "./key-shares.ts"
 import { closedKeyOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
 import { RecentRows, resumeArchive } from "./log-writer.ts"
+import { noteClosed, type NoteStore } from "./reopening.ts"
 import { decode, encode, seal, unseal } from "./sealing.ts"
 import { findSuccessor, timelineIn, type TimelineAccess } from "./timelines.ts"
 
@@ -63,13 +65,14 @@ const close = Effect.fnUntraced(function* (access: AgentAccess, timeline: Timeli
   return log.archivedSeq
 })
 
-export const markClosed = (
-  { buckets, timeline, entropy }: TimelineAccess,
+export const markClosed = Effect.fnUntraced(function* (
+  { buckets, timeline, entropy, store }: TimelineAccess & { readonly store: NoteStore },
   { seq, closedAtMs }: { readonly seq: number; readonly closedAtMs: number }
-): Effect.Effect<void, ArchiveUnavailable> => {
+): Effect.fn.Return<void, ArchiveUnavailable | MetadataError> {
   const key = closedKeyOf(timeline.number, seq)
-  return buckets.put(key, seal(timeline.key, key, encode(CLOSED_AT, closedAtMs), entropy.uuid()))
-}
+  yield* noteClosed(store, timeline.number)
+  yield* buckets.put(key, seal(timeline.key, key, encode(CLOSED_AT, closedAtMs), entropy.uuid()))
+})
 
 /** Returns the log's time at which the archive was closed at this row, or undefined if it was not. */
 export const readClosedAtMs = Effect.fnUntraced(function* (

@@ -13,6 +13,10 @@ export const archivedNoteOf = (timeline: number): string => `${PREFIX}seq/${time
 /** The value is the newest `departureMsOf` after which every member of the quorum had all objects of the timeline. */
 export const copiedNoteOf = (timeline: number): string => `${PREFIX}copied/${timeline}`
 
+/** The values count how often the timeline was closed and reopened (reopening.ts). It is closed while they differ. */
+export const closedNoteOf = (timeline: number): string => `${PREFIX}closed/${timeline}`
+export const reopenedNoteOf = (timeline: number): string => `${PREFIX}reopened/${timeline}`
+
 /** Returns the time at which the last of the leaving buckets left the quorum, or 0 if none is leaving. */
 export const departureMsOf = (state: Pick<LogState, "configsOf">): number =>
   Math.max(0, ...Array.from(bucketMembersOf(state).values(), (each) => (each.state === "leaving" ? each.sinceMs : 0)))

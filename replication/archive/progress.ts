@@ -6,7 +6,6 @@
  */
 import { type Clock, Effect } from "effect"
 import { type AppliedEntry, type LogState } from "#core/log/state/log-state.ts"
-import { type ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { archiveLimits } from "./limits.ts"
@@ -29,7 +28,7 @@ interface Applied {
 /** The times of entries are remembered with this precision. */
 const PRECISION_MS = 100
 
-export class ArchiveProgress implements ArchiveWaits {
+export class ArchiveProgress {
   readonly #parts: ProgressParts
   #archived = { timeline: 0, seq: 0 }
   /** Some of the entries that are not known to be archived. Each stands for the entries before the next one too. */

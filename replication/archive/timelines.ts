@@ -114,5 +114,11 @@ export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Eff
 export const isClaimed = ({ buckets }: ArchiveAccess, timeline: number): Effect.Effect<boolean> =>
   Effect.map(buckets.readCopies(claimKeyOf(timeline)), (copies) => isInQuorum(buckets, copies))
 
+/** Returns whether a quorum has responded without the claim, which therefore has not succeeded. */
+export const isUnclaimed = ({ buckets }: ArchiveAccess, timeline: number): Effect.Effect<boolean> =>
+  Effect.map(buckets.readCopies(claimKeyOf(timeline)), (copies) =>
+    buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined))
+  )
+
 const isInQuorum = (buckets: ArchiveBuckets, copies: ReadonlyMap<Bucket, Buffer | undefined>): boolean =>
   buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) !== undefined))

@@ -98,7 +98,7 @@ export const makeSuccession = (
     const writer = new BaseWriter({ ...ofTimeline, store, state, bucketSets, barrier: Effect.void, epoch: state.epoch })
     yield* storeKey(ofTimeline)
     if (archive !== undefined) yield* linkKey(ofTimeline, archive.timeline)
-    if (closedAtMs !== undefined) yield* markClosed(ofTimeline, { seq: state.seq, closedAtMs })
+    if (closedAtMs !== undefined) yield* markClosed({ ...ofTimeline, store }, { seq: state.seq, closedAtMs })
     if (continuesArchive) yield* writer.adopt(archive!.base)
     const { seq } = yield* writer.write(true)
     if ((yield* findSuccessor(ofTimeline)) !== "none") return yield* new RecoveryFailed({ message: OVERTAKEN })

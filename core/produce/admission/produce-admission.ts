@@ -49,6 +49,7 @@ const FENCED = "this agent is stopping or cannot write: produce to another agent
 const PINNED = "this topic is pinned to another region: produce to the partition's leader"
 const SPREAD = "this producer can use further broker ids: request metadata, and send the batch again"
 const LATE = "the batch may be a delayed part of an aborted transaction: send it again"
+const MAY_BE_REPLACED = "the cluster was stopped, and accepts records again once a quorum of buckets has responded"
 const TOO_MANY =
   "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
 
@@ -228,6 +229,10 @@ const admissionRefusal = (
   if (!served.has(topic)) {
     buffer.markLost(batch)
     return [errorCodes.NOT_LEADER_OR_FOLLOWER, isForeignTopic(topic, cluster.region) ? PINNED : FENCED]
+  }
+  if (services.archive.mayBeReplaced()) {
+    buffer.markLost(batch)
+    return [errorCodes.NOT_ENOUGH_REPLICAS, MAY_BE_REPLACED]
   }
   if (writePolicyOf(topic, clientWriterOf(batch), buffer.isForwarded) === "refuse") {
     buffer.markLost(batch)

@@ -1,0 +1,67 @@
+/**
+ * Goal: after a clean stop, no record is acknowledged through a database that a rebuild may have replaced.
+ * Method: an agent restarts while it can write segments, but cannot read the archive.
+ */
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
+import { ARCHIVE_PREFIX, claimKeyOf } from "#replication/archive/layout.ts"
+import { untilStepped } from "../../support/until.ts"
+import { REGIONS } from "../cluster.ts"
+import { connected } from "../connected-clients.ts"
+import { createTopic } from "../region-reads.ts"
+import { startFirstAgent } from "./archived-cluster.ts"
+
+const BATCH = buildBatch({ records: [{ key: null, value: Buffer.from("order") }], timestampMs: 1_000 })
+
+const produce = ({ agent }) =>
+  Effect.flatMap(connected(agent.port), (client) =>
+    Effect.promise(async () => (await client.produce("orders", BATCH)).errorCode)
+  )
+
+const untilAccepted = (started) =>
+  untilStepped(
+    "a record is accepted",
+    Effect.map(Effect.delay(produce(started), 500), (code) => code === errorCodes.NONE)
+  )
+
+const stopCleanly = Effect.gen(function* () {
+  const cluster = yield* startFirstAgent
+  yield* Effect.promise(() => createTopic([cluster.first.agent], "orders"))
+  yield* cluster.first.stop
+  const hideArchive = () => cluster.faults.add({ keyPrefix: ARCHIVE_PREFIX, fault: { kind: "bucket-vanished" } })
+  return { ...cluster, hideArchive }
+})
+
+it.effect("records wait for the archive after each clean stop, but not at the start of a further agent", () =>
+  Effect.gen(function* () {
+    const { start, hideArchive } = yield* stopCleanly
+    for (let round = 0; round < 2; round++) {
+      const showToFirst = hideArchive()
+      const first = yield* start(REGIONS[0])
+      assert.strictEqual(yield* produce(first), errorCodes.NOT_ENOUGH_REPLICAS)
+      showToFirst()
+      yield* untilAccepted(first)
+      const showToSecond = hideArchive()
+      const second = yield* start(REGIONS[1])
+      yield* untilAccepted(second)
+      showToSecond()
+      yield* Effect.andThen(second.stop, first.stop)
+    }
+  })
+)
+
+it.effect("an agent of a replaced database acknowledges no record before it stops", () =>
+  Effect.gen(function* () {
+    const { start, hideArchive, stores, logs } = yield* stopCleanly
+    for (const { store } of stores) yield* store.put(claimKeyOf(2), [Buffer.alloc(32)])
+    const showArchive = hideArchive()
+    assert.strictEqual(yield* produce(yield* start(REGIONS[0])), errorCodes.NOT_ENOUGH_REPLICAS)
+    showArchive()
+    yield* untilStepped(
+      "the agent stops",
+      Effect.sync(() => logs.events().includes("database.replaced"))
+    )
+  })
+)
