@@ -171,6 +171,8 @@ const lead = Effect.fnUntraced(function* (archiver: Archiver): Effect.fn.Return<
   const isWanted = archiver.mode() === "on"
   if (timeline !== undefined) yield* archive(archiver, timeline)
   else if (isWanted || key !== undefined) {
+    // Leaving a closed timeline ends the agents' wait for the buckets. Only an operator may skip that wait.
+    if (options.isEnabled) yield* untilDone(archiver, "setting", reopen(archiver))
     const setting = isWanted ? { timeline: number + 1, key: newSecret(entropy) } : { timeline: number, key: undefined }
     const isExposed = exposesKey(options.custody)
     yield* untilDone(archiver, "setting", submit({ kind: "set-archive", ...setting, isExposed }))

@@ -33,7 +33,7 @@ export const reopen = Effect.fnUntraced(function* (
   const closed = yield* store.progress(closedNoteOf(timeline.number))
   const name = reopenedNoteOf(timeline.number)
   if (closed === 0 || closed <= (yield* store.progress(name))) return
-  if (yield* isUnclaimed(access, timeline.number + 1)) return yield* store.noteProgress({ name, value: closed })
   yield* requireNoSuccessor({ ...access, timeline }, tail)
-  return yield* new ArchiveUnavailable({ message: UNCONFIRMED })
+  if (!(yield* isUnclaimed(access, timeline.number + 1))) return yield* new ArchiveUnavailable({ message: UNCONFIRMED })
+  yield* store.noteProgress({ name, value: closed })
 })
