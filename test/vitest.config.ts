@@ -18,7 +18,7 @@ const APART = [
   "test/unit/object/directory/threads.test.ts",
   "test/unit/bin/stores/buckets.test.ts"
 ]
-const SLOW_APART = ["test/unit/bin/command-line.slow.test.ts"]
+const SLOW_APART = "test/unit/bin/command-line.slow.test.ts"
 
 /** Node loads the sources itself. Vite would transform each file, and turn every use of an import into a getter call. */
 const SHARED = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } }
@@ -34,8 +34,9 @@ export default defineConfig({
         extends: true,
         test: { name: "shared", ...SHARED, include: [`${FOLDERS}/**/*.test.ts`], exclude: [...APART, SLOW] }
       },
-      { extends: true, test: { name: "slow", ...SHARED, include: [SLOW], exclude: SLOW_APART } },
-      { extends: true, test: { name: "slow-apart", isolate: true, include: SLOW_APART } },
+      // An `exclude` in this project would override the flag `--exclude`, by which CI selects slow tests.
+      { extends: true, test: { name: "slow", ...SHARED, include: [SLOW, `!${SLOW_APART}`] } },
+      { extends: true, test: { name: "slow-apart", isolate: true, include: [SLOW_APART] } },
       { extends: true, test: { name: "apart", isolate: true, include: APART } }
     ],
     // Without this cache, a child process spends half of its time reading and compiling the same sources again.
