@@ -231,5 +231,6 @@ export const EXTRA_SCENARIOS: ReadonlyArray<Scenario> = [
   { ...HOUR, name: "hour-36", agents: 36, costs: "directory", fanOut: 3 },
   { ...HOUR, name: "hour-72" },
   ...[36, 60, 72].map(lossWith),
-  { ...lossWith(36), name: "threads-36", costs: "threads" }
+  { ...lossWith(36), name: "threads-36", costs: "threads" },
+  { ...lossWith(36), name: "spread-threads-36", costs: "threads", spreadProducers: 30 }
 ]
