@@ -43,6 +43,7 @@ import { type ArchiveOptions, openAgentAccess } from "#replication/archive/agent
 import * as ArchivedPages from "#replication/archive/archived-pages.ts"
 import * as Archiver from "#replication/archive/archiver.ts"
 import * as ArchiveClosing from "#replication/archive/closing.ts"
+import * as ArchiveReopening from "#replication/archive/reopening.ts"
 import { requireNewestHistory } from "#replication/archive/history-check.ts"
 import { custodyIn, type KeyCustody } from "#replication/archive/key-shares.ts"
 import { type NewestViewOptions } from "#replication/archive/newest-view.ts"
@@ -149,6 +150,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),
     andThen(Layer.effectDiscard(parts.onJoined ?? Effect.void)),
+    andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveReopening.layer))),
     andThen(regionBlocks(parts)),
     andThen(overrides?.writeCache ?? Layer.empty),
     andThen(WriteCheck.layer({ buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! })),

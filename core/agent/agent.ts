@@ -17,6 +17,7 @@ import { ClusterView } from "#core/ports/cluster-view.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { Network, type ServerTls } from "#core/ports/network.ts"
 import { type VerifyToken } from "#core/ports/token-verifier.ts"
+import { WriteHold } from "#core/ports/write-hold.ts"
 import { hasSasl, type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -152,6 +153,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const dispatcher = makeKafkaDispatcher({
     log: { ...log, barrier: clientBarrier(log.barrier, cluster, yield* DatabaseOutage) },
     archive: yield* ArchiveWaits,
+    writeHold: yield* WriteHold,
     cluster,
     coordinator: yield* GroupCoordinator,
     buffer: yield* SegmentBuffer,

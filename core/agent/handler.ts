@@ -7,6 +7,7 @@ import { type Clock, Effect } from "effect"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ArchiveWaits } from "#core/ports/archive-waits.ts"
+import { type WriteHold } from "#core/ports/write-hold.ts"
 import { type ClusterView } from "#core/ports/cluster-view.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type SegmentStore } from "#core/ports/segment-store.ts"
@@ -73,7 +74,8 @@ export const clusterDenial = (principal: string, operation: Operation): Outcome 
 /** The services of an agent that handlers use. */
 export interface AgentServices {
   readonly log: CommitLog["Service"]
-  readonly archive: Pick<ArchiveWaits, "forChanges" | "mayBeReplaced">
+  readonly archive: Pick<ArchiveWaits, "forChanges">
+  readonly writeHold: Pick<WriteHold, "isActive">
   readonly cluster: ClusterView["Service"]
   readonly coordinator: GroupCoordinator["Service"]
   readonly buffer: SegmentBuffer["Service"]

@@ -23,6 +23,7 @@ import {
 } from "./upkeep/transaction-expiry.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
+import { WriteHold } from "#core/ports/write-hold.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import {
@@ -33,6 +34,7 @@ import {
   type ResultOf,
   type SubmittableCommand
 } from "./format/command.ts"
+import { withWriteHold } from "./held-writes.ts"
 import { logLimits } from "./limits.ts"
 import { withPinDelay } from "./pin-delay.ts"
 import { makeStateLease } from "./state-lease.ts"
@@ -211,7 +213,10 @@ const make = Effect.fnUntraced(function* (
   yield* Effect.forkScoped(guardedLoop(tail, timeouts))
   // This finalizer is added last so that it runs first, because the handover needs the loops above to be still running.
   yield* Effect.addFinalizer(() => failover.leave)
-  return Context.make(CommitLog, { ...log, submit: withPinDelay(tail, clock, log.submit) }).pipe(
+  return Context.make(CommitLog, {
+    ...log,
+    submit: withWriteHold(yield* WriteHold, withPinDelay(tail, clock, log.submit))
+  }).pipe(
     Context.add(SegmentCommits, makeSegmentCommits(segmentSubmitter)),
     Context.add(LogServer, makeLogServer(parts, tasks)),
     Context.add(SequencerView, makeSequencerView(parts))
@@ -231,7 +236,7 @@ const followResidentLimits = Effect.fnUntraced(function* (
   return () => current
 })
 
-/** The log without the delay of pin-delay.ts, which upkeep does not need. */
+/** The log without pin-delay.ts and held-writes.ts, which upkeep does not need. */
 const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"]): CommitLog["Service"] => ({
   submit: (command) => submit(parts, command),
   state: parts.tail.state,

@@ -9,10 +9,8 @@ export interface ArchiveWaits {
   readonly forChanges: Effect.Effect<void>
   /** Waits until the archive has every entry that this agent has applied. Returns false if that takes too long. */
   readonly forEntries: Effect.Effect<boolean>
-  /** Returns whether records must wait, because a rebuild may have replaced the database while the cluster was stopped. */
-  readonly mayBeReplaced: () => boolean
 }
 
 export const ArchiveWaits = Context.Reference<ArchiveWaits>("meridian/core/ports/ArchiveWaits", {
-  defaultValue: () => ({ forChanges: Effect.void, forEntries: Effect.succeed(true), mayBeReplaced: () => false })
+  defaultValue: () => ({ forChanges: Effect.void, forEntries: Effect.succeed(true) })
 })

@@ -93,8 +93,8 @@ export class ArchiveBuckets {
     return this.#holderNames().every((holder) => buckets.some(({ name }) => name === holder))
   }
 
-  put(key: string, bytes: Buffer): Effect.Effect<void, ArchiveUnavailable> {
-    return this.inQuorum(`write ${key}`, (bucket) => this.putIn(bucket, key, bytes))
+  put(key: string, bytes: Buffer, how?: "put" | "replace"): Effect.Effect<void, ArchiveUnavailable> {
+    return this.inQuorum(`write ${key}`, (bucket) => this.putIn(bucket, key, bytes, how))
   }
 
   /** Makes a change in all of these buckets, and waits for a quorum. Only a member's failure schedules a repair. */
@@ -119,6 +119,12 @@ export class ArchiveBuckets {
   readCopies(key: string): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>> {
     const gather = () => this.#gather(this.holders(), (bucket) => getFrom(bucket, key), archiveLimits.patienceMs)
     return Effect.map(Effect.suspend(gather), ({ results }) => results)
+  }
+
+  /** Works like `readCopies`, but fails unless a quorum responds. */
+  readInQuorum(key: string): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>, ArchiveUnavailable> {
+    const call: Call<Buffer | undefined> = (bucket) => getFrom(bucket, key)
+    return Effect.suspend(() => this.#gatherQuorum(`read ${key}`, this.holders(), call, archiveLimits.patienceMs))
   }
 
   /** `open` returns undefined for a copy that is not valid. So does this function if no copy is. */

@@ -11,13 +11,14 @@
  * The rows come from memory, so the archive reaches the end of the log even after the database has been lost. A term
  * has no state that a successor would need.
  */
-import { Clock, Context, Effect, Fiber, Latch, Layer, type Scope } from "effect"
+import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
+import { WriteHold } from "#core/ports/write-hold.ts"
 import { retryUntilDone, startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
@@ -34,7 +35,6 @@ import { deleteObsolete } from "./maintenance.ts"
 import { archivedNoteOf } from "./notes.ts"
 import { Pace } from "./pace.ts"
 import { ArchiveProgress } from "./progress.ts"
-import { reopen } from "./reopening.ts"
 import { newSecret } from "./sealing.ts"
 import { timelineIn } from "./timelines.ts"
 import { urgencyOf } from "./urgency.ts"
@@ -131,17 +131,9 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
   const baseLagMs = (): number => archiver.keeper?.lagMsAt(monotonicMsOf(clock)) ?? 0
   const status = { mode, progress, failure, baseLagMs, repairLagMs }
-  const waits = { ...waitsOf(archiver), mayBeReplaced: yield* startReopening(archiver) }
-  return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waits))
-})
-
-/** Waits briefly, so that producers normally get no error. The result returns whether the task is still running. */
-const startReopening = Effect.fnUntraced(function* (
-  archiver: Archiver
-): Effect.fn.Return<() => boolean, never, Scope.Scope> {
-  const task = yield* Effect.forkScoped(untilDone(archiver, "reopening", reopen(archiver)))
-  yield* Effect.timeoutOption(Fiber.await(task), archiveLimits.startCheckMs)
-  return () => task.pollUnsafe()?._tag !== "Success"
+  // The listeners open after this wait, so clients normally get no error.
+  yield* Effect.timeoutOption((yield* WriteHold).ended, archiveLimits.startCheckMs)
+  return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waitsOf(archiver)))
 })
 
 const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =>
@@ -153,7 +145,7 @@ const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =
  * A command's result can arrive before its entry, and a repeated request may find its change made by another agent. The
  * barrier ensures that this agent knows the entry for which it must wait.
  */
-const waitsOf = ({ tail, state, mode, progress }: Archiver): Omit<ArchiveWaits, "mayBeReplaced"> => {
+const waitsOf = ({ tail, state, mode, progress }: Archiver): ArchiveWaits => {
   // During a rolling restart, the sequencer may have other settings than this agent.
   const isOn = (): boolean => mode() === "on" || state.archive.key !== undefined
   const barrier = Effect.ignore(Effect.timeout(tail.ownBarrier, archiveLimits.changeBarrierMs))
@@ -172,7 +164,7 @@ const lead = Effect.fnUntraced(function* (archiver: Archiver): Effect.fn.Return<
   if (timeline !== undefined) yield* archive(archiver, timeline)
   else if (isWanted || key !== undefined) {
     // Leaving a closed timeline ends the agents' wait for the buckets. Only an operator may skip that wait.
-    if (options.isEnabled) yield* untilDone(archiver, "setting", reopen(archiver))
+    if (options.isEnabled) yield* (yield* WriteHold).ended
     const setting = isWanted ? { timeline: number + 1, key: newSecret(entropy) } : { timeline: number, key: undefined }
     const isExposed = exposesKey(options.custody)
     yield* untilDone(archiver, "setting", submit({ kind: "set-archive", ...setting, isExposed }))
@@ -226,7 +218,7 @@ const archive = Effect.fnUntraced(function* (archiver: Archiver, timeline: Timel
 
 type Work<A> = Effect.Effect<A, { readonly message: string }>
 
-const repeat = (archiver: Archiver, task: string, work: Work<void>, pauseMs: number) =>
+const repeat = (archiver: Archiver, task: string, work: Work<unknown>, pauseMs: number) =>
   Effect.forkScoped(Effect.forever(Effect.andThen(untilDone(archiver, task, work), Effect.sleep(pauseMs))))
 
 /** Repeats the work until it succeeds. The status shows the failure meanwhile, and it is logged if it persists. */

@@ -3,29 +3,21 @@
  * that nothing is missing, so it keeps open transactions, producers and reverse feeds as they are.
  *
  * An agent checks for other agents after it has left the cluster, so at least one of several agents that stop together
- * finds none. The last one to check has seen the final row, because every sequencer has stopped by then. The mark
- * says nothing about later rows, and the next sequencer archives its first row at once.
+ * finds none. The last one to check has seen the final row, because every sequencer has stopped by then.
  */
 import { Effect, Layer } from "effect"
-import { number } from "#core/log/format/field.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess, writerPartsOf } from "./agent-access.ts"
-import { type ArchiveUnavailable } from "./archive-buckets.ts"
 import { writableTimelineOf } from "./archiver.ts"
 import { BaseWriter } from "./base-writer.ts"
+import { markClosed } from "./close-marks.ts"
 import { type Timeline } from "./key-shares.ts"
-import { closedKeyOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
 import { RecentRows, resumeArchive } from "./log-writer.ts"
-import { noteClosed, type NoteStore } from "./reopening.ts"
-import { decode, encode, seal, unseal } from "./sealing.ts"
-import { findSuccessor, timelineIn, type TimelineAccess } from "./timelines.ts"
-
-const CLOSED_AT = number("log's time of the close")
+import { timelineIn } from "./timelines.ts"
 
 /** This layer must stop after the agent's membership has ended, and before its log is closed. */
 export const layer = (options: ArchiveOptions): Layer.Layer<never, never, FollowedLog | Entropy> =>
@@ -63,26 +55,4 @@ const close = Effect.fnUntraced(function* (access: AgentAccess, timeline: Timeli
   }
   yield* markClosed(parts, { seq: log.archivedSeq, closedAtMs: Math.ceil(access.logClock.nowMs()) })
   return log.archivedSeq
-})
-
-export const markClosed = Effect.fnUntraced(function* (
-  { buckets, timeline, entropy, store }: TimelineAccess & { readonly store: NoteStore },
-  { seq, closedAtMs }: { readonly seq: number; readonly closedAtMs: number }
-): Effect.fn.Return<void, ArchiveUnavailable | MetadataError> {
-  const key = closedKeyOf(timeline.number, seq)
-  yield* noteClosed(store, timeline.number)
-  yield* buckets.put(key, seal(timeline.key, key, encode(CLOSED_AT, closedAtMs), entropy.uuid()))
-})
-
-/** Returns the log's time at which the archive was closed at this row, or undefined if it was not. */
-export const readClosedAtMs = Effect.fnUntraced(function* (
-  access: TimelineAccess,
-  seq: number
-): Effect.fn.Return<number | undefined, ArchiveUnavailable> {
-  const { buckets, timeline } = access
-  const key = closedKeyOf(timeline.number, seq)
-  const content = yield* buckets.read(key, (bytes) => unseal(timeline.key, key, bytes))
-  // A claim without a proof comes from an agent that has started since, and has begun another timeline.
-  if (content === undefined || (yield* findSuccessor(access)) === "claimed") return undefined
-  return decode(CLOSED_AT, content)
 })

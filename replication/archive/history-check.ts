@@ -27,11 +27,12 @@ import {
   findSuccessor,
   isClaimed,
   isClaimedByOther,
+  isKnownToExist,
   timelineIn,
   type TimelineAccess
 } from "./timelines.ts"
 
-type Checking = Effect.fn.Return<void, MetadataError | CommitLogError>
+type Checking<A = void> = Effect.fn.Return<A, MetadataError | CommitLogError>
 type Recording = Effect.Effect<unknown, MetadataError>
 
 /** Stops the log and fails, unless the database has this archived row. */
@@ -44,15 +45,19 @@ export const requireRow = Effect.fnUntraced(function* (tail: LogTail, row: LogPl
   return yield* stop(tail, lossError(state), openLoss(store, state.shard))
 })
 
-/** The sequencer repeats this check. */
-export const requireNoSuccessor = Effect.fnUntraced(function* (access: TimelineAccess, tail: LogTail): Checking {
+/** The sequencer repeats this check. Returns whether a quorum has confirmed that the timeline is the newest one. */
+export const requireNoSuccessor = Effect.fnUntraced(function* (
+  access: TimelineAccess,
+  tail: LogTail
+): Checking<boolean> {
   const successor = yield* findSuccessor(access)
-  if (successor === "none") return
+  if (!isKnownToExist(successor)) return successor === "none"
   const claimed = access.timeline.number + 1
   // A proof needs no database, but only a database that lacks the timeline may get the record.
   yield* Effect.catch(requireTimeline(tail, claimed), (error) =>
     successor === "proven" && tail.ended === undefined ? stopReplaced(tail, claimed, Effect.void) : Effect.fail(error)
   )
+  return false
 })
 
 /** The sequencer repeats this check instead while the archive is off, because it then has no key for a proof. */

@@ -6,7 +6,7 @@
  *     meridian-archive/T/keys/from/P                  the key, encrypted with that of the earlier timeline P (key-store.ts)
  *     meridian-archive/T/bases/EPOCH-NUMBER-SEQ-ID    the manifest of a base (base.ts)
  *     meridian-archive/T/log/FIRST-LAST-EPOCH         consecutive rows of the log (log-objects.ts)
- *     meridian-archive/T/closed/SEQ                   the last agent has stopped at this row (closing.ts)
+ *     meridian-archive/T/closed/SEQ                   the last agent has stopped at this row (close-marks.ts)
  *     meridian-archive/parts/ID                       a part of one or more bases (parts.ts)
  *
  * Numbers have a fixed width, so a listing returns them in order.

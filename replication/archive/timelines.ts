@@ -104,21 +104,27 @@ export const claimNext = Effect.fnUntraced(function* (
   return timeline
 })
 
-/** The next timeline's claim is `proven` if it is from a recovery that knew this key, or else `claimed` if a quorum has it. */
-export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<"proven" | "claimed" | "none"> =>
+/**
+ * The state of the next timeline's claim.
+ *
+ * - `proven`: it is from a recovery that knew this timeline's key.
+ * - `claimed`: a quorum has it.
+ * - `none`: a quorum has responded without it.
+ * - `unknown`: too few buckets have responded.
+ */
+type Successor = "proven" | "claimed" | "none" | "unknown"
+
+export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<Successor> =>
   Effect.map(buckets.readCopies(claimKeyOf(timeline.number + 1)), (copies) => {
     if (copies.values().some((copy) => copy?.subarray(OWNER_BYTES).equals(proofOf(timeline)) === true)) return "proven"
-    return isInQuorum(buckets, copies) ? "claimed" : "none"
+    if (isInQuorum(buckets, copies)) return "claimed"
+    return buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined)) ? "none" : "unknown"
   })
+
+export const isKnownToExist = (successor: Successor): boolean => successor === "proven" || successor === "claimed"
 
 export const isClaimed = ({ buckets }: ArchiveAccess, timeline: number): Effect.Effect<boolean> =>
   Effect.map(buckets.readCopies(claimKeyOf(timeline)), (copies) => isInQuorum(buckets, copies))
-
-/** Returns whether a quorum has responded without the claim, which therefore has not succeeded. */
-export const isUnclaimed = ({ buckets }: ArchiveAccess, timeline: number): Effect.Effect<boolean> =>
-  Effect.map(buckets.readCopies(claimKeyOf(timeline)), (copies) =>
-    buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined))
-  )
 
 const isInQuorum = (buckets: ArchiveBuckets, copies: ReadonlyMap<Bucket, Buffer | undefined>): boolean =>
   buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) !== undefined))

@@ -13,12 +13,19 @@ import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { ArchiveBuckets, type ArchiveError } from "../archive/archive-buckets.ts"
 import { modeOf } from "../archive/archiver.ts"
 import { BaseWriter, setNamesOf, type WriteError } from "../archive/base-writer.ts"
-import { markClosed } from "../archive/closing.ts"
+import { markClosed } from "../archive/close-marks.ts"
 import { exposesKey, type KeyCustody, type Timeline } from "../archive/key-shares.ts"
 import { linkKey, storeKey } from "../archive/key-store.ts"
 import { archivedNoteOf } from "../archive/notes.ts"
 import { openArchive, type OpenedArchive } from "../archive/open-archive.ts"
-import { type ArchiveAccess, claimNext, findSuccessor, listClaims, timelineIn } from "../archive/timelines.ts"
+import {
+  type ArchiveAccess,
+  claimNext,
+  findSuccessor,
+  isKnownToExist,
+  listClaims,
+  timelineIn
+} from "../archive/timelines.ts"
 import { type SetSources } from "./recovery-sets.ts"
 
 export interface SuccessionParts extends Omit<SetSources, "store"> {
@@ -101,7 +108,7 @@ export const makeSuccession = (
     if (closedAtMs !== undefined) yield* markClosed({ ...ofTimeline, store }, { seq: state.seq, closedAtMs })
     if (continuesArchive) yield* writer.adopt(archive!.base)
     const { seq } = yield* writer.write(true)
-    if ((yield* findSuccessor(ofTimeline)) !== "none") return yield* new RecoveryFailed({ message: OVERTAKEN })
+    if (isKnownToExist(yield* findSuccessor(ofTimeline))) return yield* new RecoveryFailed({ message: OVERTAKEN })
     yield* store.noteProgress({ name: archivedNoteOf(timeline.number), value: seq })
   }, Effect.scoped)
   return { claim, claimAfter, begin, finish }

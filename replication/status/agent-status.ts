@@ -21,6 +21,7 @@ import { type Collector } from "./collector.ts"
 import { makeStatusBoard } from "./status-board.ts"
 import { StatusCommand } from "./status-request.ts"
 import { makeOwnReport } from "./own-report.ts"
+import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import * as Readiness from "./readiness.ts"
 import { watchRoles } from "./role-watch.ts"
@@ -83,7 +84,12 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
       const moves = yield* MoveStatus
       const { state } = yield* CommitLog
       const whyFenced = () => (drainedRegions(state).has(self.region) ? `region ${self.region} is drained` : FENCED)
-      const notReady = () => [...(isFenced() ? [whyFenced()] : []), ...readiness.notReady()]
+      const hold = yield* WriteHold
+      const notReady = () => [
+        ...(isFenced() ? [whyFenced()] : []),
+        ...readiness.notReady(),
+        ...(hold.isActive() ? [WRITES_ARE_HELD] : [])
+      ]
       const notes = () => [
         ...[laterLog(), changes.knownBuckets.lackedByOwn(), ...moves.problems()].filter((why) => why !== undefined),
         ...process.warnings(state)

@@ -16,6 +16,7 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type RequestValidator } from "./request-validator.ts"
 import { type UncheckedBatch } from "./validation-job.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
+import { WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -49,7 +50,6 @@ const FENCED = "this agent is stopping or cannot write: produce to another agent
 const PINNED = "this topic is pinned to another region: produce to the partition's leader"
 const SPREAD = "this producer can use further broker ids: request metadata, and send the batch again"
 const LATE = "the batch may be a delayed part of an aborted transaction: send it again"
-const MAY_BE_REPLACED = "the cluster was stopped, and accepts records again once a quorum of buckets has responded"
 const TOO_MANY =
   "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
 
@@ -230,9 +230,10 @@ const admissionRefusal = (
     buffer.markLost(batch)
     return [errorCodes.NOT_LEADER_OR_FOLLOWER, isForeignTopic(topic, cluster.region) ? PINNED : FENCED]
   }
-  if (services.archive.mayBeReplaced()) {
+  // Forwarded batches and early commands do not pass `CommitLog.submit`, which refuses all other changes.
+  if (services.writeHold.isActive()) {
     buffer.markLost(batch)
-    return [errorCodes.NOT_ENOUGH_REPLICAS, MAY_BE_REPLACED]
+    return [errorCodes.NOT_ENOUGH_REPLICAS, WRITES_ARE_HELD]
   }
   if (writePolicyOf(topic, clientWriterOf(batch), buffer.isForwarded) === "refuse") {
     buffer.markLost(batch)

@@ -68,7 +68,7 @@ locals {
       for field in length(local.agent_groups[name]) == 0 ? [] : ["agent_group_target_group_arns"] :
       field => { for group, balancer in module.network[name].agent_group_load_balancers : group => balancer.target_groups }
       }, {
-      # The same applies here, so that an upgrade of the module does not change the foundation.
+      # This field is omitted unless it is true, so that an upgrade of the module does not change the foundation.
       for field in local.preserves_client_ip ? ["preserves_client_ip"] : [] : field => true
     })
   }

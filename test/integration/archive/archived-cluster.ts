@@ -6,7 +6,7 @@ import { make as makeMemoryBucket } from "#backends/object/memory.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { ArchiveBuckets } from "#replication/archive/archive-buckets.ts"
-import { readClosedAtMs } from "#replication/archive/closing.ts"
+import { readClosedAtMs } from "#replication/archive/close-marks.ts"
 import { openArchive } from "#replication/archive/open-archive.ts"
 import { openView } from "#replication/archive/view.ts"
 import { FaultPlan, make as makeFaulty } from "../../fakes/faulty-object-store.ts"
@@ -47,10 +47,8 @@ export const startFirstAgent = Effect.gen(function* () {
     return { name, region: name, zone: name, store: makeFaulty(makeMemoryBucket({ bucket: name }), faults) }
   })
   const logs = new LogCollector()
-  const start = (
-    region: string,
-    listeners: { readonly hasGuests?: boolean; readonly port?: number } = { hasGuests: true }
-  ) => Effect.provide(startStoppable({ name: region, region, settings, metadata, stores, ...listeners }), logs.layer)
+  const start = (region: string, options: Partial<Parameters<typeof startStoppable>[0]> = { hasGuests: true }) =>
+    Effect.provide(startStoppable({ name: region, region, settings, metadata, stores, ...options }), logs.layer)
   const first = yield* start(REGIONS[0])
   yield* untilArchived(stores)
   return { nowMs, metadata, faults, stores, logs, start, first }

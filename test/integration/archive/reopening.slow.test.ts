@@ -1,9 +1,13 @@
 /**
- * Goal: after a clean stop, no record is acknowledged through a database that a rebuild may have replaced.
+ * Goal: after a clean stop, no record, offset or topic is acknowledged through a database that a rebuild may have replaced.
  * Method: an agent restarts while it can write segments, but cannot read the archive.
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
+import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { ARCHIVE_PREFIX, claimKeyOf } from "#replication/archive/layout.ts"
@@ -11,13 +15,29 @@ import { untilStepped } from "../../support/until.ts"
 import { REGIONS } from "../cluster.ts"
 import { connected } from "../connected-clients.ts"
 import { createTopic } from "../region-reads.ts"
-import { startFirstAgent } from "./archived-cluster.ts"
+import { settings, startFirstAgent } from "./archived-cluster.ts"
 
 const BATCH = buildBatch({ records: [{ key: null, value: Buffer.from("order") }], timestampMs: 1_000 })
 
 const produce = ({ agent }) =>
   Effect.flatMap(connected(agent.port), (client) =>
     Effect.promise(async () => (await client.produce("orders", BATCH)).errorCode)
+  )
+
+/** Returns the error codes of an offset commit and of a topic's creation. */
+const change = ({ agent }) =>
+  Effect.flatMap(connected(agent.port), (client) =>
+    Effect.promise(async () => {
+      const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: null }]
+      const committed = await client.request(OffsetCommit, 9, {
+        groupId: "g",
+        memberId: "",
+        topics: [{ name: "orders", partitions }]
+      })
+      const topics = [{ name: "new", numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }]
+      const created = await client.request(CreateTopics, 7, { topics, timeoutMs: 5_000 })
+      return [committed.topics[0]!.partitions[0]!.errorCode, created.topics[0]!.errorCode]
+    })
   )
 
 const untilAccepted = (started) =>
@@ -49,6 +69,30 @@ it.effect("records wait for the archive after each clean stop, but not at the st
       showToSecond()
       yield* Effect.andThen(second.stop, first.stop)
     }
+  })
+)
+
+it.effect("all other changes wait too, except those of the regions, which can restore a quorum", () =>
+  Effect.gen(function* () {
+    const { start, hideArchive } = yield* stopCleanly
+    const showArchive = hideArchive()
+    const started = yield* start(REGIONS[0])
+    const { errorCode } = yield* changeConfigs(started.agent, REGIONS_RESOURCE, (all) =>
+      new Map(all).set(REGIONS[2], "drained")
+    )
+    assert.strictEqual(errorCode, errorCodes.NONE)
+    assert.deepEqual(yield* change(started), [errorCodes.COORDINATOR_NOT_AVAILABLE, errorCodes.REQUEST_TIMED_OUT])
+    showArchive()
+    yield* untilAccepted(started)
+    assert.deepEqual(yield* change(started), [errorCodes.NONE, errorCodes.NONE])
+  })
+)
+
+it.effect("turning the archive off ends the wait", () =>
+  Effect.gen(function* () {
+    const { start, hideArchive } = yield* stopCleanly
+    hideArchive()
+    yield* untilAccepted(yield* start(REGIONS[0], { settings: { ...settings, archiveEnabled: false } }))
   })
 )
 

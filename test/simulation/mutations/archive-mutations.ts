@@ -40,7 +40,7 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "calm",
-    firstSeed: 4,
+    firstSeed: 190,
     caughtBy: ["archived"]
   },
   {
@@ -49,7 +49,7 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "replication/archive/history-check.ts",
-        find: 'if (successor === "none") return',
+        find: "if (!isKnownToExist(successor)) return",
         replace: "if (successor) return"
       }
     ],
@@ -65,7 +65,7 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["transactions", "database-loss"],
-    firstSeed: 823,
+    firstSeed: 1013,
     caughtBy: ["aborted-read"]
   }
 ]

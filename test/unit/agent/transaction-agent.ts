@@ -74,7 +74,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     producerAdmission: new ProducerAdmission(state, () => 0),
     producerWindows: new ProducerWindows(),
     spreading: NO_SPREADING,
-    archive: { mayBeReplaced: () => false },
+    writeHold: { isActive: () => false },
     metrics: { counters: {} },
     traffic: { of: () => ({}) },
     clients: { rowOf: () => undefined },

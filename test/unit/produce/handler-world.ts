@@ -33,7 +33,7 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
     producerAdmission: new ProducerAdmission(state, () => 0),
     producerWindows: new ProducerWindows(),
     spreading: NO_SPREADING,
-    archive: { mayBeReplaced: () => false },
+    writeHold: { isActive: () => false },
     traffic: new TopicTraffic(1, () => true),
     clients: { rowOf: () => undefined },
     buffer: {

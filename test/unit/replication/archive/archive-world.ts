@@ -13,6 +13,7 @@ import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
+import { WriteHold } from "#core/ports/write-hold.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
@@ -20,6 +21,7 @@ import { Membership } from "#regions/membership.ts"
 import { openAgentAccess } from "#replication/archive/agent-access.ts"
 import * as Archiver from "#replication/archive/archiver.ts"
 import * as Closing from "#replication/archive/closing.ts"
+import * as Reopening from "#replication/archive/reopening.ts"
 import { requireNewestHistory } from "#replication/archive/history-check.ts"
 import { custodyIn } from "#replication/archive/key-shares.ts"
 import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
@@ -162,6 +164,7 @@ export class ArchiveWorld {
     })
     const layer = Archiver.layer(options).pipe(
       Layer.provide(Layer.effect(CommitLog, takeOver)),
+      Layer.provideMerge(Reopening.layer(options)),
       Layer.provide(Closing.layer(options)),
       Layer.provideMerge(FollowedLog.layer({ shard: 0, pollIntervalMs: HOUR_MS })),
       Layer.provide([Layer.succeed(MetadataStore, store), Layer.succeed(Entropy, process.entropy)]),
@@ -173,6 +176,7 @@ export class ArchiveWorld {
       tail: Context.get(context, FollowedLog.FollowedLog).tail,
       status: Context.get(context, Archiver.ArchiveStatus),
       waits: Context.get(context, ArchiveWaits),
+      hold: Context.get(context, WriteHold),
       stop: (): void => this.run(Scope.close(scope, Exit.void), process)
     }
     this.#agents.push(agent)

@@ -233,19 +233,3 @@ describe("with a single bucket", () => {
     assert.equal(w.run(w.log.store.tail(0)).seq, 0)
   })
 })
-
-it.each([true, false])(
-  "a closed timeline is left without its bucket only if the archive is off (on: %s)",
-  (isEnabled) => {
-    const w = new ArchiveWorld({ members: ["b1"] })
-    w.start().stop()
-    w.cluster = w.clusterOf(["b1"], ["a peer secret, which needs a new timeline"])
-    const restoreBucket = w.faults.b1.add({ fault: { kind: "bucket-vanished" } })
-    const { waits } = w.start({ isEnabled })
-    w.pass(20_000)
-    assert.strictEqual(waits.mayBeReplaced(), isEnabled)
-    restoreBucket()
-    w.pass(20_000)
-    assert.isFalse(waits.mayBeReplaced())
-  }
-)

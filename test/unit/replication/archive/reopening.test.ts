@@ -1,0 +1,63 @@
+/**
+ * Goal: after a clean stop, agents hold their writes for as long as a rebuild could treat the archive as complete.
+ * Method: the real archiver and command, with faults in some of the archive's folders (archive-world.ts).
+ */
+import { assert, it } from "@effect/vitest"
+import { claimKeyOf, prefixOf } from "#replication/archive/layout.ts"
+import { ArchiveWorld } from "./archive-world.ts"
+
+const CLEAN = "stopped cleanly"
+const FULL = { kind: "storage-full" } as const
+
+const stopCleanly = (options = {}) => {
+  const w = new ArchiveWorld(options)
+  w.start().stop()
+  const failAll = (rule) => Object.values(w.faults).forEach((plan) => plan.add(rule))
+  return { w, failAll }
+}
+
+it("writes are held while the buckets can be read but not written", () => {
+  const { w, failAll } = stopCleanly()
+  failAll({ fault: FULL })
+  const { hold } = w.start()
+  w.pass(20_000)
+  assert.isTrue(hold.isActive())
+  w.crash()
+  assert.include(w.rebuild({ accept: false }), CLEAN)
+})
+
+it.each(["b1", "b2", "b3"])("a rebuild without %s knows of agents that have archived no row", (without) => {
+  const { w, failAll } = stopCleanly()
+  for (const folder of ["log", "bases"] as const) failAll({ keyPrefix: prefixOf(1, folder), fault: FULL })
+  w.faults.b1.add({ keyPrefix: prefixOf(1, "closed"), fault: FULL })
+  assert.isFalse(w.start().hold.isActive())
+  w.crash()
+  const report = w.rebuild({ without })
+  assert.notInclude(report, "FAILED")
+  assert.notInclude(report, CLEAN)
+})
+
+it("a claim that arrives before the mark is revoked stops the agent", () => {
+  const { w, failAll } = stopCleanly()
+  failAll({ keyPrefix: prefixOf(1, "closed"), fault: { kind: "delay", ms: 4_000 } })
+  const { hold, tail } = w.start()
+  w.run(w.access().buckets.put(claimKeyOf(2), Buffer.alloc(32)))
+  w.pass(20_000)
+  assert.isTrue(hold.isActive())
+  assert.isDefined(tail.ended)
+})
+
+it.each([true, false])(
+  "a closed timeline is left without its bucket only if the archive is off (on: %s)",
+  (isEnabled) => {
+    const { w } = stopCleanly({ members: ["b1"] })
+    w.cluster = w.clusterOf(["b1"], ["a peer secret, which needs a new timeline"])
+    const restoreBucket = w.faults.b1.add({ fault: { kind: "bucket-vanished" } })
+    const { hold } = w.start({ isEnabled })
+    w.pass(20_000)
+    assert.strictEqual(hold.isActive(), isEnabled)
+    restoreBucket()
+    w.pass(20_000)
+    assert.isFalse(hold.isActive())
+  }
+)
