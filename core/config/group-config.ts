@@ -68,15 +68,16 @@ export const consumerGroupTimes = (
 
 /**
  * Checks the minimum and maximum of each config. In Kafka these limits are broker settings, and the error messages use
- * the names of those settings. In Meridian the limits are fixed at Kafka's defaults.
+ * the names of those settings. In Meridian the limits are fixed at Kafka's defaults, so the messages add the range.
  */
 const findLimitProblem = (configs: ReadonlyMap<string, string>): string | undefined => {
-  for (const { name, min, max, maxName } of GROUP_CONFIGS) {
+  for (const { name, min = 0, max = Infinity, maxName } of GROUP_CONFIGS) {
     const value = valueOf(configs, name)
     const [kind, ...rest] = name.split(".")
     const nameOf = (end: "min" | "max"): string => ["group", kind, end, ...rest].join(".")
-    if (min !== undefined && value < min) return `${name} must be greater than or equal to ${nameOf("min")}`
-    if (max !== undefined && value > max) return `${name} must be less than or equal to ${maxName ?? nameOf("max")}`
+    const range = `The allowed range is ${min} to ${max}.`
+    if (value < min) return `${name} must be greater than or equal to ${nameOf("min")}. ${range}`
+    if (value > max) return `${name} must be less than or equal to ${maxName ?? nameOf("max")}. ${range}`
   }
   return undefined
 }
@@ -164,6 +165,7 @@ const SHARE_CONFIGS: ReadonlyArray<GroupConfig> = [
     defaultValue: "5",
     brokerName: "group.share.delivery.count.limit",
     check: atLeast(2),
+    min: 2,
     max: 10,
     doc: "A record is discarded after this many deliveries."
   },
@@ -180,6 +182,7 @@ const SHARE_CONFIGS: ReadonlyArray<GroupConfig> = [
     defaultValue: "2000",
     brokerName: "group.share.partition.max.record.locks",
     check: atLeast(100),
+    min: 100,
     max: 4_000,
     doc: "The most records of one partition that are locked or wait for another delivery."
   },

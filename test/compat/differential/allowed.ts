@@ -86,6 +86,11 @@ const inWritten: ReadonlyArray<Allowed> = [
     reason: "an agent has no loggers to be set; we say how its level is"
   },
   {
+    where: /^IncrementalAlterConfigs v\d of a group: .*errorMessage/,
+    when: (their, our) => String(our).replace(/\. The allowed range is \d+ to \d+\.$/, "") === their,
+    reason: "Kafka's message names a broker setting that Meridian lacks, so Meridian adds the allowed range"
+  },
+  {
     where: /^IncrementalAlterConfigs v\d of nobody's metrics\/.*errorMessage/,
     reason: "clients are not asked for their metrics: there are no subscriptions, with or without a name"
   },
