@@ -35,8 +35,9 @@ const UNLISTED_APIS: ReadonlySet<number> = new Set(
 )
 
 /**
- * These APIs change topics, configs or access, and respond only when the archive has the change. A cluster command waits
- * in its own handler. Requests that applications send all the time never wait, even if they create a topic.
+ * These APIs change topics, configs, access or the start offsets of share groups, and respond only when the archive has
+ * the change. A cluster command and the first fetch of a share partition wait in their own handlers.
+ * Requests that applications send all the time never wait, even if they create a topic.
  */
 const ARCHIVED_APIS: ReadonlySet<string> = new Set([
   "CreateTopics",
@@ -48,7 +49,9 @@ const ARCHIVED_APIS: ReadonlySet<string> = new Set([
   "AlterClientQuotas",
   "CreateAcls",
   "DeleteAcls",
-  "AlterUserScramCredentials"
+  "AlterUserScramCredentials",
+  "AlterShareGroupOffsets",
+  "DeleteShareGroupOffsets"
 ])
 
 const withArchiveWait = ({ archive }: AgentServices, api: Api, handle: ServedApi["handle"]): ServedApi["handle"] =>

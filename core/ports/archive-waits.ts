@@ -3,8 +3,8 @@ import { Context, Effect } from "effect"
 
 export interface ArchiveWaits {
   /**
-   * Completes when the archive has every change of topics, configs or access that this agent has applied. It also
-   * completes after a few seconds, and the status then reports that a change is not archived.
+   * Completes when the archive has every change of topics, configs, access or start offsets that this agent has applied.
+   * It also completes after a few seconds, and the status then reports that a change is not archived.
    */
   readonly forChanges: Effect.Effect<void>
   /** Waits until the archive has every entry that this agent has applied. Returns false if that takes too long. */

@@ -5,7 +5,7 @@ import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { keyOfResource } from "#core/log/state/resource-configs.ts"
 import { isMissedResource, isShareNoteResource } from "../mirror/mirrors-in-log.ts"
 
-/** An operator is waiting for these changes of topics, placements, owners and access. */
+/** A request is waiting for these changes of topics, placements, owners, access and the start offsets of share groups. */
 const CHANGES: ReadonlySet<LogEffect["kind"]> = new Set([
   "topic-created",
   "topic-deleted",
@@ -16,7 +16,8 @@ const CHANGES: ReadonlySet<LogEffect["kind"]> = new Set([
   "security-changed",
   "region-abandoned",
   "snapshot-taken",
-  "snapshot-removed"
+  "snapshot-removed",
+  "shares-reset"
 ] as const)
 
 /**

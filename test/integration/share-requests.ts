@@ -22,13 +22,14 @@ export const startShareGroup = async (client: KafkaClient, topicName: string): P
 export const fetchShare = (
   client: KafkaClient,
   topicId: string,
-  shareSessionEpoch = 0
+  shareSessionEpoch = 0,
+  maxWaitMs = 30_000
 ): Promise<ResponseOf<typeof ShareFetch>> =>
   client.request(ShareFetch, 2, {
     groupId,
     memberId: "worker",
     shareSessionEpoch,
-    maxWaitMs: 30_000,
+    maxWaitMs,
     minBytes: 1,
     maxRecords: 100,
     batchSize: 100,

@@ -68,10 +68,10 @@ export const shareFetch = defineHandler(ShareFetch, READS_GROUP, (services) =>
     const forgotten = request.forgottenTopicsData.flatMap(({ topicId, partitions }) =>
       partitions.map((partition) => ({ topicId, partition }))
     )
-    const session = admitSession(services, request, context, { added, forgotten })
-    if ("errorCode" in session) return yield* Effect.as(pauseAfterError(request), failureOf(session))
     if (epoch === OPENING_EPOCH && (yield* hasUnknownTopic(services, added)))
       return yield* Effect.as(pauseAfterError(request), failureOf(unclassified("The request has an unknown topic id.")))
+    const session = admitSession(services, request, context, { added, forgotten })
+    if ("errorCode" in session) return yield* Effect.as(pauseAfterError(request), failureOf(session))
 
     const serving = { services, session, access, isRenewAck, request, context }
     const committed = acknowledge(serving, acknowledged)
@@ -167,15 +167,17 @@ const prepare = Effect.fnUntraced(function* (serving: Serving): Effect.fn.Return
     unstarted = resolve(serving, "allows").unstarted
   }
   if (unstarted.length === 0) return NOT_STARTED
-  return yield* Effect.match(
+  const verdict = yield* Effect.orElseSucceed(
     Effect.timeout(startPartitions(services, session.groupId, unstarted), shareLimits.shareCommitWaitMs),
-    {
-      onFailure: () => NOT_STARTED,
-      // Java consumers throw an exception for the error codes of groups, but log this one and retry.
-      onSuccess: (verdict) =>
-        verdict === "done" ? NOT_STARTED : { ...SHARE_OUTCOMES[verdict], errorCode: errorCodes.UNKNOWN_SERVER_ERROR }
-    }
+    () => undefined
   )
+  if (verdict === undefined) return NOT_STARTED
+  // Java consumers throw an exception for the error codes of groups, but log this one and retry.
+  if (verdict !== "done") return { ...SHARE_OUTCOMES[verdict], errorCode: errorCodes.UNKNOWN_SERVER_ERROR }
+  // A rebuild must not lose the start offsets. The request's acknowledgements are committed during the wait.
+  services.shares.steps.flush()
+  yield* services.archive.forChanges
+  return NOT_STARTED
 })
 
 const placeOf = ({ topic: { topicId }, partition }: PartitionState): TopicPartition => ({ topicId, partition })

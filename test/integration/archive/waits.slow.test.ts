@@ -1,11 +1,12 @@
 /**
  * Goal: an operator's change is in the archive when its response arrives, it still works while the buckets are down, and
- * the requests of applications never wait for the archive.
+ * the regular requests of applications never wait for the archive.
  * Method: agents on real sockets and a stepped clock. The archive's PUTs are slow or hang, and the client uses an agent
  * that is not the sequencer.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
@@ -16,6 +17,7 @@ import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { AlterUserScramCredentials } from "#core/protocol/api/51-alter-user-scram-credentials.ts"
+import { DeleteShareGroupOffsets } from "#core/protocol/api/92-delete-share-group-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
@@ -25,6 +27,7 @@ import { startCluster } from "../cluster.ts"
 import { connected } from "../connected-clients.ts"
 import { type KafkaClient } from "../kafka-client.ts"
 import { clusterCommand, configureTopic, produce } from "../requests.ts"
+import { fetchShare, startShareGroup } from "../share-requests.ts"
 import { readArchive, untilArchived } from "./archived-cluster.ts"
 
 const SETTINGS = { "acl.mode": "enforce", "super.users": "User:ANONYMOUS", "auto.create.topics.enable": true }
@@ -52,7 +55,7 @@ const produceOne = (client: KafkaClient): Promise<number> =>
 
 const ACL = { operation: 3, permissionType: 3 }
 
-const CHANGES: Readonly<Record<string, (client: KafkaClient) => Promise<unknown>>> = {
+const CHANGES: Readonly<Record<string, (client: KafkaClient, state: LogState) => Promise<unknown>>> = {
   CreateTopics: (client) => client.createTopic("a"),
   CreatePartitions: (client) =>
     client.request(CreatePartitions, 3, {
@@ -73,6 +76,10 @@ const CHANGES: Readonly<Record<string, (client: KafkaClient) => Promise<unknown>
       timeoutMs: 30_000
     })
   },
+  AlterShareGroupOffsets: (client) => startShareGroup(client, "a"),
+  DeleteShareGroupOffsets: (client) =>
+    client.request(DeleteShareGroupOffsets, 0, { groupId: "workers", topics: [{ topicName: "a" }] }),
+  "the first fetch of a share group": (client, state) => fetchShare(client, state.topicByName("a")!.topicId, 0, 0),
   CreateAcls: (client) =>
     client.request(CreateAcls, 3, {
       creations: [{ resourceType: 2, resourceName: "a", principal: "User:ann", host: "*", ...ACL }]
@@ -113,7 +120,7 @@ describe("the wait for the archive", () => {
       const { time, stores, state } = yield* start({ kind: "delay", ms: 300 })
       for (const [name, change] of Object.entries(CHANGES)) {
         const seqBefore = state.seq
-        assert.isBelow(yield* time(change), archiveLimits.changeWaitMs, name)
+        assert.isBelow(yield* time((client) => change(client, state)), archiveLimits.changeWaitMs, name)
         const { seq } = state
         assert.isAbove(seq, seqBefore, `${name} changes the log`)
         assert.isAtLeast((yield* readArchive(stores))!.state.seq, seq, name)

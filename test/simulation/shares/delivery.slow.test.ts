@@ -39,6 +39,16 @@ describe("a share group", { timeout: 120_000 }, () => {
     assert.deepEqual(queue.progress(), [10, 0])
   })
 
+  it("opens no session with an unknown topic, and keeps the member's earlier session", () => {
+    const queue = new JobQueue()
+    const worker = queue.join(0)
+    const topics = [{ topicId: "f".repeat(32), partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }]
+    const fetchAt = (shareSessionEpoch, fields = {}) => worker.fetch(1, [], { shareSessionEpoch, ...fields })
+    queue.add(2)
+    assert.deepEqual([fetchAt(0, { topics }), fetchAt(1)], ["UNKNOWN_SERVER_ERROR", "SHARE_SESSION_NOT_FOUND"])
+    assert.deepEqual([fetchAt(0), fetchAt(0, { topics }), fetchAt(1)], ["0-0#1", "UNKNOWN_SERVER_ERROR", "1-1#1"])
+  })
+
   it("needs one entry to acknowledge and fetch, and none to wait", () => {
     const queue = new JobQueue()
     const [worker, entries] = [queue.join(2), []]
