@@ -52,16 +52,18 @@ const findStartOffset = Effect.fnUntraced(function* (
   state: PartitionState,
   config: ShareGroupConfig
 ) {
+  const { log } = services
   const { offsetReset } = config
   const latest = readableOffsetOf(state, config)
-  // The group may have a backlog at a mirror's source, whose start offset has not been copied yet.
-  if (isInBothClusters(services.log.state, state.topic)) return state.logStartOffset
+  // The group may have a backlog at a mirror's source, whose start offset has not been copied.
+  if (isInBothClusters(log.state, state.topic) || mayHaveLostStarts(log.state, log.databaseMs(), state.topic.topicId))
+    return state.logStartOffset
   if (offsetReset === "earliest") return state.logStartOffset
   if (offsetReset === "latest") return latest
   const { offset } = yield* firstAtOrAfter(
     services,
     state,
-    Math.max(0, Math.floor(services.log.databaseMs() - offsetReset.ageMs))
+    Math.max(0, Math.floor(log.databaseMs() - offsetReset.ageMs))
   )
   return offset < 0 ? latest : offset
 })

@@ -10,9 +10,7 @@ import { type LogState, type PartitionState, type TopicState } from "#core/log/s
 import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
-import { SHARES_FORMAT } from "#core/log/features/shares/format.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
@@ -291,7 +289,7 @@ export class RecoveryLedger {
       ...Array.from(this.#uncompared.entries(), ([partition, count]) => lineOf(partition, `${count} ${UNCOMPARED}`)),
       ...(this.#isResumed ? [RESUMED] : []),
       ...(this.#followsArchive ? [] : [UNPACKED]),
-      ...(hasFeature(this.#state, SHARES_FORMAT) ? [SHARE_STARTS] : []),
+      SHARE_STARTS,
       restored + partial === 0 ? VANISHED : VANISHED + SUBSTITUTED,
       ...(this.#records === 0 && !this.#isResumed ? [] : [REORDERED, FAILED_WRITES])
     ]

@@ -32,6 +32,7 @@ import { liftExpiredHolds } from "../ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "../ownership/promotion-records.ts"
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
 import { changeOwnership } from "../ownership/topic-changes.ts"
+import { protectUnsyncedGroups } from "../shares/unsynced-groups.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
@@ -200,7 +201,8 @@ export const release = Effect.fnUntraced(function* (
     [
       recordPromoted(log, document.name, notes),
       recordPromotions(log, document, topics),
-      renewCommittedOffsets(mirror, topics)
+      renewCommittedOffsets(mirror, topics),
+      protectUnsyncedGroups(log, topics)
     ],
     { concurrency: "unbounded" }
   )

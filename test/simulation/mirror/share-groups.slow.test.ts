@@ -142,6 +142,16 @@ describe("the start offset of a share group", () => {
     assert.deepEqual(offsets(), [10, 10])
   })
 
+  it.each([
+    ["that has not seen the group", {}],
+    ["without the source", { isWithoutSource: true }]
+  ])("does not come from `latest` after a promotion %s", (_, options) => {
+    const { m, work } = setUp({ reverse: false })
+    m.ask("promote", { ...AT_ONCE, ...options })
+    m.produce("jobs")
+    assert.equal(work([0, 2]), 0)
+  })
+
   it.each([4, -1])("is not fed beyond jobs that only the source has, where it is %i", (start) => {
     const { m, setThere, offsets, work } = setUp({ start: "latest" })
     setThere(start)

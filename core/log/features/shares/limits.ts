@@ -19,8 +19,10 @@ export const shareLogLimits = {
   turnsMax: 8,
   /** It exceeds the longest lock and its grace, so a lock that ends later is from before the clock was set back. */
   lockAheadMaxMs: 80_000,
-  /** How long after a recovery a group may return without its start offset. Kafka keeps committed offsets equally long. */
+  /** How long after a recovery or promotion a group may return without its start offset. Kafka keeps committed offsets equally long. */
   lostStartsMs: 7 * 86_400_000,
   /** A recovery that resumes within this time does not extend that period. */
-  lostStartsMarginMs: 3_600_000
+  lostStartsMarginMs: 3_600_000,
+  /** The most promoted topics that have their own period. Their deadlines must fit into one config resource. */
+  lostStartsTopicsMax: 1_000
 } as const

@@ -5,10 +5,10 @@ import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { startPartitions } from "#core/shares/start-offsets.ts"
 import { makeRecoveryWorld, produced } from "./recovery-world.ts"
 
-it.live("a share group that the backup lacks gets the restored jobs", () =>
+it.live.each([5, 6])("a share group that a backup of level %i lacks gets the restored jobs", (level) =>
   Effect.gen(function* () {
     const world = yield* makeRecoveryWorld()
-    yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* world.backup.settle([{ kind: "raise-format", level }])
     yield* world.put(1, [produced("job")])
     assert.match(yield* world.recover({ accept: true }), /earliest offset for the next 7 days[^]*1 records are back/)
     const state = yield* world.state
