@@ -11,10 +11,11 @@ type Submit = CommitLog["Service"]["submit"]
 export const withWriteHold =
   (hold: WriteHold, submit: Submit): Submit =>
   (command) =>
-    Effect.suspend(() =>
-      hold.isActive() && !canEndHold(command) ? unavailable("definite", WRITES_ARE_HELD) : submit(command)
-    )
+    Effect.suspend(() => (hold.isActive() && !canEndHold(command) ? refuse : submit(command)))
 
-/** An operator ends a hold by removing a lost bucket from the quorum, or by turning the archive off. */
+/** The group coordinator expects a result only after its call has returned. */
+const refuse = Effect.flatMap(Effect.yieldNow, () => unavailable("definite", WRITES_ARE_HELD))
+
+/** An operator ends a hold by draining and evacuating a lost region, or by turning the archive off. */
 const canEndHold = (command: SubmittableCommand): boolean =>
   command.kind === "set-archive" || (command.kind === "configure" && isResource(command.resource, REGIONS_RESOURCE))

@@ -12,4 +12,4 @@ export const WriteHold = Context.Reference<WriteHold>("meridian/core/ports/Write
 })
 
 export const WRITES_ARE_HELD =
-  "writes are refused until a quorum of buckets confirms that no rebuild has replaced the database since the cluster stopped"
+  "the cluster was stopped, and refuses writes until an agent can read and write the archive in a quorum of buckets"

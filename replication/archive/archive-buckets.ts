@@ -150,7 +150,7 @@ export class ArchiveBuckets {
     return this.isQuorum(responded) ? undefined : yield* this.#noQuorum(`read ${key}`, responded.length, errors)
   })
 
-  /** An existing object counts as written, because all writers of a key write the same content. */
+  /** With `put`, an existing object counts as written, so all writers of that key must write the same content. */
   putIn(bucket: Bucket, key: string, bytes: Buffer, how: "put" | "replace" = "put") {
     return Effect.suspend((): Effect.Effect<void, ObjectStoreError> => {
       if (this.#puts.of(bucket.name) >= archiveLimits.putsPerBucketMax)

@@ -188,6 +188,8 @@ const archive = Effect.fnUntraced(function* (archiver: Archiver, timeline: Timel
   const { tail, store, state, pace, progress, options } = archiver
   const parts = { ...archiver, ...writerPartsOf(archiver, timeline) }
   yield* repeat(archiver, "claim", requireNoSuccessor(parts, tail), archiveLimits.claimCheckMs)
+  // A further row would keep a running rebuild from treating the closed archive as complete.
+  yield* (yield* WriteHold).ended
   const { base, log } = yield* untilDone(archiver, "start", resumeArchive(parts))
   yield* logEvent("archive.resumed", { timeline: timeline.number, archivedSeq: log.archivedSeq })
   const hasAdvanced = Latch.makeUnsafe(true)

@@ -54,8 +54,7 @@ const reopen = Effect.fnUntraced(function* (
     isCertain ? Effect.void : new ArchiveUnavailable({ message: WRITES_ARE_HELD })
   )
   // This first check leaves the mark to a rebuild that has already begun.
-  yield* requireUnclaimed
-  const seq = yield* findMark(access, state.seq)
+  const [, seq] = yield* Effect.all([requireUnclaimed, findMark(access, state.seq)], { concurrency: "unbounded" })
   if (seq !== undefined) yield* Effect.andThen(revokeMark(access, seq), requireUnclaimed)
   yield* store.noteProgress({ name, value: closed })
 })

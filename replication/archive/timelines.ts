@@ -110,7 +110,7 @@ export const claimNext = Effect.fnUntraced(function* (
  * - `proven`: it is from a recovery that knew this timeline's key.
  * - `claimed`: a quorum has it.
  * - `none`: a quorum has responded without it.
- * - `unknown`: too few buckets have responded.
+ * - `unknown`: no quorum has given the same response.
  */
 type Successor = "proven" | "claimed" | "none" | "unknown"
 

@@ -18,6 +18,7 @@ import { Connector } from "#core/ports/connector.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { WriteHold } from "#core/ports/write-hold.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Forwarding } from "./forward/forwarding.ts"
@@ -135,7 +136,9 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     }
     for (const document of wanted) yield* keep(document)
   })
-  if (isProduction(services.directory.self)) yield* Effect.forkScoped(repeatOnChanges(services.log, check))
+  // A mirror writes to its source, so it must not run on a database that may be replaced.
+  const keepAll = Effect.andThen((yield* WriteHold).ended, repeatOnChanges(services.log, check))
+  if (isProduction(services.directory.self)) yield* Effect.forkScoped(keepAll)
   return Mirrors.of({
     services,
     open: (document, purpose, brokerCheck) =>

@@ -8,23 +8,37 @@ import { ActiveBucketSets, withActiveBuckets } from "#regions/active-bucket-sets
 import { type Topology } from "#regions/topology/topology.ts"
 import { openAgentAccess } from "#replication/archive/agent-access.ts"
 import { closeIfLast } from "#replication/archive/closing.ts"
+import { requireNewestHistory } from "#replication/archive/history-check.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
 import { ArchiveProgress } from "#replication/archive/progress.ts"
 import { timelineIn } from "#replication/archive/timelines.ts"
 import { readKeyCustody } from "../../security/agent-credentials.ts"
 import { openAll } from "./offline-buckets.ts"
-import { openLog } from "./offline-log.ts"
+import { explainLog, openLog } from "./offline-log.ts"
 import { print } from "./output.ts"
 
 const NOT_ARCHIVED =
   "the change is in the database, but not in the archive yet: `meridian metadata rebuild` would lose it until an agent has archived it\n"
+
+/**
+ * Makes the check of a starting agent, unless agents are running. If the buckets are unavailable, `archiveOwnChange`
+ * prints a warning instead.
+ */
+export const refuseReplacedDatabase = Effect.fnUntraced(function* (topology: Topology) {
+  const { store, tail } = yield* FollowedLog
+  if (timelineIn(tail.state) === undefined || (yield* Effect.orElseSucceed(store.agents, () => [])).length > 0) return
+  const access = yield* Effect.option(Effect.timeout(openAccess(topology), archiveLimits.startCheckMs))
+  if (access._tag === "Some") yield* Effect.mapError(requireNewestHistory(access.value, tail), explainLog)
+}, Effect.scoped)
 
 /** The change stays if it cannot be archived, so the function then only prints a warning. */
 export const archiveOwnChange = Effect.fnUntraced(function* (topology: Topology) {
   const { store, tail } = yield* FollowedLog
   if (timelineIn(tail.state) === undefined) return
   const attempt = Effect.gen(function* () {
-    return (yield* store.agents).length > 0 ? yield* awaitSequencer : yield* Effect.scoped(closeArchive(topology))
+    return (yield* store.agents).length > 0
+      ? yield* awaitSequencer
+      : yield* Effect.scoped(Effect.flatMap(openAccess(topology), closeIfLast))
   })
   if (!(yield* Effect.orElseSucceed(attempt, () => false))) yield* print(NOT_ARCHIVED)
 })
@@ -35,7 +49,7 @@ const awaitSequencer = Effect.gen(function* () {
   return yield* Effect.timeout(progress.forEntries, archiveLimits.changeWaitMs)
 })
 
-const closeArchive = Effect.fnUntraced(function* (topology: Topology) {
+const openAccess = Effect.fnUntraced(function* (topology: Topology) {
   const { store, tail } = yield* FollowedLog
   const { home: region, settings } = topology
   const found = yield* openAll(topology, yield* openLog(store), false)
@@ -52,5 +66,5 @@ const closeArchive = Effect.fnUntraced(function* (topology: Topology) {
     zone: "",
     readPreference: []
   }
-  return yield* closeIfLast(yield* openAgentAccess(options, true))
+  return yield* openAgentAccess(options, true)
 })

@@ -32,7 +32,7 @@ import { readPassword } from "../../security/user-password.ts"
 import { openToRead } from "../metadata/metadata.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { PLAYGROUND_SERVERS } from "../shared/common-flags.ts"
-import { archiveOwnChange } from "../shared/offline-archive.ts"
+import { archiveOwnChange, refuseReplacedDatabase } from "../shared/offline-archive.ts"
 import { explainLog, SHARD } from "../shared/offline-log.ts"
 import { dryRunNote, print, printable, quietly, report } from "../shared/output.ts"
 import { readCredentials } from "./import/read-credentials.ts"
@@ -161,16 +161,16 @@ const openInDatabase = Effect.fnUntraced(function* (
   const context = yield* Effect.mapError(Layer.build(followed), explainLog)
   const log = yield* Effect.mapError(Effect.provide(directLog, context), explainLog)
   const entropy = Context.get(context, Entropy)
+  const check = yield* Effect.cached(Effect.provide(refuseReplacedDatabase(topology), context))
   const archive = Effect.provide(archiveOwnChange(topology), context)
   const actor = { principal: `Database:${systemUser()}`, peer: hostname(), changedAt: new Date().toISOString() }
   const changer = { log: withAuthor(log, actor, entropy.uuid), entropy, actor }
   return {
     list: Effect.mapError(listUsers(log), explainRefusal),
-    change: (request) =>
-      Effect.tap(
-        Effect.mapError(storeUsers(changer, request), explainRefusal),
-        request.isDryRun ? Effect.void : archive
-      )
+    change: (request) => {
+      const change = Effect.mapError(storeUsers(changer, request), explainRefusal)
+      return request.isDryRun ? change : Effect.andThen(check, Effect.tap(change, archive))
+    }
   }
 })
 

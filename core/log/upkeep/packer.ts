@@ -17,6 +17,7 @@
 import { Effect, Latch, Layer, type Scope, Schema } from "effect"
 import { Entropy } from "#core/ports/entropy.ts"
 import { SegmentStore, type QuorumNotReached, type SegmentAddress } from "#core/ports/segment-store.ts"
+import { WriteHold } from "#core/ports/write-hold.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -101,6 +102,7 @@ const updateLatches = (packer: Packer): void => {
 const setOpen = (latch: Latch.Latch, isOpen: boolean): void => void (isOpen ? latch.openUnsafe() : latch.closeUnsafe())
 
 const packWhenDue = Effect.fnUntraced(function* (packer: Packer) {
+  yield* (yield* WriteHold).ended
   updateLatches(packer)
   yield* packer.hasWork.await
   const [deferred] = packer.log.state.unpacked.deferred.values()

@@ -2,6 +2,7 @@
  * Goal: after a clean stop, no record, offset or topic is acknowledged through a database that a rebuild may have replaced.
  * Method: an agent restarts while it can write segments, but cannot read the archive.
  */
+import { createServer } from "node:net"
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
@@ -11,6 +12,9 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { ARCHIVE_PREFIX, claimKeyOf } from "#replication/archive/layout.ts"
+import { parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
+import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
+import { listenInScope } from "../../support/local-server.ts"
 import { untilStepped } from "../../support/until.ts"
 import { REGIONS } from "../cluster.ts"
 import { connected } from "../connected-clients.ts"
@@ -85,6 +89,28 @@ it.effect("all other changes wait too, except those of the regions, which can re
     showArchive()
     yield* untilAccepted(started)
     assert.deepEqual(yield* change(started), [errorCodes.NONE, errorCodes.NONE])
+  })
+)
+
+it.effect("a mirror does not connect to its source during the wait", () =>
+  Effect.gen(function* () {
+    const { start, hideArchive } = yield* stopCleanly
+    let connections = 0
+    const port = yield* listenInScope(createServer(() => connections++))
+    const document = parseMirrorDocument(
+      `{ name: old, source: { bootstrap: '127.0.0.1:${port}' }, topics: { include: [a] } }`
+    )
+    const withoutMirrors = yield* start(REGIONS[0])
+    yield* changeConfigs(withoutMirrors.agent, mirrorResource("old"), () => mirrorConfigs(document, undefined))
+    yield* withoutMirrors.stop
+    const showArchive = hideArchive()
+    yield* Effect.delay(produce(yield* start(REGIONS[0], { isRewriting: true })), 3_000)
+    assert.strictEqual(connections, 0)
+    showArchive()
+    yield* untilStepped(
+      "the mirror connects",
+      Effect.sync(() => connections > 0)
+    )
   })
 )
 

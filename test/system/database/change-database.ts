@@ -4,7 +4,7 @@
  * The cluster then moves to a third database while its agents are still running, which must stop them.
  */
 import { strict as assert } from "node:assert"
-import { copyFileSync, readFileSync, writeFileSync } from "node:fs"
+import { copyFileSync, globSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { readCommitted } from "../../goldens/format-5/state.ts"
 import { beginTransaction, endTransaction, produce } from "../../integration/requests.ts"
@@ -51,6 +51,7 @@ export const changeDatabase: SystemTest = {
     const config = writeConfig(cluster, await makeDatabase(server.url()))
     assert.match((await metadata(["rebuild", "--config", config])).text, /nothing is lost/)
     await metadata(["rebuild", "--config", config, "--accept"])
+    await requireNoUserChange(cluster, oldConfig)
     const oldAgent = [bundle, "agent", "--config", oldConfig, ...firstAgentFlagsOf(cluster)]
     const { stdout, stderr } = await run(process.execPath, oldAgent, { deadlineMs: 60_000, exitCodes: [1, 2] })
     assert.match(stdout.toString() + stderr, /database\.replaced[^]*correct metadata\.url/)
@@ -75,6 +76,17 @@ export const changeDatabase: SystemTest = {
     await startWith(cluster, config)
     assert.deepEqual(await readVisibleState(cluster, isCompared), onPostgres)
   }
+}
+
+/** The command marks its database as replaced, so it gets a copy. An agent must find that out by itself. */
+async function requireNoUserChange({ dir }: Cluster, oldConfig: string): Promise<void> {
+  const [config, password] = [join(dir, "copy.yaml"), join(dir, "password")]
+  for (const file of globSync("metadata.db*", { cwd: dir })) copyFileSync(join(dir, file), join(dir, `copy-${file}`))
+  writeFileSync(config, readFileSync(oldConfig, "utf8").replace("metadata.db", "copy-metadata.db"))
+  writeFileSync(password, "a password of this test")
+  const command = [bundle, "users", "set", "late", "--password-file", password, "--config", config]
+  const { stderr } = await run(process.execPath, command, { deadlineMs: 60_000, exitCodes: [1, 2] })
+  assert.match(stderr, /buckets belong to a later database/)
 }
 
 /** Writes a copy of the topology file with another database, and returns its path. */

@@ -26,6 +26,14 @@ it("writes are held while the buckets can be read but not written", () => {
   assert.include(w.rebuild({ accept: false }), CLEAN)
 })
 
+it("an agent that holds its writes adds no row to the archive", () => {
+  const { w, failAll } = stopCleanly()
+  failAll({ keyPrefix: prefixOf(1, "closed"), fault: FULL })
+  w.start()
+  w.crash()
+  assert.include(w.rebuild({ accept: false }), CLEAN)
+})
+
 it.each(["b1", "b2", "b3"])("a rebuild without %s knows of agents that have archived no row", (without) => {
   const { w, failAll } = stopCleanly()
   for (const folder of ["log", "bases"] as const) failAll({ keyPrefix: prefixOf(1, folder), fault: FULL })
