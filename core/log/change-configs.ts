@@ -10,6 +10,7 @@ import { limits } from "#core/model/limits.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type CommitLog, type CommitLogError } from "./commit-log.ts"
 import { type ResultOf } from "./format/command.ts"
+import { holdMessageOf } from "./held-writes.ts"
 import { errorOfCommand } from "./kafka-error.ts"
 import { logLimits } from "./limits.ts"
 import { sortedConfigs } from "./state/resource-configs.ts"
@@ -43,7 +44,7 @@ export const changeConfigs = Effect.fnUntraced(function* (
     const outcome = yield* Effect.match(log.submit({ kind: "configure", resource, before, after }), {
       onFailure: (error): Outcome => ({
         errorCode: errorOfCommand(error),
-        errorMessage: "the configs may or may not have been changed"
+        errorMessage: holdMessageOf(error) ?? "the configs may or may not have been changed"
       }),
       onSuccess: ({ result }) => OUTCOMES[result]
     })

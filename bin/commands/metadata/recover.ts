@@ -110,7 +110,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
 })
 
 const STOPPED_CLEANLY =
-  "the agents have stopped cleanly at that row, so nothing is lost, unless they have run since then without the buckets\n"
+  "the agents have stopped cleanly at that row, so nothing is lost, unless they have run since then with archive.enable=false\n"
 
 /** A complete log needs no search of the segments, and keeps its open transactions and reverse feeds. */
 const acceptComplete = Effect.fnUntraced(function* (

@@ -19,6 +19,3 @@ export const resourceField = record<ConfigResource>({
 })
 
 export const configsField: Field<Configs> = list("configs", 2, pair(text("config key"), text("config value")))
-
-export const isResource = (resource: ConfigResource, { type, name }: ConfigResource): boolean =>
-  resource.type === type && resource.name === name

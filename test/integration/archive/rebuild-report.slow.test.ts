@@ -54,7 +54,7 @@ it.effect("a rebuild after a clean stop reports only that nothing is lost", () =
   Effect.gen(function* () {
     const [dryRun, run] = yield* rebuildAfterStop("complete")
     const complete =
-      "the agents have stopped cleanly at that row, so nothing is lost, unless they have run since then without the buckets"
+      "the agents have stopped cleanly at that row, so nothing is lost, unless they have run since then with archive.enable=false"
     assert.deepStrictEqual(dryRun!.slice(1), [complete, NEXT_STEP])
     assert.deepStrictEqual(run!.slice(-2), [complete, "agents can start now"])
   })

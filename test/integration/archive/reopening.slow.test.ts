@@ -5,8 +5,8 @@
 import { createServer } from "node:net"
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
+import { WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -28,7 +28,7 @@ const produce = ({ agent }) =>
     Effect.promise(async () => (await client.produce("orders", BATCH)).errorCode)
   )
 
-/** Returns the error codes of an offset commit and of a topic's creation. */
+/** Returns the error code of an offset commit, and the error message of a topic's creation. */
 const change = ({ agent }) =>
   Effect.flatMap(connected(agent.port), (client) =>
     Effect.promise(async () => {
@@ -40,7 +40,7 @@ const change = ({ agent }) =>
       })
       const topics = [{ name: "new", numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }]
       const created = await client.request(CreateTopics, 7, { topics, timeoutMs: 5_000 })
-      return [committed.topics[0]!.partitions[0]!.errorCode, created.topics[0]!.errorCode]
+      return [committed.topics[0]!.partitions[0]!.errorCode, created.topics[0]!.errorMessage]
     })
   )
 
@@ -76,19 +76,15 @@ it.effect("records wait for the archive after each clean stop, but not at the st
   })
 )
 
-it.effect("all other changes wait too, except those of the regions, which can restore a quorum", () =>
+it.effect("offset commits and administrative changes wait too", () =>
   Effect.gen(function* () {
     const { start, hideArchive } = yield* stopCleanly
     const showArchive = hideArchive()
     const started = yield* start(REGIONS[0])
-    const { errorCode } = yield* changeConfigs(started.agent, REGIONS_RESOURCE, (all) =>
-      new Map(all).set(REGIONS[2], "drained")
-    )
-    assert.strictEqual(errorCode, errorCodes.NONE)
-    assert.deepEqual(yield* change(started), [errorCodes.COORDINATOR_NOT_AVAILABLE, errorCodes.REQUEST_TIMED_OUT])
+    assert.deepEqual(yield* change(started), [errorCodes.COORDINATOR_NOT_AVAILABLE, WRITES_ARE_HELD])
     showArchive()
     yield* untilAccepted(started)
-    assert.deepEqual(yield* change(started), [errorCodes.NONE, errorCodes.NONE])
+    assert.deepEqual(yield* change(started), [errorCodes.NONE, null])
   })
 )
 
