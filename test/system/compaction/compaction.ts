@@ -16,7 +16,7 @@ import { kcatConsume, kcatProduce } from "../../peers/kcat.ts"
 import { type ConsumedRecord } from "../../peers/record-frames.ts"
 import { until } from "../../support/until.ts"
 import { type ClusterOptions, freePorts } from "../harness.ts"
-import { adminOf, compressions } from "../mirror/mirror-source.ts"
+import { adminOf, compressions, createTopics } from "../mirror/mirror-source.ts"
 import { packageRecordSample } from "../workload/package-records.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 
@@ -162,7 +162,7 @@ export async function createTopic(
   numPartitions = 1
 ): Promise<void> {
   const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }))
-  await admin.createTopics({ waitForLeaders: true, topics: [{ topic, numPartitions, configEntries }] })
+  await createTopics(admin, [{ topic, numPartitions, configEntries }])
 }
 
 /** Replaces all of the topic's configs with these. */

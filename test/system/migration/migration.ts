@@ -18,7 +18,7 @@ import { until } from "../../support/until.ts"
 import { requireNoAgentErrors, untilTransactionVersion2 } from "../exactly-once/pipeline.ts"
 import { type Cluster } from "../harness.ts"
 import { applyMirror, askMirror, SOON_READY, untilStatus } from "../mirror/mirror-commands.ts"
-import { stepDeadlineMs } from "../mirror/mirror-source.ts"
+import { stepDeadlineMs, createTopics } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { type Applications, groupsOf, installApplications, ORDERS, PARTITIONS } from "./applications.ts"
 import { checkRecords, requireNoSequenceErrors, type Sides } from "./checks.ts"
@@ -93,7 +93,10 @@ export const migrationFromKafka2 = migrationFrom("Kafka 2.8", startKafka2, Infin
 async function startOnKafka(migration: Migration): Promise<void> {
   const { source, operator, kafka, java, librdkafka, franzGo, transactional, atLeastOnce, exactlyOnce } = migration
   const names = [ORDERS, atLeastOnce.output, exactlyOnce.output]
-  await source.admin.createTopics({ topics: names.map((topic) => ({ topic, numPartitions: PARTITIONS })) })
+  await createTopics(
+    source.admin,
+    names.map((topic) => ({ topic, numPartitions: PARTITIONS }))
+  )
   for (const producer of [java.producer, librdkafka.producer, franzGo.producer, transactional]) producer.start(kafka)
   for (const consumer of [...groupsOf(migration), atLeastOnce, exactlyOnce]) operator.startConsumer(consumer, kafka)
   // After a promotion, the output reaches these consumers only through the reverse feed.

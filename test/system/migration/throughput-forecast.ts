@@ -19,7 +19,7 @@ import { PACED_PRODUCERS } from "../../peers/paced-producers/paced-producers.ts"
 import { until } from "../../support/until.ts"
 import { bundle, freePorts } from "../harness.ts"
 import { applyMirror, askMirror, untilStatus } from "../mirror/mirror-commands.ts"
-import { adminOf } from "../mirror/mirror-source.ts"
+import { adminOf, createTopics } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 
 interface Producer {
@@ -69,9 +69,10 @@ export const throughputForecast: SystemTest = {
     onEnd(kafka.stop)
     const source = kafka.bootstrap[0]!
     const sourceAdmin = await adminOf(source, context)
-    await sourceAdmin.createTopics({
-      topics: PRODUCERS.map(({ topic, partitions = 1 }) => ({ topic, numPartitions: partitions }))
-    })
+    await createTopics(
+      sourceAdmin,
+      PRODUCERS.map(({ topic, partitions = 1 }) => ({ topic, numPartitions: partitions }))
+    )
     const cluster = await context.startCluster({ flags: ["--realistic"] })
     await applyMirror(cluster, source, { forward: true })
     await untilStatus(cluster, "all topics are mirrored", ({ topics }) => topics.length === PRODUCERS.length)

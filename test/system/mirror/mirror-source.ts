@@ -5,7 +5,7 @@
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
-import { type Admin, Kafka, logLevel, type SASLOptions } from "kafkajs"
+import { type Admin, type ITopicConfig, Kafka, logLevel, type SASLOptions } from "kafkajs"
 import { type KafkaCluster, startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { type Running, eachLine, start } from "../../peers/child-process.ts"
 import { systemPython } from "../../peers/confluent-kafka/confluent-kafka.ts"
@@ -43,6 +43,15 @@ export async function adminOf(bootstrap: string, { onEnd }: Context, sasl?: SASL
   return admin
 }
 
+/** The wait of kafkajs fails if a broker has not heard of a new topic yet, which is normal with KRaft. */
+export async function createTopics(admin: Admin, topics: ITopicConfig[]): Promise<void> {
+  await admin.createTopics({ topics, waitForLeaders: false })
+  await until("the new topics have leaders", stepDeadlineMs, async () => {
+    const known = await admin.fetchTopicMetadata({ topics: topics.map(({ topic }) => topic) }).catch(() => undefined)
+    return known?.topics.every((each) => each.partitions.every(({ leader }) => leader >= 0)) === true
+  })
+}
+
 export async function startSource({ dir, onEnd }: Context): Promise<KafkaCluster> {
   const properties = { "log.cleaner.backoff.ms": "200" }
   const options = { dir: join(dir, "kafka"), port: await freePorts(), nodes: 3, heapMiB: 384, properties }
@@ -54,13 +63,10 @@ export async function startSource({ dir, onEnd }: Context): Promise<KafkaCluster
 /** Writes the data that exists before the mirror starts. */
 export async function fillSource(bootstrap: string, admin: Admin): Promise<void> {
   const configEntries = [{ name: "segment.bytes", value: "1048576" }]
-  await admin.createTopics({
-    waitForLeaders: true,
-    topics: [
-      ...[packagesTopic, ordersTopic, paymentsTopic].map((topic) => ({ topic, numPartitions: partitions })),
-      { topic: compactedTopic, numPartitions: 1, configEntries }
-    ]
-  })
+  await createTopics(admin, [
+    ...[packagesTopic, ordersTopic, paymentsTopic].map((topic) => ({ topic, numPartitions: partitions })),
+    { topic: compactedTopic, numPartitions: 1, configEntries }
+  ])
   const all = packageRecords()
   for (const [index, compression] of compressions.entries()) {
     const records = all.filter((_, at) => at % compressions.length === index)
