@@ -29,20 +29,24 @@ export const startPartitions = Effect.fnUntraced(function* (
   yield* log.barrier
   if (log.state.shares.group(groupId) === undefined) return "unknown"
   const own = shareGroupConfigOf(log.state, groupId)
-  const isOverridden = own.offsetReset !== "earliest" && mayHaveLostStarts(log.state, log.databaseMs())
-  const config: ShareGroupConfig = isOverridden ? { ...own, offsetReset: "earliest" } : own
+  const nowMs = log.databaseMs()
+  const isOverridden = ({ topic }: PartitionState): boolean =>
+    own.offsetReset !== "earliest" && mayHaveLostStarts(log.state, nowMs, topic.topicId)
   // A search reads records, and the topic may have been pinned to another region during a wait.
   const find = (state: PartitionState) =>
     isForeignTopic(state.topic, cluster.region)
       ? Effect.succeed([])
-      : Effect.match(findStartOffset(services, state, config), {
-          onFailure: () => [],
-          onSuccess: (offset) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]
-        })
+      : Effect.match(
+          findStartOffset(services, state, isOverridden(state) ? { ...own, offsetReset: "earliest" } : own),
+          {
+            onFailure: () => [],
+            onSuccess: (offset) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]
+          }
+        )
   const offsets = (yield* Effect.forEach(partitions, find, { concurrency: limits.indexPageReadsInFlight })).flat()
   const { result } = yield* log.submit({ kind: "start-shares", groupId, offsets })
   if (result === "full") services.shares.telemetry.noteLimitReached(groupId, SHARE_OUTCOMES.full)
-  if (result === "done" && isOverridden)
+  if (result === "done" && partitions.some(isOverridden))
     yield* logEvent("share.started_after_recovery", { group: truncate(groupId), partitions: offsets.length })
   return result
 })
@@ -56,8 +60,7 @@ const findStartOffset = Effect.fnUntraced(function* (
   const { offsetReset } = config
   const latest = readableOffsetOf(state, config)
   // The group may have a backlog at a mirror's source, whose start offset has not been copied.
-  if (isInBothClusters(log.state, state.topic) || mayHaveLostStarts(log.state, log.databaseMs(), state.topic.topicId))
-    return state.logStartOffset
+  if (isInBothClusters(log.state, state.topic)) return state.logStartOffset
   if (offsetReset === "earliest") return state.logStartOffset
   if (offsetReset === "latest") return latest
   const { offset } = yield* firstAtOrAfter(

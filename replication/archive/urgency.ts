@@ -5,7 +5,7 @@ import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { keyOfResource } from "#core/log/state/resource-configs.ts"
 import { isMissedResource, isShareNoteResource } from "../mirror/mirrors-in-log.ts"
 
-/** A request is waiting for these changes of topics, placements, owners, access and the start offsets of share groups. */
+/** An operator is waiting for these changes of topics, placements, owners and access. */
 const CHANGES: ReadonlySet<LogEffect["kind"]> = new Set([
   "topic-created",
   "topic-deleted",
@@ -16,15 +16,19 @@ const CHANGES: ReadonlySet<LogEffect["kind"]> = new Set([
   "security-changed",
   "region-abandoned",
   "snapshot-taken",
-  "snapshot-removed",
-  "shares-reset"
+  "snapshot-removed"
 ] as const)
 
 /**
  * A request may be waiting for these effects too, but they can be frequent: retention, mirrors and Kafka Streams move
- * log starts, and a carry-over has many steps. They are archived at the pace of a busy log.
+ * log starts, a carry-over has many steps, and mirrors copy the start offsets of share groups. They are
+ * archived at the pace of a busy log.
  */
-const FREQUENT_CHANGES: ReadonlySet<LogEffect["kind"]> = new Set(["log-start-moved", "late-records-carried"] as const)
+const FREQUENT_CHANGES: ReadonlySet<LogEffect["kind"]> = new Set([
+  "log-start-moved",
+  "late-records-carried",
+  "shares-reset"
+] as const)
 
 /** A cluster with these effects writes to its buckets anyway, so it is no trickle. */
 const BUSY: ReadonlySet<LogEffect["kind"]> = new Set(["segment-committed", "transaction-ended"] as const)

@@ -21,8 +21,8 @@ const NOT_ARCHIVED =
   "the change is in the database, but not in the archive yet: `meridian metadata rebuild` would lose it until an agent has archived it\n"
 
 /**
- * Makes the check of a starting agent, unless agents are running. If the buckets are unavailable, `archiveOwnChange`
- * prints a warning instead.
+ * Fails if a rebuild has replaced the database. Running agents check that themselves. If the buckets are unavailable,
+ * `archiveOwnChange` prints a warning instead.
  */
 export const refuseReplacedDatabase = Effect.fnUntraced(function* (topology: Topology) {
   const { store, tail } = yield* FollowedLog

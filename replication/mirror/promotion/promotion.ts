@@ -201,11 +201,12 @@ export const release = Effect.fnUntraced(function* (
     [
       recordPromoted(log, document.name, notes),
       recordPromotions(log, document, topics),
-      renewCommittedOffsets(mirror, topics),
-      protectUnsyncedGroups(log, topics)
+      renewCommittedOffsets(mirror, topics)
     ],
     { concurrency: "unbounded" }
   )
+  // This note comes last, so that it cannot take the last config resource from the records above.
+  yield* protectUnsyncedGroups(log, topics)
   yield* Effect.forEach(
     topics.flatMap(({ partitions }) => partitions),
     Effect.fnUntraced(function* (partition) {

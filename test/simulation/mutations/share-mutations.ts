@@ -33,7 +33,13 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "lost-share-start-forgotten",
     doc: "a share group whose start offset was lost with the database starts at the latest offset again",
     edits: [
-      { file: "core/shares/start-offsets.ts", find: "mayHaveLostStarts(log.state, log.databaseMs())", replace: "false" }
+      {
+        file: "core/shares/start-offsets.ts",
+        find: "mayHaveLostStarts(log.state, nowMs, topic.topicId)",
+        replace: "false"
+      },
+      // The first fetch's wait for the archive is a second guard.
+      { file: "replication/archive/urgency.ts", find: '"shares-reset"', replace: "" }
     ],
     scenario: "swarm",
     features: ["share-groups", "database-loss"],

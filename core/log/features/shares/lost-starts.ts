@@ -45,6 +45,8 @@ export const withPromotedTopics = (
   return changed.size <= shareLogLimits.lostStartsTopicsMax ? changed : new Map([[UNTIL, until]])
 }
 
-/** Checks the deadline of one promoted topic, or without `topicId` the deadline for all topics. */
+/** Checks the deadline for all topics, and that of this topic. */
 export const mayHaveLostStarts = (state: State, databaseMs: number, topicId?: Uuid): boolean =>
-  databaseMs < Number(state.configsOf(LOST_STARTS_RESOURCE).get(topicId ?? UNTIL) ?? -Infinity)
+  [UNTIL, topicId ?? UNTIL].some(
+    (key) => databaseMs < Number(state.configsOf(LOST_STARTS_RESOURCE).get(key) ?? -Infinity)
+  )
