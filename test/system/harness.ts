@@ -247,7 +247,12 @@ export const sources = join(repository, "bin", "meridian.ts")
 
 export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOptions = ""): Record<string, string> {
   const preload = new URL("changed-limits.ts", import.meta.url).href
-  return { NODE_OPTIONS: `--import=${preload} ${nodeOptions}`.trim(), MERIDIAN_TEST_LIMITS: JSON.stringify(limits) }
+  return {
+    NODE_OPTIONS: `--import=${preload} ${nodeOptions}`.trim(),
+    MERIDIAN_TEST_LIMITS: JSON.stringify(limits),
+    // Without this cache, every agent and each of its threads strips the types of all sources again.
+    NODE_COMPILE_CACHE: join(repository, "node_modules/.cache/node-compile")
+  }
 }
 
 /** The bundle, which runs without the launcher. */
