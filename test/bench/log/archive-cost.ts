@@ -4,6 +4,7 @@
  * Two realistic playgrounds run side by side, one with the archive and one without. They get the light loads at the same
  * time, and the heavy ones in turn.
  */
+import { globSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { MiB } from "#core/model/byte-units.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
@@ -15,7 +16,7 @@ import { frameOf, measureBill, type PricedCluster, readCost, startPricedCluster 
 
 const TARGETS = { slowdownPercent: 3, billPercent: 2, trickleDollars: 5 }
 /** The bill of a trickle must include one base. */
-const FULL = { floods: 8, seconds: 60, trickleSeconds: archiveLimits.baseIntervalMs / 1_000 }
+const FULL = { floods: 24, seconds: 60, trickleSeconds: archiveLimits.baseIntervalMs / 1_000 }
 const QUICK = { floods: 1, seconds: 2, trickleSeconds: 2 }
 const FLOOD = { batchRecords: 256, window: 32, durationMs: 4_000 }
 const PAUSE_MS = { trickle: 1_000, latency: 20 }
@@ -60,6 +61,8 @@ async function inTurn(clusters: Sides<PricedCluster>, rounds: number, measure: M
     for (const side of round % 2 === 0 ? (["with", "without"] as const) : (["without", "with"] as const))
       values[side].push(await measure(clusters[side]))
   }
+  for (const [side, all] of Object.entries(values))
+    console.log(`  ${side} the archive: ${all.map((value) => rounded(value, 0)).join(" ")}`)
   return { with: exactMedian(values.with), without: exactMedian(values.without) }
 }
 
@@ -82,12 +85,15 @@ async function measureLatency(cluster: PricedCluster, seconds: number): Promise<
 }
 
 /** Returns the rate of a flood in MiB/s. */
-async function measureThroughput({ regions }: PricedCluster): Promise<number> {
+async function measureThroughput({ dir, regions }: PricedCluster): Promise<number> {
   const beganMs = performance.now()
   const flood = await startFlood(regions.bootstrap.home, frameOf("bulk", FLOOD.batchRecords), FLOOD.window)
   await delay(FLOOD.durationMs)
   await flood.stop()
-  return flood.bytes() / MiB / ((performance.now() - beganMs) / 1_000)
+  const rate = flood.bytes() / MiB / ((performance.now() - beganMs) / 1_000)
+  // Nothing reads the segments. The kernel would otherwise write them to the disk during the other side's flood.
+  for (const file of globSync("buckets/*/segments/*/*/*/*", { cwd: dir })) rmSync(join(dir, file), { force: true })
+  return rate
 }
 
 function report(figures: Readonly<Record<"latency" | "throughput" | "bill" | "trickle", Sides<number>>>): void {
