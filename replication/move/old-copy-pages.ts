@@ -71,11 +71,34 @@ export const storeRuns = Effect.fnUntraced(function* (store: Store, moved: Reado
   const pages: Array<IndexPage> = []
   for (const { keys, runs } of moved) {
     const { key, isInUse } = chooseKey({ keys, runs }, overlaps.splice(0, keys.length))
-    if (isInUse) yield* store.cutIndexPages({ ...key, offset: runs[0]!.baseOffset, toOffset: runs.at(-1)!.nextOffset })
+    if (isInUse) yield* removeRuns(store, key, { baseOffset: runs[0]!.baseOffset, nextOffset: runs.at(-1)!.nextOffset })
     pages.push(...pagesOf(key, runs))
   }
   yield* writePages(store, pages)
 })
+
+/**
+ * The store deletes whole pages, so their runs outside the range are written again. They may be the only old runs of
+ * their offsets.
+ */
+const removeRuns = Effect.fnUntraced(function* (
+  store: Store,
+  key: TopicPartition,
+  { baseOffset, nextOffset }: OffsetRange
+): Effect.fn.Return<void, MetadataError> {
+  const edges = [baseOffset, nextOffset - 1].map((at) => ({ ...key, fromOffset: at, toOffset: at + 1, pagesMax: 1 }))
+  const [first = [], last = []] = yield* readPageRanges(store, edges)
+  const before = first.flatMap(runsOf).filter((run) => run.nextOffset <= baseOffset)
+  const after = last.flatMap(runsOf).filter((run) => run.baseOffset >= nextOffset)
+  yield* store.cutIndexPages({ ...key, offset: baseOffset, toOffset: nextOffset })
+  yield* writePages(store, [...pagesOf(key, before), ...pagesOf(key, after)])
+})
+
+/** A damaged page has no runs. */
+const runsOf = (page: IndexPage): ReadonlyArray<RunRef> => {
+  const runs = decodeIfValid(page)?.runs
+  return runs === undefined ? [] : Array.from({ length: runs.runCount }, (_, index) => runs.run(index))
+}
 
 /** `overlaps` has the first page under each key that overlaps the runs. */
 const chooseKey = (
@@ -87,8 +110,7 @@ const chooseKey = (
     stored !== undefined && pagesOf(stored, runs).some(({ page }) => Buffer.compare(page, stored.page) === 0)
   // If retention has removed runs since that attempt, its pages have other bounds, and must be replaced.
   const isOutdated = (stored: IndexPage | undefined): boolean => {
-    const earlier = stored && decodeIfValid(stored)?.runs
-    const all = Array.from({ length: earlier?.runCount ?? 0 }, (_, index) => earlier!.run(index))
+    const all = stored === undefined ? [] : runsOf(stored)
     const { segment, baseOffset } = runs[0]!
     return all.some((run) => run.baseOffset === baseOffset && run.segment.segmentId === segment.segmentId)
   }
@@ -124,8 +146,7 @@ export const readOldRuns = Effect.fnUntraced(function* (
   )
   return lists
     .flat()
-    .flatMap((row) => decodeIfValid(row) ?? [])
-    .flatMap(({ runs }) => Array.from({ length: runs.runCount }, (_, index) => runs.run(index)))
+    .flatMap(runsOf)
     .filter((run) => run.baseOffset >= baseOffset && run.nextOffset <= nextOffset)
     .sort(
       (left, right) =>

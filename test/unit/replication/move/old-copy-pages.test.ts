@@ -36,3 +36,19 @@ it.effect("a move takes no second key if retention has removed its first run sin
     assert.deepEqual(yield* readOldRuns(store, partition, retained), runs.slice(1))
   })
 )
+
+it.effect("a fifth move of some offsets keeps the only old runs of their neighbors", () =>
+  Effect.gen(function* () {
+    const [store, state] = [yield* MemoryMetadata.make, stateWithTopic()]
+    for (const segment of [1, 2, 3, 4, 5, 6, 7, 8]) settle(state, [commitOf(segment, [runOf([batchOf()])])])
+    const [partition] = state.topicById(TOPIC).partitions
+    const runs = [0, 1, 2, 3].map((index) => partition.run(index))
+    const keys = oldCopyPageKeysOf(TOPIC, 0)
+    for (const page of [runs.slice(0, 2), runs.slice(2)]) yield* storeRuns(store, [{ keys, runs: page }])
+    const middle = { baseOffset: runs[1].baseOffset, nextOffset: runs[2].nextOffset }
+    const later = [4, 5, 6, 7].map((index) => ({ ...partition.run(index), ...middle }))
+    for (const run of later) yield* storeRuns(store, [{ keys, runs: [run] }])
+    const found = yield* readOldRuns(store, partition, { baseOffset: 0, nextOffset: runs[3].nextOffset })
+    assert.sameDeepMembers([...found], [runs[0], ...later, runs[3]])
+  })
+)
