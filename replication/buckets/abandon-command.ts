@@ -98,7 +98,8 @@ export const abandonRegion = Effect.fnUntraced(function* (
     yield* Effect.mapError(log.barrier, unavailable)
     return responseOf(log.state, region, done)
   }
-  return yield* unavailable(`the data of ${region} kept changing, so the command has not finished: try again`)
+  const why = restored.length > 0 ? "records were restored, and more may remain" : `the data of ${region} kept changing`
+  return yield* unavailable(`${why}, so the command has not finished: try again`)
 })
 
 const TOO_MANY = "the log has no room for the list of lost offsets: delete and purge some of the affected topics first"

@@ -9,7 +9,7 @@ export const bucketLimits = {
   restoredPartitionsAtOnce: 4,
   /**
    * For each of those partitions, the number of old segments that it looks for, and of old runs that it reads, at the
-   * same time. One lost run can have thousands of old runs, and a search that times out has to start again.
+   * same time. One lost run can have thousands of old runs.
    */
   oldSegmentsCheckedAtOnce: 16,
   oldRunsReadAtOnce: 4,
@@ -17,6 +17,8 @@ export const bucketLimits = {
   oldSegmentsRemembered: 100_000,
   /** The number of listings that the command remembers. Each has up to one page of keys from every bucket of a set. */
   oldListingsRemembered: 64,
+  /** How long the command searches before it restores what it has found. Only restored runs survive its timeout. */
+  oldCopiesSearchedMs: 120_000,
   /** How long a dry run reads old copies to verify them. It then checks only that the others exist. */
   oldCopiesVerifiedMs: 120_000,
   /** How long it waits for one read or write of a restore, or for the swap of a plan, and how often it checks the plan. */

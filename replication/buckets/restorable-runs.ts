@@ -87,7 +87,16 @@ export type Restorable = ReadonlyMap<PartitionState, RestorablePartition>
 
 type Source = IndexSource & Omit<BucketAccess, "buckets">
 
-/** Searches the topics whose moves have not ended, including deleted topics that can still be undeleted. */
+/** A search stops at this monotonic time, but only if it has found an old copy. */
+interface Search {
+  readonly untilMs: number
+  hasFound: boolean
+}
+
+/**
+ * Searches the topics whose moves have not ended, including deleted topics that can still be undeleted. Except in a dry
+ * run, only an empty result is sure to be complete, so the caller must search again after its restore.
+ */
 export const findRestorable = Effect.fnUntraced(function* (
   source: Source,
   loss: Loss,
@@ -97,13 +106,20 @@ export const findRestorable = Effect.fnUntraced(function* (
   const partitions = [...state.moves.values()]
     .filter(({ topicId }) => databaseMs < (state.keptTopics.get(topicId)?.untilMs ?? Infinity))
     .flatMap(({ topicId }) => state.storedTopicById(topicId)?.partitions ?? [])
-  const found = yield* Effect.forEach(partitions, (partition) => searchPartition(source, loss, partition), {
+  const untilMs = loss.verification === undefined ? (yield* monotonicMs) + bucketLimits.oldCopiesSearchedMs : Infinity
+  const search: Search = { untilMs, hasFound: false }
+  const found = yield* Effect.forEach(partitions, (partition) => searchPartition(source, loss, partition, search), {
     concurrency: bucketLimits.restoredPartitionsAtOnce
   })
   return new Map(found.filter(([, { gaps }]) => gaps.size > 0))
 })
 
-const searchPartition = Effect.fnUntraced(function* (source: Source, loss: Loss, partition: PartitionState) {
+const searchPartition = Effect.fnUntraced(function* (
+  source: Source,
+  loss: Loss,
+  partition: PartitionState,
+  search: Search
+) {
   const lost: Array<RunRef> = []
   const rewritten = { partition, baseOffset: 0, nextOffset: frontierOf(partition, FIRST_GENERATION) }
   const take = (runs: ReadonlyArray<RunRef>) => void lost.push(...runs.filter(({ segment }) => loss.isLost(segment)))
@@ -111,8 +127,10 @@ const searchPartition = Effect.fnUntraced(function* (source: Source, loss: Loss,
   const gaps = new Map<number, ReadonlyArray<OffsetRange>>()
   let offsetCount = 0
   for (const run of lost) {
+    if (search.hasFound && (yield* monotonicMs) >= search.untilMs) break
     const copies = yield* findOldCopies(source, loss, partition, run)
     if (copies.length > 0) gaps.set(run.baseOffset, gapsOf(run, copies))
+    search.hasFound ||= copies.length > 0
     offsetCount += countLiveOffsets(partition, copies)
   }
   return [partition, { gaps, offsetCount }] as const

@@ -1,7 +1,7 @@
 // `region abandon` finds every intact old copy, among damaged and deleted ones. The tests run three agents in one
 // process on a stepped clock, move a topic to us-west-2, and lose that region's bucket.
 import { assert, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Deferred, Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -81,6 +81,36 @@ it.effect("records are not given up if only the footer of their old segment is d
     yield* configure(["meridian.placement", "quorum"])
     assert.deepEqual(summaryOf(yield* abandon()), { lost: [], restored: [2] })
     assert.deepEqual(yield* read("eu"), [0, 1])
+  })
+)
+
+it.effect("a long search restores what it has found, so that a repeated command has less to search", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ oldCopiesSearchedMs: 0, restoredPartitionsAtOnce: 1 })
+    const { log, west, create, produce, stores, configure, moveTo, lose, abandon, read } = yield* startWithTopic(2)
+    const resource = { type: "topic", name: yield* create("later", "quorum") }
+    const place = (placement) => changeConfigs({ log }, resource, () => new Map([["meridian.placement", placement]]))
+    yield* produce(west, "later", 7)
+    const [later] = log.state.topicByName("later").partitions
+    const lastKey = segmentKey(later.run(0).segment)
+    yield* moveTo(WEST)
+    yield* place(`local:${WEST}`)
+    yield* moveTo(WEST)
+    yield* eventually("both topics have moved", () => log.state.moves.misplacedOf(later).length === 0)
+    lose(WEST)
+    yield* configure(["meridian.placement", "quorum"])
+    yield* place("quorum")
+    assert.deepEqual(summaryOf(yield* abandon({ isDryRun: true })), { lost: [], restored: [2, 1] })
+    // The command is interrupted when its search reaches the second topic, as it is by its timeout.
+    const timeout = yield* Deferred.make<void>()
+    const hang = Effect.andThen(Deferred.succeed(timeout, undefined), Effect.never)
+    const buckets = stores.map(({ store, ...bucket }) => ({
+      ...bucket,
+      store: { ...store, get: (key, range) => (key === lastKey ? hang : store.get(key, range)) }
+    }))
+    yield* Effect.raceFirst(abandon({ buckets }), Deferred.await(timeout))
+    assert.deepEqual(summaryOf(yield* abandon()), { lost: [], restored: [1] })
+    assert.deepEqual([yield* read("eu"), yield* read("later")], [[0, 1], [7]])
   })
 )
 
