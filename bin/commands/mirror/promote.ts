@@ -3,9 +3,11 @@
  * and everything is copied, or until the agent refuses the promotion.
  */
 import { Effect } from "effect"
+import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { durationText, plural } from "#core/model/text/formatting.ts"
 import { isInProgress, type Promotion } from "#replication/mirror/promotion/promotion.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { namesText } from "#replication/mirror/mirrored-topic.ts"
 import { type MirrorStatus } from "#replication/mirror/status/mirror-status.ts"
 import { contactText, producersText } from "#replication/mirror/status/problems.ts"
 import { firstOffsetsOf, type PromotedTopic } from "#replication/mirror/promotion/promoted-topics.ts"
@@ -76,8 +78,10 @@ interface PromotionDetail extends Detail {
 const OLDER_AGENT =
   "the agent runs an older version, which does not check the source for active clients or the mirror topics for missed tombstones"
 
+const EARLIEST_START = `for ${shareLogLimits.lostStartsMs / 86_400_000} days after the promotion, share groups without a start offset start at the earliest offset of`
+
 export const promotionText = (promotion: Promotion, detail: PromotionDetail = { verbose: false }): string => {
-  const { pending, promoted, groups, forecasts = [], warnings = [OLDER_AGENT] } = promotion
+  const { pending, promoted, groups, forecasts = [], earliestStartTopics = [], warnings = [OLDER_AGENT] } = promotion
   const { status } = detail
   const short = (lines: Lines): Lines => shortened(lines, detail)
   const noteworthyFirst = pending.toSorted((left, right) => Number(isReady(left)) - Number(isReady(right)))
@@ -88,7 +92,8 @@ export const promotionText = (promotion: Promotion, detail: PromotionDetail = { 
       ...(groups.length === 0 ? [] : [groupsText(groups)]),
       ...short(groups.flatMap(({ group, why }) => (why === undefined ? [] : [`${group}: ${why}`]))).map(
         (line) => `  ${line}`
-      )
+      ),
+      ...(earliestStartTopics.length === 0 ? [] : [`${EARLIEST_START} ${namesText(earliestStartTopics)}`])
     ],
     forecastLines(forecasts, detail),
     ...(detail.isDryRun === true && pending.length > 0 ? throughputParagraphs(promotion.throughput, detail) : []),

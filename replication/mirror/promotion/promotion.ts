@@ -32,7 +32,7 @@ import { liftExpiredHolds } from "../ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "../ownership/promotion-records.ts"
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
 import { changeOwnership } from "../ownership/topic-changes.ts"
-import { protectUnsyncedGroups } from "../shares/unsynced-groups.ts"
+import { protectedTopicsOf, protectUnsyncedGroups, unprotectedWarnings } from "../shares/unsynced-groups.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
@@ -58,6 +58,8 @@ export interface Promotion
   readonly refusals: ReadonlyArray<string>
   /** The promoted topics, including those that earlier requests promoted. */
   readonly promoted: ReadonlyArray<PromotedTopic>
+  /** The promoted topics in which a share group without a start offset still starts at the earliest offset. */
+  readonly earliestStartTopics?: ReadonlyArray<string>
   /** In a dry run with `reverse`, whether the source will get each topic's new records at the same offsets. */
   readonly forecasts?: ReadonlyArray<OffsetForecast>
   /** In the last response of a dry run, whether each producer will keep up. It never causes a refusal. */
@@ -119,12 +121,16 @@ const advance = Effect.fnUntraced(function* (
     else yield* changeOwnership(log, topics, (topic) => (isDue(topic) ? { kind: "seal", isDrained: false } : undefined))
   }
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
-  const promoted = new Map([
+  const bySourceName = new Map([
     ...released.map((each) => [each.sourceTopic, each] as const),
     ...promotedOf(log.state, document.name)
   ])
+  const promoted = [...bySourceName.values()]
+    .filter(({ topic }) => isSelected(options.topics, topic) && !isSealed(log.state.topicByName(topic) ?? NO_TOPIC))
+    .toSorted((left, right) => (left.topic < right.topic ? -1 : 1))
   return {
     ...found,
+    warnings: [...unprotectedWarnings(log, promoted), ...found.warnings],
     pending: chosenOf(mirror, options).map((topic) => {
       return {
         topic: topic.name,
@@ -135,9 +141,8 @@ const advance = Effect.fnUntraced(function* (
     refusals,
     ...(options.isDryRun &&
       document.reverse === true && { forecasts: topics.map((topic) => offsetForecastOf(log.state, topic)) }),
-    promoted: [...promoted.values()]
-      .filter(({ topic }) => isSelected(options.topics, topic) && !isSealed(log.state.topicByName(topic) ?? NO_TOPIC))
-      .toSorted((left, right) => (left.topic < right.topic ? -1 : 1))
+    promoted,
+    earliestStartTopics: protectedTopicsOf(log, promoted)
   }
 })
 

@@ -2,7 +2,7 @@
  * Goal: at a promotion producers, groups, transactions and ACLs come over without a loss, whatever happens to the agent that does it.
  * Method: scripts on simulated agents and a simulated source.
  */
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
 import { offsetCommitApi } from "#core/agent/handlers/08-offset-commit.ts"
 import { changeSecurityRows } from "#core/agent/security/security-tables.ts"
 import { MIRROR_CLIENT_HOST, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -10,6 +10,7 @@ import { aclKey } from "#core/security/acl-codes.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"
 import { promotionText } from "../../../bin/commands/mirror/promote.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 describe("a promotion", () => {
@@ -36,7 +37,8 @@ describe("a promotion", () => {
     const text = promotionText(m.ask("promote"))
     assert.strictEqual(
       text,
-      "logs is writable here, from offsets 0, 0 on\norders is writable here, from offset 50 on\n"
+      "logs is writable here, from offsets 0, 0 on\norders is writable here, from offset 50 on\n" +
+        "for 7 days after the promotion, share groups without a start offset start at the earliest offset of logs, orders\n"
     )
     assert.deepEqual([...mirrored], [2, 0])
     assert.deepEqual(
@@ -102,6 +104,17 @@ describe("a promotion", () => {
     m.untilCopied()
     const text = promotionText(m.ask("promote", { isWithoutSource: true }))
     assert.match(text, /1 open transaction aborted[^]*payments: its last transactions may be copied only in part/)
+  })
+
+  it("warns that share groups may skip jobs if the log has no room for their deadline", () => {
+    const m = new ScriptedMirror()
+    m.write(m.topic("orders")[0], 1)
+    m.apply()
+    m.untilCopied()
+    onTestFinished(changeLimits({ configResourcesMax: m.state.configs.count }))
+    const text = promotionText(m.ask("promote"))
+    assert.match(text, /orders is writable here[^]*warnings:\n +share groups .* may skip jobs/)
+    assert.notInclude(text, "7 days")
   })
 
   it("brings the last positions of 4,000 groups within one command", () => {
