@@ -10,8 +10,7 @@ import { limits } from "#core/model/limits.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type CommitLog, type CommitLogError } from "./commit-log.ts"
 import { type ResultOf } from "./format/command.ts"
-import { holdMessageOf } from "./held-writes.ts"
-import { errorOfCommand } from "./kafka-error.ts"
+import { outcomeOfCommand } from "./kafka-error.ts"
 import { logLimits } from "./limits.ts"
 import { sortedConfigs } from "./state/resource-configs.ts"
 import { type Configure } from "./features/configs/format.ts"
@@ -42,10 +41,7 @@ export const changeConfigs = Effect.fnUntraced(function* (
     if (problem !== undefined) return refusal(errorCodes.INVALID_CONFIG, problem)
     if (announce !== undefined) yield* announce(current, changed)
     const outcome = yield* Effect.match(log.submit({ kind: "configure", resource, before, after }), {
-      onFailure: (error): Outcome => ({
-        errorCode: errorOfCommand(error),
-        errorMessage: holdMessageOf(error) ?? "the configs may or may not have been changed"
-      }),
+      onFailure: (error) => outcomeOfCommand(error, "the configs may or may not have been changed"),
       onSuccess: ({ result }) => OUTCOMES[result]
     })
     if (outcome !== undefined) return outcome

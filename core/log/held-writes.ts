@@ -1,7 +1,7 @@
 /** Refuses commands during a write hold (core/ports/write-hold.ts), so that no change is acknowledged. */
 import { Effect } from "effect"
 import { type WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
-import { type CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
+import { type CommitLog, unavailable } from "./commit-log.ts"
 
 type Submit = CommitLog["Service"]["submit"]
 
@@ -13,7 +13,3 @@ export const withWriteHold =
 
 /** The group coordinator expects a result only after its call has returned. */
 const refuse = Effect.flatMap(Effect.yieldNow, () => unavailable("definite", WRITES_ARE_HELD))
-
-/** Returns the message for a client if the hold has refused its command. */
-export const holdMessageOf = ({ cause }: CommitLogError): string | undefined =>
-  cause === WRITES_ARE_HELD ? cause : undefined

@@ -3,7 +3,8 @@ import { type CommitLogError } from "./commit-log.ts"
 import { type TransactionResult } from "./features/transactions/format.ts"
 import { type BatchResult } from "./format/batch-result.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
+import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 
 const BY_BATCH_RESULT: Readonly<Record<BatchResult, number>> = {
   accepted: errorCodes.NONE,
@@ -64,6 +65,10 @@ export const errorOfGroupCommand = (error: CommitLogError): number =>
 /** Returns the error for an administrative command that got no result. */
 export const errorOfCommand = (error: CommitLogError): number =>
   error.reason === "LogStopped" ? errorCodes.KAFKA_STORAGE_ERROR : errorCodes.REQUEST_TIMED_OUT
+
+/** Adds a message to the error. A write hold has its own message, because the command has certainly changed nothing. */
+export const outcomeOfCommand = (error: CommitLogError, message: string, errorOf = errorOfCommand): Outcome =>
+  refusal(errorOf(error), error.cause === WRITES_ARE_HELD ? WRITES_ARE_HELD : message)
 
 const BY_TRANSACTION_RESULT: Readonly<Record<TransactionResult["result"], number>> = {
   done: errorCodes.NONE,

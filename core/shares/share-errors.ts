@@ -5,7 +5,7 @@ import { SHARES_FORMAT, type ShareVerdict } from "#core/log/features/shares/form
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { type Verdict } from "#core/log/format/field.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
-import { errorOfGroupCommand } from "#core/log/kafka-error.ts"
+import { errorOfGroupCommand, outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { shareLimits } from "./limits.ts"
@@ -26,12 +26,13 @@ export const SHARE_OUTCOMES: Readonly<Record<ShareVerdict, Outcome>> = {
   )
 }
 
-export const LOG_UNAVAILABLE = refusal(errorCodes.COORDINATOR_NOT_AVAILABLE, "The commit log is unavailable.")
+const LOG_UNAVAILABLE_TEXT = "The commit log is unavailable."
+export const LOG_UNAVAILABLE = refusal(errorCodes.COORDINATOR_NOT_AVAILABLE, LOG_UNAVAILABLE_TEXT)
 
 export const toOutcome = (submitted: Effect.Effect<Verdict<ShareVerdict>, CommitLogError>): Effect.Effect<Outcome> =>
   Effect.match(submitted, {
     onSuccess: ({ result }) => SHARE_OUTCOMES[result],
-    onFailure: (error) => ({ ...LOG_UNAVAILABLE, errorCode: errorOfGroupCommand(error) })
+    onFailure: (error) => outcomeOfCommand(error, LOG_UNAVAILABLE_TEXT, errorOfGroupCommand)
   })
 
 export const groupIdProblem = (groupId: string): string | undefined =>

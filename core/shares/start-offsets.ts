@@ -28,16 +28,19 @@ export const startPartitions = Effect.fnUntraced(function* (
   // The config may just have been set through another agent.
   yield* log.barrier
   if (log.state.shares.group(groupId) === undefined) return "unknown"
-  const own = shareGroupConfigOf(log.state, groupId)
+  const config = shareGroupConfigOf(log.state, groupId)
   const nowMs = log.databaseMs()
   const isOverridden = ({ topic }: PartitionState): boolean =>
-    own.offsetReset !== "earliest" && mayHaveLostStarts(log.state, nowMs, topic.topicId)
+    config.offsetReset !== "earliest" && mayHaveLostStarts(log.state, nowMs, topic.topicId)
+  // The group may also have a backlog at a mirror's source, whose start offset has not been copied.
+  const mayHaveBacklog = (state: PartitionState): boolean =>
+    isOverridden(state) || isInBothClusters(log.state, state.topic)
   // A search reads records, and the topic may have been pinned to another region during a wait.
   const find = (state: PartitionState) =>
     isForeignTopic(state.topic, cluster.region)
       ? Effect.succeed([])
       : Effect.match(
-          findStartOffset(services, state, isOverridden(state) ? { ...own, offsetReset: "earliest" } : own),
+          mayHaveBacklog(state) ? Effect.succeed(state.logStartOffset) : findStartOffset(services, state, config),
           {
             onFailure: () => [],
             onSuccess: (offset) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]
@@ -59,8 +62,6 @@ const findStartOffset = Effect.fnUntraced(function* (
   const { log } = services
   const { offsetReset } = config
   const latest = readableOffsetOf(state, config)
-  // The group may have a backlog at a mirror's source, whose start offset has not been copied.
-  if (isInBothClusters(log.state, state.topic)) return state.logStartOffset
   if (offsetReset === "earliest") return state.logStartOffset
   if (offsetReset === "latest") return latest
   const { offset } = yield* firstAtOrAfter(

@@ -69,7 +69,7 @@ export const drillLimits = {
   /** A pause of at least this length is reported in the timeline when the client resumes. */
   drillPauseReportedMs: 1_000,
   /**
-   * The timeline reports a pause of a transactional processor or a share consumer if it lasts this long. Each of their
+   * The timeline reports a pause of a read-process-write loop or a share consumer if it lasts this long. Each of their
    * normal cycles needs several round trips between regions.
    */
   drillProcessorPauseMs: 3_000,

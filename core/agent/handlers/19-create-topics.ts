@@ -25,8 +25,7 @@ import { declareReplicas } from "../topics/declare-replicas.ts"
 import { describeTopicConfigs } from "../topics/config-description.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { holdMessageOf } from "#core/log/held-writes.ts"
-import { errorOfCommand } from "#core/log/kafka-error.ts"
+import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { confirmState, distinctByName, repeatedOf } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
@@ -224,11 +223,7 @@ const REGION_EVACUATED = refusal(
 const submit = (services: AgentServices, command: CreateTopic): Effect.Effect<TopicResult> => {
   const { name } = command
   return Effect.match(services.log.submit(command), {
-    onFailure: (error) =>
-      refused(
-        name,
-        refusal(errorOfCommand(error), holdMessageOf(error) ?? "the topic may or may not have been created")
-      ),
+    onFailure: (error) => refused(name, outcomeOfCommand(error, "the topic may or may not have been created")),
     onSuccess: ({ result }) => {
       if (result === "created") return created(services, command)
       if (result === "evacuated") return refused(name, REGION_EVACUATED)

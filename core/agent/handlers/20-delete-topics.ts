@@ -14,8 +14,7 @@ import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { inSnapshotText } from "../topics/snapshot-holds.ts"
 import { fedBackProblem } from "../topics/mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { holdMessageOf } from "#core/log/held-writes.ts"
-import { errorOfCommand } from "#core/log/kafka-error.ts"
+import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import {
   type Certainty,
   confirmState,
@@ -124,12 +123,10 @@ const remove = (
   if (mirrored !== undefined) return Effect.succeed(topicResult(reference, errorCodes.POLICY_VIOLATION, mirrored))
   const audit = auditChange("audit.delete_topic", actor, { topic: name, topicId })
   return Effect.match(Effect.andThen(audit, services.log.submit({ kind: "delete-topic", topicId, mayBeDone: false })), {
-    onFailure: (error) =>
-      topicResult(
-        reference,
-        errorOfCommand(error),
-        holdMessageOf(error) ?? "the topic may or may not have been deleted"
-      ),
+    onFailure: (error) => {
+      const { errorCode, errorMessage } = outcomeOfCommand(error, "the topic may or may not have been deleted")
+      return topicResult(reference, errorCode, errorMessage)
+    },
     onSuccess: ({ result }) => {
       if (result === "unknown") return missing(reference, "confirmed")
       if (result === "deleted") return topicResult({ name, topicId }, errorCodes.NONE)

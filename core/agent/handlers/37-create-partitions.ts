@@ -17,8 +17,7 @@ import { brokersProblem } from "../topics/replicas.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { holdMessageOf } from "#core/log/held-writes.ts"
-import { errorOfCommand } from "#core/log/kafka-error.ts"
+import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import {
   type Certainty,
   confirmState,
@@ -93,8 +92,7 @@ const grow = (
 
 const submit = ({ log }: AgentServices, { name, topicId }: TopicState, count: number): Effect.Effect<Outcome> =>
   Effect.match(log.submit({ kind: "create-partitions", topicId, partitions: count, mayBeDone: false }), {
-    onFailure: (error) =>
-      refusal(errorOfCommand(error), holdMessageOf(error) ?? "the partitions may or may not have been created"),
+    onFailure: (error) => outcomeOfCommand(error, "the partitions may or may not have been created"),
     onSuccess: ({ result, partitions }) =>
       result === "created"
         ? DONE

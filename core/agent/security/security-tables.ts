@@ -15,8 +15,7 @@ import {
   type SecurityTableName
 } from "#core/log/features/security/security-tables.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { holdMessageOf } from "#core/log/held-writes.ts"
-import { errorOfCommand } from "#core/log/kafka-error.ts"
+import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
 
@@ -64,12 +63,7 @@ const changeTogether = Effect.fnUntraced(
     return refusal(errorCodes.REQUEST_TIMED_OUT, `the ${NOUNS[table]} keep being changed concurrently: try again`)
   },
   Effect.catch((error) =>
-    Effect.succeed(
-      refusal(
-        errorOfCommand(error),
-        holdMessageOf(error) ?? `the change may or may not have been made: ${error.message}`
-      )
-    )
+    Effect.succeed(outcomeOfCommand(error, `the change may or may not have been made: ${error.message}`))
   )
 )
 

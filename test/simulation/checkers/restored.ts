@@ -177,10 +177,7 @@ export class Restore {
       missingForgotten: () => {}
     }
     for (const bucket of cluster.buckets) {
-      const put: typeof bucket.watcher.put = (observed) => {
-        // Close marks are the only valid objects that agents replace.
-        if (!observed.key.includes("/closed/")) scrubbing.put(observed)
-      }
+      const put: typeof bucket.watcher.put = (observed) => scrubbing.put(observed)
       bucket.watcher = { put, deleting: () => {}, deleted: ({ key }) => this.#deleted(key, bucket.truth.bucket) }
     }
     // The loss of a row is undetectable if only its author knew the row and that author dies.

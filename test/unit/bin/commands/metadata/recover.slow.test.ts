@@ -173,7 +173,7 @@ describe("meridian metadata recover", () => {
     const done = await recover(true, true)
     assert.strictEqual(done.exitCode, 0, done.stderr)
     assert.deepInclude(await state(), { highWatermark: 4, isOpen: false })
-    assert.notMatch((await recover()).stdout, /offsets \d/)
+    assert.notInclude((await recover()).stdout.replace(/^uncertain: share groups .*/m, ""), "offsets")
   })
 
   it("changes nothing where only --config is given to the program", async ({ onTestFinished }) => {
