@@ -21,6 +21,9 @@ import { SetupFailed, exitCodeOf } from "./launcher/setup-failed.mjs"
 
 const root = fileURLToPath(new URL("..", import.meta.url))
 
+/** Tests start many processes and threads. Without this cache, each of them compiles the same modules again. */
+const COMPILE_CACHE = { NODE_COMPILE_CACHE: join(root, "node_modules/.cache/node-compile") }
+
 const USAGE = `usage: node bin/run.mjs COMMAND [ARGUMENTS]
 
   meridian …     the meridian program (also: npx meridian …)
@@ -53,9 +56,9 @@ const dispatch = async ([command, ...rest]) => {
     case "test":
       return await test(rest)
     case "test:system":
-      return await script("test/system/run.ts", rest)
+      return await script("test/system/run.ts", rest, COMPILE_CACHE)
     case "test:release":
-      return await script("test/release/run.ts", rest)
+      return await script("test/release/run.ts", rest, COMPILE_CACHE)
     case "test:compat":
       return await script("test/compat/run.ts", rest)
     case "test:replay":
@@ -69,7 +72,7 @@ const dispatch = async ([command, ...rest]) => {
     case "format":
       return await tools([["oxfmt", ["."]]])
     case "simulate":
-      return await script("test/simulation/run.ts", rest)
+      return await script("test/simulation/run.ts", rest, COMPILE_CACHE)
     default:
       process.stderr.write(USAGE)
       return command === "--help" || command === "help" ? 0 : 2
@@ -102,18 +105,28 @@ const prepare = async () => {
  * Runs a script of the clone from source. It builds the bundle too, because tests and benchmarks start
  * `meridian`.
  */
-const script = async (file, args) => {
+const script = async (file, args, defaults = {}) => {
   await ensureInstalled(root)
   const node = findRuntime()
   if (!existsSync(join(root, file))) throw new SetupFailed(`${file} is not in this checkout`, 2)
   await ensureBundle(root)
-  return await runChild({ node, args: [join(root, file), ...args], cwd: root, env: process.env, leash: "preload" })
+  return await runChild({
+    node,
+    args: [join(root, file), ...args],
+    cwd: root,
+    env: { ...defaults, ...process.env },
+    leash: "preload"
+  })
 }
 
 /** Slow tests run only if the caller names files or folders. */
 const test = (args) => {
   const projects = args.every((arg) => arg.startsWith("-")) ? ["--project=!slow*"] : []
-  return script("node_modules/vitest/vitest.mjs", ["run", "--config", "test/vitest.config.ts", ...projects, ...args])
+  return script(
+    "node_modules/vitest/vitest.mjs",
+    ["run", "--config", "test/vitest.config.ts", ...projects, ...args],
+    COMPILE_CACHE
+  )
 }
 
 const check = async () => {

@@ -1,7 +1,6 @@
 // The tests that need no server, no root and no network. `npm test` runs all but the slow projects, which belong to
 // `npm run test:system`. System tests have their own runner (test/system), because they start real peers.
 import { availableParallelism } from "node:os"
-import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { defineConfig } from "vitest/config"
 import { LongestFirst } from "./runner/longest-first.ts"
@@ -39,8 +38,6 @@ export default defineConfig({
       { extends: true, test: { name: "slow-apart", isolate: true, include: [SLOW_APART] } },
       { extends: true, test: { name: "apart", isolate: true, include: APART } }
     ],
-    // Without this cache, a child process spends half of its time reading and compiling the same sources again.
-    env: { NODE_COMPILE_CACHE: join(root, "node_modules/.cache/node-compile") },
     setupFiles: ["test/runner/setup.ts"],
     reporters: ["./test/runner/quiet-reporter.ts"],
     silent: "passed-only",

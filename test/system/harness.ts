@@ -54,6 +54,9 @@ export interface ClusterOptions {
   readonly logFile?: string
 }
 
+/** Without a flush interval, agents under a steady load write as many segments as the CPU allows, and slow the test down. */
+export const FEW_SEGMENTS = { "flush.interval.ms": "100" }
+
 /** The part of a cluster that clients need. */
 export type ClientCluster = Pick<Cluster, "bootstrap" | "bootstrapOfAll" | "createTopic">
 
@@ -249,9 +252,7 @@ export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOpt
   const preload = new URL("changed-limits.ts", import.meta.url).href
   return {
     NODE_OPTIONS: `--import=${preload} ${nodeOptions}`.trim(),
-    MERIDIAN_TEST_LIMITS: JSON.stringify(limits),
-    // Without this cache, every agent and each of its threads strips the types of all sources again.
-    NODE_COMPILE_CACHE: join(repository, "node_modules/.cache/node-compile")
+    MERIDIAN_TEST_LIMITS: JSON.stringify(limits)
   }
 }
 

@@ -102,7 +102,7 @@ resource "terraform_data" "first" {
 
     postcondition {
       condition     = self.input.has_existing_database == (var.existing_database_url != null)
-      error_message = "existing_database_url cannot be set or removed later: without the database that agents have written to, the records cannot be read."
+      error_message = "existing_database_url cannot be set or removed later, because agents would get an empty database. Restore the previous value."
     }
 
     postcondition {

@@ -6,10 +6,11 @@
  * `node mutant.ts NAME --control SEED` runs a control.
  *
  * The edits are applied while Node loads the modules, so no file is copied or changed. The static imports of this
- * program must therefore not load the product or the simulation.
+ * program must therefore not load the product or the simulation. Node's compile cache cannot hide an edit, because it
+ * compares the sources.
  */
 import { spawnSync } from "node:child_process"
-import { enableCompileCache, registerHooks } from "node:module"
+import { registerHooks } from "node:module"
 import { setImmediate } from "node:timers/promises"
 import { type Mutation } from "./mutation.ts"
 import { MUTATIONS } from "./mutations.ts"
@@ -82,6 +83,4 @@ process.on("disconnect", () => process.exit(1))
 process.channel?.unref()
 
 const mutation = MUTATIONS.find(({ name }) => name === process.argv[2])!
-// Node uses a cached module only if its source is the same.
-enableCompileCache()
 await (process.argv[3] === "--control" ? runControl : runMutant)(mutation, Number(process.argv.at(-1)))
