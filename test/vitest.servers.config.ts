@@ -10,6 +10,8 @@ export default defineConfig({
   root,
   test: {
     include: ["test/{clouds,drill,postgres,s3}/**/*.test.ts"],
+    // Node loads the sources itself, which is faster than Vite.
+    experimental: { viteModuleRunner: false, nodeLoader: false },
     testTimeout: 300_000,
     hookTimeout: 60_000,
     // The test files share one server, which runs on the same machine.

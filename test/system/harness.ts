@@ -54,9 +54,6 @@ export interface ClusterOptions {
   readonly logFile?: string
 }
 
-/** Without a flush interval, agents under a steady load write as many segments as the CPU allows, and slow the test down. */
-export const FEW_SEGMENTS = { "flush.interval.ms": "100" }
-
 /** The part of a cluster that clients need. */
 export type ClientCluster = Pick<Cluster, "bootstrap" | "bootstrapOfAll" | "createTopic">
 

@@ -21,269 +21,12 @@ import { parseArgs } from "node:util"
 import { recordTime } from "../runner/file-times.ts"
 import { killAll, runAndExit } from "../peers/child-process.ts"
 import { startInBackground } from "./background.ts"
-import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
 import { checkBufferUse, logFilesIn } from "./buffer-bugs.ts"
-import { azureStore, gcsStore } from "./storage/cloud-stores.ts"
-import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients/clients.ts"
-import { agentWaits } from "./database/database-agents.ts"
-import { readsWithoutDatabase } from "./database/database-reads.ts"
-import { cockroachdbContainer, cockroachdbStore, postgresOperations, postgresStore } from "./database/database-store.ts"
-import { compatibility, differential, generatedReplay } from "./clients/compatibility.ts"
-import { cutSequencer, killedDatabase, resetConnections } from "./database/database-outage.ts"
-import { abandonedRegion } from "./regions/abandoned-region.ts"
-import { compactedChangelog, compactionAsKafka } from "./compaction/compaction.ts"
-import { compactionCases } from "./compaction/compaction-cases.ts"
-import { releasedDataRewritten } from "./compaction/compaction-of-released.ts"
-import { schemaTopic } from "./compaction/compaction-of-schemas.ts"
-import { compactedTransactions } from "./compaction/compaction-of-transactions.ts"
-import { consumerGroups } from "./clients/consumer-groups.ts"
-import { drill, drillOnRunningCluster } from "./regions/drill.ts"
-import { drillReport } from "./regions/drill-report.ts"
-import { briefExactlyOnce, exactlyOnceThroughFaults } from "./exactly-once/faults.ts"
-import { streamsMigration } from "./exactly-once/migration.ts"
-import { fullDisk, fullServer } from "./storage/disk-full.ts"
-import { groupOutage } from "./failover/group-outage.ts"
+import { ALL_TESTS, BESIDE_SIMULATIONS, CI_TESTS } from "./catalog.ts"
 import { type Cluster, startCluster } from "./harness.ts"
-import { toolOutputs } from "./clients/tool-outputs.ts"
-import { image, imageForArm } from "./packaging/image.ts"
-import { installedPackage } from "./packaging/installed-package.ts"
-import { chartInKubernetes, chartValues } from "./packaging/helm-chart.ts"
-import { nodeVersions } from "./packaging/node-versions.ts"
-import { brokerAliases } from "./clients/broker-aliases.ts"
-import { leaders } from "./clients/leaders.ts"
-import { logState } from "./upgrade/log-state.ts"
-import { messageSchema } from "./clients/message-schema.ts"
-import { migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
-import { shareGroupMigration } from "./migration/share-group.ts"
-import { throughputForecast } from "./migration/throughput-forecast.ts"
-import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
-import { mirrorOfKafka } from "./mirror/mirror.ts"
-import { nearestRegion } from "./regions/nearest-region.ts"
-import { s3OnS3Proxy } from "./storage/object-store.ts"
-import { otherNetwork } from "./packaging/other-network.ts"
-import {
-  bucketOutage,
-  randomKills,
-  regionOutage,
-  regionOutageOnPostgres,
-  totalOutage,
-  totalOutageOnPostgres
-} from "./failover/outage.ts"
-import { briefOutages, nodeStart, outages } from "./outages/outages.ts"
-import { shareConsumers } from "./shares/share-consumers.ts"
-import { briefPlacements, placements } from "./regions/placements.ts"
-import { prometheus } from "./monitoring/prometheus.ts"
-import { garbageCollection, garbageCollectionOnPostgres } from "./storage/garbage-collection.ts"
-import { restoreAfterMerges } from "./database/restore-after-merges.ts"
-import { changeDatabase } from "./database/change-database.ts"
-import { rebuildUnderLoad } from "./database/rebuild-under-load.ts"
-import { hotPartition } from "./clients/hot-partition.ts"
-import { zones } from "./zones/zones.ts"
-import { racks } from "./clients/racks.ts"
-import { shadowMode } from "./security/shadow-mode.ts"
-import { randomTests, slowSimulations, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
-import { realInput } from "./clients/real-input.ts"
-import { onExpress, onS3, onThreeClouds } from "./storage/real-stores.ts"
-import { frozenRegion, killedRegion } from "./regions/region-lost.ts"
+import { slowSimulations } from "./long-tests.ts"
 import { type Against, Requirements } from "./requirements.ts"
-import { registryMigration } from "./schema-registry/migration.ts"
-import { registryInRegions } from "./schema-registry/regions.ts"
-import { securedClients, tlsSwitchedOn } from "./security/secured-clients.ts"
-import { securityMatrix, securityTools } from "./security/security-answers.ts"
-import { segmentInspection } from "./storage/segment-inspection.ts"
-import { oldSources, secureSource } from "./mirror/source-client.ts"
-import { sourceOutage } from "./mirror/source-outage.ts"
-import { sparkSnapshot } from "./storage/spark-snapshot.ts"
-import { sqlGrammar } from "./database/sql-grammar.ts"
-import { statusPage } from "./monitoring/status-page.ts"
-import { statusPageStates } from "./monitoring/status-page-states.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
-import { frozenSequencer, killedSequencer } from "./failover/takeover.ts"
-import { terraformFolders, terraformModule, terraformRules } from "./terraform/checks.ts"
-import { terraformDeployments } from "./terraform/deployment.ts"
-import { securityPage } from "./manual/security-page.ts"
-import { disastersPage } from "./manual/disasters-page.ts"
-import { disastersRegions } from "./manual/disasters-regions.ts"
-import { tlsRegionLost } from "./security/tls-region-lost.ts"
-import { topologyChange } from "./regions/topology-change.ts"
-import { transactionTool } from "./clients/transaction-tool.ts"
-import { tutorialPage } from "./manual/tutorial-page.ts"
-import { users } from "./security/users.ts"
-import { rollingRestart } from "./failover/rolling-restart.ts"
-import { commandConfig } from "./security/command-config.ts"
-import { peerProof } from "./security/peer-proof.ts"
-import { upgradeFromFirstRelease, upgradeFromLastRelease } from "./upgrade/upgrade.ts"
-import { rebuildsOfReleases } from "./upgrade/upgrade-and-rebuild.ts"
-import { upgradeToTransactions } from "./upgrade/upgrade-to-transactions.ts"
-import { upgradeUnderLoad } from "./upgrade/upgrade-under-load.ts"
-import { lostThreads } from "./worker-threads/lost-threads.ts"
-
-/** Short tests come first, so that a fundamental failure shows early. */
-const tests: readonly SystemTest[] = [
-  messageSchema,
-  sqlGrammar,
-  logState,
-  slowTests,
-  slowTestsOfStableCode,
-  agentWaits,
-  readsWithoutDatabase,
-  postgresStore,
-  postgresOperations,
-  cockroachdbStore,
-  cockroachdbContainer,
-  s3OnS3Proxy,
-  gcsStore,
-  azureStore,
-  differential,
-  generatedReplay,
-  compatibility,
-  consumerGroups,
-  secureSource,
-  ...oldSources,
-  sourceOutage,
-  mirrorOfKafka,
-  ...mirrorsOfOld,
-  migrationWithFaults,
-  migrationFromKafka2,
-  shareGroupMigration,
-  throughputForecast,
-  abandonedRegion,
-  compactionAsKafka,
-  compactionCases,
-  compactedTransactions,
-  compactedChangelog,
-  schemaTopic,
-  releasedDataRewritten,
-  leaders,
-  brokerAliases,
-  nodeVersions,
-  installedPackage,
-  image,
-  imageForArm,
-  otherNetwork,
-  securityPage,
-  disastersPage,
-  disastersRegions,
-  tutorialPage,
-  tlsRegionLost,
-  racks,
-  hotPartition,
-  zones,
-  garbageCollection,
-  garbageCollectionOnPostgres,
-  restoreAfterMerges,
-  changeDatabase,
-  ...rebuildsOfReleases,
-  rebuildUnderLoad,
-  shadowMode,
-  prometheus,
-  chartValues,
-  chartInKubernetes,
-  statusPage,
-  statusPageStates,
-  drillReport,
-  fullDisk,
-  fullServer,
-  kafkajs,
-  platformatic,
-  confluentKafka,
-  franzGo,
-  javaConsole,
-  toolOutputs,
-  transactionTool,
-  securityMatrix,
-  securityTools,
-  securedClients,
-  tlsSwitchedOn,
-  segmentInspection,
-  realInput,
-  regionOutage,
-  bucketOutage,
-  totalOutage,
-  randomKills,
-  lostThreads,
-  briefPlacements,
-  placements,
-  regionOutageOnPostgres,
-  totalOutageOnPostgres,
-  killedSequencer,
-  frozenSequencer,
-  groupOutage,
-  briefExactlyOnce,
-  ...exactlyOnceThroughFaults,
-  streamsMigration,
-  registryMigration,
-  registryInRegions,
-  sparkSnapshot,
-  rollingRestart,
-  topologyChange,
-  users,
-  drill,
-  drillOnRunningCluster,
-  killedRegion,
-  frozenRegion,
-  nearestRegion,
-  shareConsumers,
-  briefOutages,
-  ...outages,
-  upgradeFromFirstRelease,
-  upgradeFromLastRelease,
-  upgradeToTransactions,
-  upgradeUnderLoad,
-  peerProof,
-  commandConfig,
-  killedDatabase,
-  cutSequencer,
-  resetConnections,
-  onS3,
-  onThreeClouds,
-  onExpress,
-  terraformRules,
-  terraformModule,
-  terraformFolders,
-  ...terraformDeployments,
-  benchmarkSmoke,
-  loadVerification,
-  someBenchmarks,
-  slowSimulations,
-  randomTests
-]
-
-/** The tests that `--ci` runs. They take about 25 of the 30 minutes that .ci/run has on two cores. */
-const inCi: ReadonlySet<SystemTest> = new Set([
-  messageSchema,
-  logState,
-  slowTests,
-  slowSimulations,
-  postgresStore,
-  cockroachdbStore,
-  s3OnS3Proxy,
-  differential,
-  leaders,
-  nodeVersions,
-  otherNetwork,
-  prometheus,
-  statusPage,
-  drillReport,
-  kafkajs,
-  mirrorsOfOld[0]!,
-  segmentInspection,
-  briefOutages,
-  nodeStart,
-  lostThreads,
-  briefExactlyOnce,
-  chartValues,
-  terraformRules,
-  terraformModule,
-  upgradeFromLastRelease,
-  migrationFromKafka2,
-  briefPlacements,
-  disastersPage,
-  tutorialPage
-])
-
-/** In CI, the simulations run in parallel with this test and the later ones, which mostly wait. */
-const firstBesideSimulations = disastersPage
 
 const logLinesShown = 15
 const stopDeadlineMs = 30_000
@@ -308,9 +51,7 @@ async function main(): Promise<number> {
   const options = readOptions()
   const isNamed = (name: string): boolean =>
     options.names.some((each) => (options.exact ? name === each : name.includes(each)))
-  const chosen = tests
-    .filter(({ name }) => options.names.length === 0 || isNamed(name))
-    .filter((test) => !options.isCi || inCi.has(test))
+  const chosen = (options.isCi ? CI_TESTS : ALL_TESTS).filter(({ name }) => options.names.length === 0 || isNamed(name))
   if (chosen.length === 0) throw new UsageError(`no test has a name with ${options.names.join(" or ")}`)
   if (options.listJson) {
     const json = JSON.stringify(chosen.map(({ name, deadlineMs }) => ({ name, deadlineMs })))
@@ -325,14 +66,14 @@ async function main(): Promise<number> {
     }
     return 0
   }
-  if (options.isCi) console.log(`${chosen.length} of ${tests.length} tests; all of them: npm run test:system`)
+  if (options.isCi) console.log(`${chosen.length} of ${ALL_TESTS.length} tests; all of them: npm run test:system`)
   else drawSeed()
   // Agents inherit this variable. They then overwrite released buffers, and crash if they use one.
   process.env["MERIDIAN_POISON_BUFFERS"] = "1"
   const base = mkdtempSync(join(tmpdir(), "meridian-system-"))
   const count: Count = { passed: 0, failed: 0, skipped: 0 }
   for (const [index, test] of chosen.entries()) {
-    if (options.isCi && test === firstBesideSimulations && chosen.includes(slowSimulations))
+    if (options.isCi && BESIDE_SIMULATIONS.includes(test) && chosen.includes(slowSimulations))
       chosen[chosen.indexOf(slowSimulations)] = startInBackground(slowSimulations, join(base, "simulations.log"))
     const reason = await requirements.missing(test.needs)
     if (reason !== undefined) {

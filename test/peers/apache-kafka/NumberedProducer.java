@@ -45,12 +45,8 @@ public final class NumberedProducer {
       long start = System.nanoTime();
       while (!ending.get()) {
         long due = (System.nanoTime() - start) / 1_000_000 * perSecond / 1_000;
-        if (sent >= due) {
-          Thread.sleep(1);
-          continue;
-        }
-        if (!unanswered.tryAcquire()) {
-          Thread.sleep(1);
+        if (sent >= due || !unanswered.tryAcquire()) {
+          Thread.sleep(Math.max(1, 1_000 / perSecond));
           continue;
         }
         long number = first + sent++;

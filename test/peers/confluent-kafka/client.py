@@ -136,7 +136,7 @@ def numbered(bootstrap, topic, partitions, first, rate):
     sent, start = 0, time.monotonic()
     while not ending.is_set():
         if sent >= (time.monotonic() - start) * rate or unanswered >= UNANSWERED_MAX:
-            producer.poll(0.001)
+            producer.poll(max(0.001, 1 / rate))
             continue
         number = first + sent
         partition = number % partitions

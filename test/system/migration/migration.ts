@@ -16,7 +16,7 @@
 import { strict as assert } from "node:assert"
 import { until } from "../../support/until.ts"
 import { requireNoAgentErrors, untilTransactionVersion2 } from "../exactly-once/pipeline.ts"
-import { type Cluster, FEW_SEGMENTS } from "../harness.ts"
+import { type Cluster } from "../harness.ts"
 import { applyMirror, askMirror, SOON_READY, untilStatus } from "../mirror/mirror-commands.ts"
 import { stepDeadlineMs, createTopics } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
@@ -48,7 +48,7 @@ const migrationFrom = (
     const applications = await installApplications(context.dir)
     const [source, cluster] = await Promise.all([
       startSource(context),
-      context.startCluster({ settings: { ...SOON_READY, ...FEW_SEGMENTS }, env: { MIRROR_PASSWORD: MIRROR.password } })
+      context.startCluster({ settings: SOON_READY, env: { MIRROR_PASSWORD: MIRROR.password } })
     ])
     context.onFailure(async () => (await askMirror(cluster, "status", "old", "--partitions", "--groups")).split("\n"))
     const operator = new Operator(context, cluster, applications)

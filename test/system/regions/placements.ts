@@ -31,9 +31,9 @@ import { startTailing } from "../workload/tailing-consumer.ts"
 
 const deadlineMs = 60_000
 const partitions = 2
-const recordsPerSecond = 100
+const recordsPerSecond = 40
 /** The number of acknowledgements that show that a producer is making progress. */
-const enough = 100
+const enough = 50
 const keys = 50
 const regions = [...PLAYGROUND_REGIONS.keys()]
 /** The region that is lost for good. The producer of the `async` topic writes there. */

@@ -1,0 +1,264 @@
+/** Lists all system tests, and the selection for CI. */
+import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
+import { brokerAliases } from "./clients/broker-aliases.ts"
+import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients/clients.ts"
+import { compatibility, differential, generatedReplay } from "./clients/compatibility.ts"
+import { consumerGroups } from "./clients/consumer-groups.ts"
+import { hotPartition } from "./clients/hot-partition.ts"
+import { leaders } from "./clients/leaders.ts"
+import { messageSchema } from "./clients/message-schema.ts"
+import { racks } from "./clients/racks.ts"
+import { realInput } from "./clients/real-input.ts"
+import { toolOutputs } from "./clients/tool-outputs.ts"
+import { transactionTool } from "./clients/transaction-tool.ts"
+import { compactionCases } from "./compaction/compaction-cases.ts"
+import { releasedDataRewritten } from "./compaction/compaction-of-released.ts"
+import { schemaTopic } from "./compaction/compaction-of-schemas.ts"
+import { compactedTransactions } from "./compaction/compaction-of-transactions.ts"
+import { compactedChangelog, compactionAsKafka } from "./compaction/compaction.ts"
+import { changeDatabase } from "./database/change-database.ts"
+import { agentWaits } from "./database/database-agents.ts"
+import { cutSequencer, killedDatabase, resetConnections } from "./database/database-outage.ts"
+import { readsWithoutDatabase } from "./database/database-reads.ts"
+import { cockroachdbContainer, cockroachdbStore, postgresOperations, postgresStore } from "./database/database-store.ts"
+import { rebuildUnderLoad } from "./database/rebuild-under-load.ts"
+import { restoreAfterMerges } from "./database/restore-after-merges.ts"
+import { sqlGrammar } from "./database/sql-grammar.ts"
+import { briefExactlyOnce, exactlyOnceThroughFaults } from "./exactly-once/faults.ts"
+import { streamsMigration } from "./exactly-once/migration.ts"
+import { groupOutage } from "./failover/group-outage.ts"
+import {
+  bucketOutage,
+  randomKills,
+  regionOutage,
+  regionOutageOnPostgres,
+  totalOutage,
+  totalOutageOnPostgres
+} from "./failover/outage.ts"
+import { rollingRestart } from "./failover/rolling-restart.ts"
+import { frozenSequencer, killedSequencer } from "./failover/takeover.ts"
+import { randomTests, slowSimulations, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
+import { disastersPage } from "./manual/disasters-page.ts"
+import { disastersRegions } from "./manual/disasters-regions.ts"
+import { securityPage } from "./manual/security-page.ts"
+import { tutorialPage } from "./manual/tutorial-page.ts"
+import { migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
+import { shareGroupMigration } from "./migration/share-group.ts"
+import { throughputForecast } from "./migration/throughput-forecast.ts"
+import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
+import { mirrorOfKafka } from "./mirror/mirror.ts"
+import { oldSources, secureSource } from "./mirror/source-client.ts"
+import { sourceOutage } from "./mirror/source-outage.ts"
+import { prometheus } from "./monitoring/prometheus.ts"
+import { statusPageStates } from "./monitoring/status-page-states.ts"
+import { statusPage } from "./monitoring/status-page.ts"
+import { briefOutages, nodeStart, outages } from "./outages/outages.ts"
+import { chartInKubernetes, chartValues } from "./packaging/helm-chart.ts"
+import { image, imageForArm } from "./packaging/image.ts"
+import { installedPackage } from "./packaging/installed-package.ts"
+import { nodeVersions } from "./packaging/node-versions.ts"
+import { otherNetwork } from "./packaging/other-network.ts"
+import { abandonedRegion } from "./regions/abandoned-region.ts"
+import { drillReport } from "./regions/drill-report.ts"
+import { drill, drillOnRunningCluster } from "./regions/drill.ts"
+import { nearestRegion } from "./regions/nearest-region.ts"
+import { briefPlacements, placements } from "./regions/placements.ts"
+import { frozenRegion, killedRegion } from "./regions/region-lost.ts"
+import { topologyChange } from "./regions/topology-change.ts"
+import { registryMigration } from "./schema-registry/migration.ts"
+import { registryInRegions } from "./schema-registry/regions.ts"
+import { commandConfig } from "./security/command-config.ts"
+import { peerProof } from "./security/peer-proof.ts"
+import { securedClients, tlsSwitchedOn } from "./security/secured-clients.ts"
+import { securityMatrix, securityTools } from "./security/security-answers.ts"
+import { shadowMode } from "./security/shadow-mode.ts"
+import { tlsRegionLost } from "./security/tls-region-lost.ts"
+import { users } from "./security/users.ts"
+import { shareConsumers } from "./shares/share-consumers.ts"
+import { azureStore, gcsStore } from "./storage/cloud-stores.ts"
+import { fullDisk, fullServer } from "./storage/disk-full.ts"
+import { garbageCollection, garbageCollectionOnPostgres } from "./storage/garbage-collection.ts"
+import { s3OnS3Proxy } from "./storage/object-store.ts"
+import { onExpress, onS3, onThreeClouds } from "./storage/real-stores.ts"
+import { segmentInspection } from "./storage/segment-inspection.ts"
+import { sparkSnapshot } from "./storage/spark-snapshot.ts"
+import { type SystemTest } from "./system-test.ts"
+import { terraformFolders, terraformModule, terraformRules } from "./terraform/checks.ts"
+import { terraformDeployments } from "./terraform/deployment.ts"
+import { logState } from "./upgrade/log-state.ts"
+import { rebuildsOfReleases } from "./upgrade/upgrade-and-rebuild.ts"
+import { upgradeToTransactions } from "./upgrade/upgrade-to-transactions.ts"
+import { upgradeUnderLoad } from "./upgrade/upgrade-under-load.ts"
+import { upgradeFromFirstRelease, upgradeFromLastRelease } from "./upgrade/upgrade.ts"
+import { lostThreads } from "./worker-threads/lost-threads.ts"
+import { zones } from "./zones/zones.ts"
+
+/** Short tests come first, so that a fundamental failure shows early. */
+export const ALL_TESTS: readonly SystemTest[] = [
+  messageSchema,
+  sqlGrammar,
+  logState,
+  slowTests,
+  slowTestsOfStableCode,
+  agentWaits,
+  readsWithoutDatabase,
+  postgresStore,
+  postgresOperations,
+  cockroachdbStore,
+  cockroachdbContainer,
+  s3OnS3Proxy,
+  gcsStore,
+  azureStore,
+  differential,
+  generatedReplay,
+  compatibility,
+  consumerGroups,
+  secureSource,
+  ...oldSources,
+  sourceOutage,
+  mirrorOfKafka,
+  ...mirrorsOfOld,
+  migrationWithFaults,
+  migrationFromKafka2,
+  shareGroupMigration,
+  throughputForecast,
+  abandonedRegion,
+  compactionAsKafka,
+  compactionCases,
+  compactedTransactions,
+  compactedChangelog,
+  schemaTopic,
+  releasedDataRewritten,
+  leaders,
+  brokerAliases,
+  nodeVersions,
+  installedPackage,
+  image,
+  imageForArm,
+  otherNetwork,
+  securityPage,
+  disastersPage,
+  disastersRegions,
+  tutorialPage,
+  tlsRegionLost,
+  racks,
+  hotPartition,
+  zones,
+  garbageCollection,
+  garbageCollectionOnPostgres,
+  restoreAfterMerges,
+  changeDatabase,
+  ...rebuildsOfReleases,
+  rebuildUnderLoad,
+  shadowMode,
+  prometheus,
+  chartValues,
+  chartInKubernetes,
+  statusPage,
+  statusPageStates,
+  drillReport,
+  fullDisk,
+  fullServer,
+  kafkajs,
+  platformatic,
+  confluentKafka,
+  franzGo,
+  javaConsole,
+  toolOutputs,
+  transactionTool,
+  securityMatrix,
+  securityTools,
+  securedClients,
+  tlsSwitchedOn,
+  segmentInspection,
+  realInput,
+  regionOutage,
+  bucketOutage,
+  totalOutage,
+  randomKills,
+  lostThreads,
+  briefPlacements,
+  placements,
+  regionOutageOnPostgres,
+  totalOutageOnPostgres,
+  killedSequencer,
+  frozenSequencer,
+  groupOutage,
+  briefExactlyOnce,
+  ...exactlyOnceThroughFaults,
+  streamsMigration,
+  registryMigration,
+  registryInRegions,
+  sparkSnapshot,
+  rollingRestart,
+  topologyChange,
+  users,
+  drill,
+  drillOnRunningCluster,
+  killedRegion,
+  frozenRegion,
+  nearestRegion,
+  shareConsumers,
+  briefOutages,
+  ...outages,
+  upgradeFromFirstRelease,
+  upgradeFromLastRelease,
+  upgradeToTransactions,
+  upgradeUnderLoad,
+  peerProof,
+  commandConfig,
+  killedDatabase,
+  cutSequencer,
+  resetConnections,
+  onS3,
+  onThreeClouds,
+  onExpress,
+  terraformRules,
+  terraformModule,
+  terraformFolders,
+  ...terraformDeployments,
+  benchmarkSmoke,
+  loadVerification,
+  someBenchmarks,
+  slowSimulations,
+  randomTests
+]
+
+/** These tests keep two cores busy. */
+const BUSY_TESTS = [
+  slowTests,
+  migrationFromKafka2,
+  upgradeFromLastRelease,
+  briefPlacements,
+  briefExactlyOnce,
+  lostThreads
+]
+
+/** These tests mostly wait, or use one core. In CI, the simulations run beside them. */
+export const BESIDE_SIMULATIONS: readonly SystemTest[] = [
+  messageSchema,
+  logState,
+  differential,
+  disastersPage,
+  chartValues,
+  terraformRules,
+  terraformModule,
+  postgresStore,
+  cockroachdbStore,
+  s3OnS3Proxy,
+  otherNetwork,
+  prometheus,
+  statusPage,
+  drillReport,
+  kafkajs,
+  segmentInspection,
+  mirrorsOfOld[0]!,
+  leaders,
+  nodeVersions,
+  tutorialPage,
+  nodeStart,
+  briefOutages
+]
+
+/** The tests that `--ci` runs, in this order. */
+export const CI_TESTS: readonly SystemTest[] = [...BUSY_TESTS, ...BESIDE_SIMULATIONS, slowSimulations]
