@@ -10,11 +10,11 @@ export interface Outcome {
 /** `attempt` is the number of seeds that have run, including the failed one. */
 export const judgeFailure = (
   { name, caughtBy }: Mutation,
-  { check, message }: Pick<CheckFailed, "check" | "message">,
+  { check, message, facts }: Pick<CheckFailed, "check" | "message" | "facts">,
   { seed, attempt }: { readonly seed: number; readonly attempt: number }
 ): Outcome => {
   const found = `${check}: ${message} (seed ${seed})`
-  if (!caughtBy.includes(check)) return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${found}\n` }
+  if (!caughtBy.includes(check)) return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${found} ${JSON.stringify(facts)}\n` }
   const hint = attempt === 1 ? "" : `HINT ${name} needed ${attempt} seeds: set its firstSeed to ${seed}\n`
   return { isCaught: true, text: `caught ${name}: ${found}\n${hint}` }
 }
