@@ -73,7 +73,8 @@ export class RetentionPages {
       timestampMs,
       fromOffset: offset
     })
-    return Math.min(later?.baseOffset ?? endOffset, endOffset)
+    // After a concurrent merge, the run that contains `offset` may start below it.
+    return Math.min(Math.max(offset, later?.baseOffset ?? endOffset), endOffset)
   })
 
   get #pageReads(): PageReads<ReadError> {

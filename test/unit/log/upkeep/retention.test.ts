@@ -9,6 +9,8 @@ import { decorated } from "#backends/metadata/store-calls.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type MutableLogState, type RunRef } from "#core/log/state/log-state.ts"
+import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
+import { RetentionPages } from "#core/log/upkeep/retention-pages.ts"
 import { findRetainedStarts, makeRetention, type Retention } from "#core/log/upkeep/retention.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
@@ -244,6 +246,19 @@ describe("a retention check", () => {
       assert.equal(partitionOf(world.agent.state).logStartOffset, 1_490)
       assert.equal(yield* readsOf(world, retention), 0)
       assert.equal(counts.commands, 1)
+    })
+  )
+
+  it.effect("does not skip backwards from an offset that a merge has put inside a run", () =>
+    Effect.gen(function* () {
+      const world = yield* setUp({})
+      yield* withLimits({ retentionScanPages: 0 })
+      yield* fill(world, 300)
+      const { store, state } = world.agent
+      const reads = new SharedPageReads({ store, purpose: "background", callsMax: 1, scope: yield* Effect.scope })
+      const pages = new RetentionPages({ reads, search: store.findIndexPage, mayBeDeleted: true }, partitionOf(state))
+      const endOffset = pages.partition.residentOffset
+      assert.equal(yield* pages.skipOlder({ fromOffset: 5, endOffset, timestampMs: 0 }), 5)
     })
   )
 
