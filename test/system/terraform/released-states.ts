@@ -58,7 +58,8 @@ export async function upgradeSeparateStates(tools: Tools): Promise<void> {
   assert.deepEqual(deletedTypes(await region.changes()), [TASK_DEFINITION], "a region plans before the global state")
   assert.match(await apply(global, "global", []), /This cluster still uses Cloud Map/)
 
-  global.override({ cloud_map: false, require_http_token: true, check_quotas: true })
+  // Either value of preserve_client_ip ends its warning. `upgradeFormat5States` tests true, which needs another order.
+  global.override({ cloud_map: false, require_http_token: true, check_quotas: true, preserve_client_ip: false })
   assert.match(await apply(region, west, [TASK_DEFINITION]), /us-west-2 allows 6 and needs 48/)
   assert.deepEqual(await guestRoutes(tools), { ports: [9096, 9196, 9396], registries: 0 })
   assert.doesNotMatch(await apply(global, "global", CLOUD_MAP), /Check block assertion failed/)
