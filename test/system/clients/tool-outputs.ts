@@ -104,7 +104,11 @@ const commands: ReadonlyArray<Command> = [
     args: "--entity-type groups --entity-name g --alter --add-config consumer.session.timeout.ms=50000"
   },
   { tool: "configs", args: "--entity-type groups --entity-name g --describe" },
-  { tool: "configs", args: "--entity-type groups --entity-name g --alter --add-config consumer.session.timeout.ms=1" },
+  {
+    tool: "configs",
+    args: "--entity-type groups --entity-name g --alter --add-config consumer.session.timeout.ms=1",
+    differs: { why: "Meridian adds the allowed range", where: /\. The allowed range is 45000 to 60000\./g }
+  },
   { tool: "configs", args: "--entity-type clients --entity-name app --alter --add-config producer_byte_rate=1048576" },
   { tool: "configs", args: "--entity-type clients --describe" },
   { tool: "configs", args: "--entity-type clients --entity-default --describe" },
