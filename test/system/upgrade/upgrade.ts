@@ -21,10 +21,9 @@ import { SteadyMember } from "../workload/steady-member.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { type Restart, startVersionCluster, type VersionCluster } from "./version-cluster.ts"
 
-/** Nearly every record is a commit of its own, so a higher rate mainly slows down the restarts. */
-const recordsPerSecond = 50
+const recordsPerSecond = 200
 /** How many acknowledgements each stream must get after each restart. */
-const enough = 100
+const enough = 200
 /** Without an interval, the agents write as many segments as the CPU allows, which slows down every restart. */
 const settings = { "flush.interval.ms": 100 }
 const joinDeadlineMs = 60_000
