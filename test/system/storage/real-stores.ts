@@ -32,6 +32,8 @@ const awayDeadlineMs = 30_000
 const scrubDeadlineMs = 300_000
 /** How many records of a package list are acknowledged before a store is killed or restarted. */
 const recordsBefore = 10_000
+/** How many records wait for that event, so that the list cannot be complete before it. */
+const recordsAfter = 1_000
 const recordsPerSecond = 500
 const enough = 1_000
 /** The first two agents each get a numbered producer. The third gets the package lists. */
@@ -165,21 +167,15 @@ async function send(
   const acknowledged = async (): Promise<number> => (await agent?.metrics())?.sum("meridian_produce_records_total") ?? 0
   const before = await acknowledged()
   const startedAtMs = performance.now()
-  let isDone = false
   const records = packageRecords()
-  const produced = kcatProduce({ bootstrap, topic, records, compression, deadlineMs: stepDeadlineMs }).then(() => {
-    isDone = true
-  })
-  // This prevents an unhandled rejection. A failure is thrown below, where the promise is awaited.
-  produced.catch(() => undefined)
-  if (meanwhile !== undefined) {
-    await until("some of the package list is acknowledged", stepDeadlineMs, async () => {
-      return isDone || (await acknowledged()) >= before + recordsBefore
-    })
-    assert(!isDone, "the package list was in before anything could happen meanwhile")
-    await meanwhile()
-  }
-  await produced
+  const produce = (some: typeof records) =>
+    kcatProduce({ bootstrap, topic, records: some, compression, deadlineMs: stepDeadlineMs })
+  const isUnderWay = async (): Promise<boolean> => (await acknowledged()) >= before + recordsBefore
+  await Promise.all([
+    produce(records.slice(0, -recordsAfter)),
+    meanwhile && until("some of the package list is acknowledged", stepDeadlineMs, isUnderWay).then(meanwhile)
+  ])
+  await produce(records.slice(-recordsAfter))
   context.say(`${compression}: ${records.length} records in ${seconds(performance.now() - startedAtMs)}`)
 }
 
