@@ -17,8 +17,11 @@ export const bucketLimits = {
   oldSegmentsRemembered: 100_000,
   /** The number of listings that the command remembers. Each has up to one page of keys from every bucket of a set. */
   oldListingsRemembered: 64,
-  /** How long the command searches before it restores what it has found. Only restored runs survive its timeout. */
-  oldCopiesSearchedMs: 120_000,
+  /**
+   * How long a search continues after it has found an old copy. The command then restores what it has found, so that a
+   * timeout does not discard that work. `abandonAttemptsMax` such rounds take longer than the command's timeout.
+   */
+  oldCopiesSearchedMs: 300_000,
   /** How long a dry run reads old copies to verify them. It then checks only that the others exist. */
   oldCopiesVerifiedMs: 120_000,
   /** How long it waits for one read or write of a restore, or for the swap of a plan, and how often it checks the plan. */

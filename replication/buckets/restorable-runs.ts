@@ -87,10 +87,9 @@ export type Restorable = ReadonlyMap<PartitionState, RestorablePartition>
 
 type Source = IndexSource & Omit<BucketAccess, "buckets">
 
-/** A search stops at this monotonic time, but only if it has found an old copy. */
+/** A search stops at this monotonic time. The first old copy that it finds sets the time, except in a dry run. */
 interface Search {
-  readonly untilMs: number
-  hasFound: boolean
+  untilMs?: number
 }
 
 /**
@@ -106,8 +105,7 @@ export const findRestorable = Effect.fnUntraced(function* (
   const partitions = [...state.moves.values()]
     .filter(({ topicId }) => databaseMs < (state.keptTopics.get(topicId)?.untilMs ?? Infinity))
     .flatMap(({ topicId }) => state.storedTopicById(topicId)?.partitions ?? [])
-  const untilMs = loss.verification === undefined ? (yield* monotonicMs) + bucketLimits.oldCopiesSearchedMs : Infinity
-  const search: Search = { untilMs, hasFound: false }
+  const search: Search = loss.verification === undefined ? {} : { untilMs: Infinity }
   const found = yield* Effect.forEach(partitions, (partition) => searchPartition(source, loss, partition, search), {
     concurrency: bucketLimits.restoredPartitionsAtOnce
   })
@@ -127,10 +125,11 @@ const searchPartition = Effect.fnUntraced(function* (
   const gaps = new Map<number, ReadonlyArray<OffsetRange>>()
   let offsetCount = 0
   for (const run of lost) {
-    if (search.hasFound && (yield* monotonicMs) >= search.untilMs) break
+    if ((yield* monotonicMs) >= (search.untilMs ?? Infinity)) break
     const copies = yield* findOldCopies(source, loss, partition, run)
-    if (copies.length > 0) gaps.set(run.baseOffset, gapsOf(run, copies))
-    search.hasFound ||= copies.length > 0
+    if (copies.length === 0) continue
+    search.untilMs ??= (yield* monotonicMs) + bucketLimits.oldCopiesSearchedMs
+    gaps.set(run.baseOffset, gapsOf(run, copies))
     offsetCount += countLiveOffsets(partition, copies)
   }
   return [partition, { gaps, offsetCount }] as const
