@@ -130,7 +130,7 @@ const advance = Effect.fnUntraced(function* (
     .toSorted((left, right) => (left.topic < right.topic ? -1 : 1))
   return {
     ...found,
-    warnings: [...unprotectedWarnings(log, promoted), ...found.warnings],
+    warnings: options.isDryRun ? found.warnings : [...unprotectedWarnings(log, promoted), ...found.warnings],
     pending: chosenOf(mirror, options).map((topic) => {
       return {
         topic: topic.name,
