@@ -18,6 +18,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
+import { prefixOf, timelineOf } from "#replication/archive/layout.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { mergeBacklogBytes } from "#replication/merge/merge-backlog.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -177,7 +178,10 @@ export class Restore {
       missingForgotten: () => {}
     }
     for (const bucket of cluster.buckets) {
-      const put: typeof bucket.watcher.put = (observed) => scrubbing.put(observed)
+      const put: typeof bucket.watcher.put = (observed) => {
+        // Close marks are the only valid objects that agents replace.
+        if (!observed.key.startsWith(prefixOf(timelineOf(observed.key) ?? 0, "closed"))) scrubbing.put(observed)
+      }
       bucket.watcher = { put, deleting: () => {}, deleted: ({ key }) => this.#deleted(key, bucket.truth.bucket) }
     }
     // The loss of a row is undetectable if only its author knew the row and that author dies.

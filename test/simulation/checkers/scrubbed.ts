@@ -14,7 +14,6 @@ import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
-import { prefixOf, timelineOf } from "#replication/archive/layout.ts"
 import { restoreGuardKey } from "#replication/scrub/restore-guard.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
@@ -65,8 +64,6 @@ export class Scrubbing {
 
   put({ key, body, outcome, replaced, name, writer }: ObservedPut): void {
     if (outcome !== "stored") return
-    // Close marks are the only valid objects that agents replace.
-    if (key.startsWith(prefixOf(timelineOf(key) ?? 0, "closed"))) return
     if (!this.#bodies.has(key)) this.#bodies.set(key, body)
     // Two agents may replace the same damaged copy, so the second one may overwrite valid bytes.
     if (replaced?.equals(this.#bodies.get(key)!) === true && !this.#everDamaged.has(`${key} ${name}`)) {

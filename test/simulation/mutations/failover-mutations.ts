@@ -14,7 +14,7 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "stops",
-    firstSeed: 402,
+    firstSeed: 440,
     caughtBy: ["led-away"]
   },
   {

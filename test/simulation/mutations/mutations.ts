@@ -141,7 +141,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
-    firstSeed: 27,
+    firstSeed: 42,
     caughtBy: ["definite-failure"]
   },
   {

@@ -14,7 +14,8 @@ export const judgeFailure = (
   { seed, attempt }: { readonly seed: number; readonly attempt: number }
 ): Outcome => {
   const found = `${check}: ${message} (seed ${seed})`
-  if (!caughtBy.includes(check)) return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${found} ${JSON.stringify(facts)}\n` }
+  if (!caughtBy.includes(check))
+    return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${found} ${JSON.stringify(facts)}\n` }
   const hint = attempt === 1 ? "" : `HINT ${name} needed ${attempt} seeds: set its firstSeed to ${seed}\n`
   return { isCaught: true, text: `caught ${name}: ${found}\n${hint}` }
 }

@@ -69,7 +69,7 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 398,
+    firstSeed: 470,
     caughtBy: ["written-once", "healed"]
   }
 ]
