@@ -322,11 +322,13 @@ const latestRuns = Effect.fnUntraced(function* (
     // The partition has offsets that are not in memory, so at least one page must exist. If the query found none,
     // reading the last page reports it as missing.
     const page = largest ?? (yield* readPageAt(services, state, residentOffset - 1))
-    if (page.nextOffset <= state.highWatermark) {
+    // A concurrent merge may have joined deleted records with those of this page. Their timestamps must not count.
+    const hasDeleted = largest !== undefined && largest.baseOffset < fromOffset
+    if (!hasDeleted && page.nextOffset <= state.highWatermark) {
       const ofPage = largest === undefined ? undefined : latestOf(page.runs, page.baseOffset).whole
       return { cut: ofFirst?.cut, whole: laterOf(laterOf(ofFirst?.whole, ofPage), resident.whole) }
     }
-    // The page covers records that this agent has not applied yet. Those records are already in the log, so wait for a
+    // The page may also cover records that this agent has not applied yet. Those are already in the log, so wait for a
     // log barrier and try again.
     if (attempt === LARGEST_ATTEMPTS_MAX) return yield* notApplied(state, page.nextOffset)
     yield* log.barrier

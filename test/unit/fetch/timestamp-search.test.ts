@@ -6,6 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { vi } from "vitest"
 import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { firstAtOrAfter, type SearchServices, withLargestTimestamp } from "#core/fetch/timestamp-search.ts"
 import { stampRun } from "#core/fetch/run-bytes.ts"
@@ -150,7 +151,7 @@ const searchable = (
     services: {
       runs: lending(read),
       pages: service,
-      log: { state: { abandoned: NOTHING_ABANDONED } }
+      log: { state: { abandoned: NOTHING_ABANDONED }, barrier: Effect.void }
     } as unknown as SearchServices
   }
 }
@@ -158,6 +159,28 @@ const searchable = (
 const NOWHERE: TimedRecord = { offset: -1, timestampMs: -1 }
 
 describe("a search by time", () => {
+  it.effect("ignores the timestamp of a deleted record that a concurrent merge has joined with live ones", () =>
+    Effect.gen(function* () {
+      const partition = partitionOf(1, false, (run) => ({ 0: 9_000n, 12: 5_000n })[run] ?? 0n)
+      const { runs, read } = partition
+      const inputs = runs.slice(0, PAGE_RUNS + 1)
+      const bytes = Buffer.concat(inputs.map(read))
+      const merged = { ...runs[0], nextOffset: inputs.at(-1).nextOffset, byteLength: bytes.length }
+      const at = { pages: 3, logStartOffset: runs[1].baseOffset }
+      const before = searchable(partition, at)
+      const { state, services } = searchable(
+        { runs: [merged, ...runs.slice(inputs.length)], read: (run) => (run.baseOffset === 0 ? bytes : read(run)) },
+        at
+      )
+      // The first page is read before the merge. The query then returns the merged page, which contains its offset.
+      const { load } = services.pages
+      vi.spyOn(services.pages, "load").mockImplementationOnce(before.services.pages.load)
+      vi.spyOn(services.pages, "largest").mockImplementationOnce(load)
+      const expected = yield* withLargestTimestamp(before.services, before.state)
+      assert.deepEqual(yield* withLargestTimestamp(services, state), expected)
+    })
+  )
+
   for (const isAppendTime of [false, true]) {
     for (const seed of [1, 2, 3, 4]) {
       it.effect(
