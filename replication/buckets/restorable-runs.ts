@@ -121,11 +121,12 @@ const searchPartition = Effect.fnUntraced(function* (
   const lost: Array<RunRef> = []
   const rewritten = { partition, baseOffset: 0, nextOffset: frontierOf(partition, FIRST_GENERATION) }
   const take = (runs: ReadonlyArray<RunRef>) => void lost.push(...runs.filter(({ segment }) => loss.isLost(segment)))
-  yield* Effect.mapError(walkPages(source, [rewritten], { take }), unavailable)
+  const isLate = Effect.map(monotonicMs, (nowMs) => nowMs >= (search.untilMs ?? Infinity))
+  if (!(yield* isLate)) yield* Effect.mapError(walkPages(source, [rewritten], { take }), unavailable)
   const gaps = new Map<number, ReadonlyArray<OffsetRange>>()
   let offsetCount = 0
   for (const run of lost) {
-    if ((yield* monotonicMs) >= (search.untilMs ?? Infinity)) break
+    if (yield* isLate) break
     const copies = yield* findOldCopies(source, loss, partition, run)
     if (copies.length === 0) continue
     search.untilMs ??= (yield* monotonicMs) + bucketLimits.oldCopiesSearchedMs
