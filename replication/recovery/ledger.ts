@@ -10,7 +10,7 @@ import { type LogState, type PartitionState, type TopicState } from "#core/log/s
 import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
-import { shareLogLimits } from "#core/log/features/shares/limits.ts"
+import { LOST_STARTS_DAYS } from "#core/log/features/shares/limits.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
@@ -57,7 +57,7 @@ const RESUMED =
 
 const SHARE_STARTS =
   "uncertain: share groups may have lost their start offsets, so any that has none, even a new one, " +
-  `starts at the earliest offset for the next ${shareLogLimits.lostStartsMs / 86_400_000} days`
+  `starts at the earliest offset for the next ${LOST_STARTS_DAYS} days`
 
 const FILLED =
   "records that an earlier recovery has skipped follow newer ones, may repeat their retries, and override newer values in a compacted topic"

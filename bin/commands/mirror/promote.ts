@@ -3,7 +3,7 @@
  * and everything is copied, or until the agent refuses the promotion.
  */
 import { Effect } from "effect"
-import { shareLogLimits } from "#core/log/features/shares/limits.ts"
+import { LOST_STARTS_DAYS } from "#core/log/features/shares/limits.ts"
 import { durationText, plural } from "#core/model/text/formatting.ts"
 import { isInProgress, type Promotion } from "#replication/mirror/promotion/promotion.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
@@ -78,7 +78,7 @@ interface PromotionDetail extends Detail {
 const OLDER_AGENT =
   "the agent runs an older version, which does not check the source for active clients or the mirror topics for missed tombstones"
 
-const EARLIEST_START = `for ${shareLogLimits.lostStartsMs / 86_400_000} days after the promotion, share groups without a start offset start at the earliest offset of`
+const EARLIEST_START = `for up to ${LOST_STARTS_DAYS} days, share groups without a start offset start at the earliest offset of`
 
 export const promotionText = (promotion: Promotion, detail: PromotionDetail = { verbose: false }): string => {
   const { pending, promoted, groups, forecasts = [], earliestStartTopics = [], warnings = [OLDER_AGENT] } = promotion

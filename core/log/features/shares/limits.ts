@@ -1,6 +1,8 @@
 /** Limits on share groups in the log state, which every agent holds in memory [pure]. */
 import { MiB } from "#core/model/byte-units.ts"
 
+export const LOST_STARTS_DAYS = 7
+
 export const shareLogLimits = {
   groupsMax: 10_000,
   /** The most members of one group. This is the highest `group.share.max.size` that Kafka accepts. */
@@ -20,7 +22,7 @@ export const shareLogLimits = {
   /** It exceeds the longest lock and its grace, so a lock that ends later is from before the clock was set back. */
   lockAheadMaxMs: 80_000,
   /** How long after a recovery or promotion a group may return without its start offset. Kafka keeps committed offsets equally long. */
-  lostStartsMs: 7 * 86_400_000,
+  lostStartsMs: LOST_STARTS_DAYS * 86_400_000,
   /** A recovery that resumes within this time does not extend that period. */
   lostStartsMarginMs: 3_600_000,
   /** The most promoted topics that have their own period. Their deadlines must fit into one config resource. */
