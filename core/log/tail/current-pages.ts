@@ -57,7 +57,8 @@ export const readCurrentPage = <E>(
 /**
  * Searches the pages from `fromOffset`, which must be the start of a page. A `since` query returns the first page with
  * a timestamp at or after the given one. A `largest-timestamp` query returns the first page with the largest timestamp.
- * The returned page may lie above `residentOffset`.
+ * The returned page may lie above `residentOffset`. It starts below `fromOffset` if a merge has joined the runs on both
+ * sides of that offset since the caller chose it.
  */
 export const searchPages = Effect.fnUntraced(function* <E>(
   reads: PageReads<E>,
