@@ -40,7 +40,7 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "calm",
-    firstSeed: 190,
+    firstSeed: 403,
     caughtBy: ["archived"]
   },
   {

@@ -36,7 +36,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "garbage is deleted without the delay",
     edits: [{ file: `${FOLDER}/round.ts`, find: "timestampMs + waitMs <=", replace: "timestampMs <=" }],
     scenario: "storage",
-    firstSeed: 5,
+    firstSeed: 15,
     caughtBy: ["freed"]
   },
   {
@@ -81,6 +81,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "the time range of an extent does not grow with the runs that it absorbs",
     edits: [{ file: `${FOLDER}/extents.ts`, find: "last.beforeMs = beforeMs", replace: "" }],
     scenario: "storage",
+    firstSeed: 2,
     caughtBy: LOSES_SEGMENTS
   },
   {
@@ -88,7 +89,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a summary forgets deleted references without a task for their time range",
     edits: [{ file: `${FOLDER}/summaries.ts`, find: "if (live !== extent) changed.push(extent)", replace: "" }],
     scenario: "storage",
-    firstSeed: 14,
+    firstSeed: 19,
     caughtBy: ["freed"]
   },
   ...RESTORE_MUTATIONS

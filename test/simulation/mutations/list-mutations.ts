@@ -60,6 +60,7 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       })
     ],
     scenario: "calm",
+    firstSeed: 2,
     caughtBy: ["listed"]
   },
   {

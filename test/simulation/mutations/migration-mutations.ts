@@ -72,6 +72,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       ...DELAYED_WRITES
     ],
     scenario: "migration",
+    firstSeed: 5,
     caughtBy: ["both-logs"]
   },
   {
@@ -99,7 +100,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 7,
+    firstSeed: 11,
     caughtBy: ["doubled"]
   },
   {
@@ -191,7 +192,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 18,
+    firstSeed: 27,
     caughtBy: ["one-writer"]
   },
   {
@@ -318,6 +319,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
+    firstSeed: 3,
     caughtBy: ["translated"]
   }
 ]

@@ -82,6 +82,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "failover",
+    firstSeed: 2,
     caughtBy: ["lost-rows"]
   },
   {

@@ -37,7 +37,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("late", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 6,
+    firstSeed: 11,
     caughtBy: ["acknowledged-before-log"]
   },
   {
@@ -62,7 +62,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       )
     ],
     scenario: "pipeline",
-    firstSeed: 4,
+    firstSeed: 8,
     caughtBy: ["acknowledged-before-log"]
   },
   {
@@ -98,7 +98,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("unreplicated", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 2,
+    firstSeed: 3,
     caughtBy: ["replicated"]
   },
   {
@@ -120,6 +120,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("late", 0.1))
     ],
     scenario: "pipeline",
+    firstSeed: 3,
     caughtBy: ["acknowledged-before-log", "chain", "high-watermark", "healthy"]
   },
   {

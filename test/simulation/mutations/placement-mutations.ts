@@ -19,7 +19,7 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     doc: "a partition's batch enters another lane while earlier batches are unresolved",
     edits: [{ file: LANES, find: "flight.lane === lane && flight.held.length === 0", replace: "true" }],
     scenario: "placements",
-    firstSeed: 6,
+    firstSeed: 7,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -88,6 +88,7 @@ const INLINE: ReadonlyArray<Mutation> = [
     doc: "declined batches go to a segment in reverse order",
     edits: [{ file: LANES, find: "flight.held.splice(at,", replace: "flight.held.splice(0," }],
     scenario: "placements",
+    firstSeed: 2,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -206,7 +207,7 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements",
-    firstSeed: 11,
+    firstSeed: 18,
     caughtBy: ["resident"]
   }
 ]

@@ -104,7 +104,7 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: true, countsUnknown: true })
     ],
     scenario: "relay",
-    firstSeed: 8,
+    firstSeed: 11,
     caughtBy: ["fenced", "order"]
   },
   {

@@ -20,6 +20,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
+    firstSeed: 11,
     caughtBy: ["roles"]
   },
   {
@@ -33,7 +34,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
-    firstSeed: 2,
+    firstSeed: 18,
     caughtBy: ["roles"]
   },
   {

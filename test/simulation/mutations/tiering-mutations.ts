@@ -32,6 +32,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
+    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -135,7 +136,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
-    firstSeed: 2,
+    firstSeed: 9,
     caughtBy: ["acknowledged-lost"]
   }
 ]

@@ -21,7 +21,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a batch of an aborted transaction that was delayed in its client's network joins the next transaction",
     edits: [{ file: LATE, find: "return recentAborts.lastSeqOf(producer.producerId) >", replace: "return 0 >" }],
     scenario: "transactions",
-    firstSeed: 4,
+    firstSeed: 11,
     caughtBy: ["torn"]
   },
   {
@@ -29,7 +29,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a batch that was delayed inside the cluster joins its producer's next transaction",
     edits: [removal(RULES, '  if (isOfEarlierTransaction(producer, role)) return "staleTransaction"\n')],
     scenario: "transactions",
-    firstSeed: 109,
+    firstSeed: 118,
     caughtBy: ["torn"]
   },
   {
@@ -59,7 +59,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       removal(RULES, '  if (isOvertaken) return "stale"\n')
     ],
     scenario: "transactions",
-    firstSeed: 381,
+    firstSeed: 387,
     caughtBy: ["torn"]
   },
   {
@@ -130,7 +130,7 @@ const STATES: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-storage",
-    firstSeed: 4,
+    firstSeed: 5,
     caughtBy: ["torn"]
   },
   {
@@ -138,6 +138,7 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "an aborted transaction commits its staged offsets",
     edits: [removal("core/log/features/transactions/transaction-table.ts", ' || effect.outcome === "aborted"')],
     scenario: "transactions",
+    firstSeed: 2,
     caughtBy: ["offsets-in-step"]
   },
   {
@@ -151,6 +152,7 @@ const STATES: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions",
+    firstSeed: 7,
     caughtBy: ["offsets-in-step"]
   },
   {
@@ -158,6 +160,7 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "the transaction of a dead producer stays open",
     edits: [{ file: "core/log/upkeep/transaction-expiry.ts", find: "ageMs > timeoutMs", replace: "ageMs < -Infinity" }],
     scenario: "transactions",
+    firstSeed: 19,
     caughtBy: ["transactions-end", "liveness"]
   }
 ]
@@ -236,6 +239,7 @@ const RECOVERY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-restore",
+    firstSeed: 2,
     caughtBy: ["aborted-read", "torn"]
   },
   {
