@@ -6,6 +6,8 @@
  */
 import { spawn, spawnSync, type ChildProcess, type StdioOptions } from "node:child_process"
 import { closeSync, openSync, writeFileSync } from "node:fs"
+import { getPriority } from "node:os"
+import { Readable } from "node:stream"
 
 export interface User {
   readonly uid: number
@@ -32,7 +34,7 @@ interface Surroundings {
 export interface RunOptions extends Surroundings {
   /** After this time, the child is killed and the call fails. */
   readonly deadlineMs: number
-  readonly input?: Buffer | string
+  readonly input?: Buffer | string | Readable
   /** The exit codes that count as success. The default is only 0. */
   readonly exitCodes?: readonly number[]
 }
@@ -106,7 +108,8 @@ export function run(command: string, args: readonly string[], options: RunOption
     })
     // A child that exits early closes its stdin. Its exit code is more informative than the resulting EPIPE.
     child.stdin.on("error", () => undefined)
-    child.stdin.end(options.input)
+    if (options.input instanceof Readable) options.input.pipe(child.stdin)
+    else child.stdin.end(options.input)
     child.on("error", (error) => {
       clearTimeout(timer)
       reject(new Error(`cannot run ${shown}: ${error.message}`))
@@ -253,11 +256,21 @@ function spawnIn<Stdio extends StdioOptions>(
   stdio: Stdio
 ) {
   const options = { detached: true, cwd, env: { ...process.env, ...env }, stdio }
-  if (network === undefined) return spawn(command, args, { ...options, ...user })
+  if (network === undefined) return inheritPriority(spawn(command, args, { ...options, ...user }))
   // Only root may enter a namespace, so nsenter changes the user afterwards.
   const identity = user === undefined ? [] : [`--setgid=${user.gid}`, `--setuid=${user.uid}`]
   const [program = "", ...rest] = entering(network, command, args, identity)
-  return spawn(program, rest, options)
+  return inheritPriority(spawn(program, rest, options))
+}
+
+/** Linux gives each detached child its own scheduling group, whose share of the CPU ignores the inherited nice value. */
+function inheritPriority<Child extends ChildProcess>(child: Child): Child {
+  try {
+    if (getPriority() > 0) writeFileSync(`/proc/${child.pid}/autogroup`, String(getPriority()))
+  } catch {
+    // The system has no such groups, or the child has exited. Only the speed of other tests depends on this.
+  }
+  return child
 }
 
 function lastLines(finished: { readonly stdout: Buffer; readonly stderr: string }): string {

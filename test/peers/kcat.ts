@@ -4,6 +4,7 @@
  * kcat can frame its input only with delimiters. This module uses two control characters, and rejects a record that
  * contains one, because kcat would split it.
  */
+import { PassThrough } from "node:stream"
 import { run } from "./child-process.ts"
 import { type ConsumedRecord, type InputRecord, decodeFrames } from "./record-frames.ts"
 
@@ -30,11 +31,22 @@ export async function kcatProduce(options: {
   readonly bootstrap: string
   readonly topic: string
   readonly records: readonly InputRecord[]
+  /** The producer keeps running until these records are available, and then sends them too. */
+  readonly laterRecords?: Promise<readonly InputRecord[]>
   readonly compression: KcatCompression
   readonly deadlineMs: number
 }): Promise<void> {
+  const args = ["-P", "-b", options.bootstrap, "-t", options.topic, "-K", "\\x1f", "-D", "\\x1e"]
+  args.push("-z", options.compression, "-X", "acks=all", "-X", "enable.idempotence=true", "-X", "linger.ms=20")
+  const input = new PassThrough()
+  input.write(encodeInput(options.records))
+  const endInput = async (): Promise<void> => void input.end(encodeInput((await options.laterRecords) ?? []))
+  await Promise.all([run("kcat", args, { deadlineMs: options.deadlineMs, input }), endInput()])
+}
+
+function encodeInput(records: readonly InputRecord[]): Buffer {
   const parts: Buffer[] = []
-  for (const { key, value } of options.records) {
+  for (const { key, value } of records) {
     for (const part of [key, value]) {
       if (part.includes(keyDelimiter) || part.includes(recordDelimiter)) {
         throw new Error("a record holds a delimiter of kcat: send it by another client")
@@ -42,9 +54,7 @@ export async function kcatProduce(options: {
     }
     parts.push(key, Buffer.of(keyDelimiter), value, Buffer.of(recordDelimiter))
   }
-  const args = ["-P", "-b", options.bootstrap, "-t", options.topic, "-K", "\\x1f", "-D", "\\x1e"]
-  args.push("-z", options.compression, "-X", "acks=all", "-X", "enable.idempotence=true", "-X", "linger.ms=20")
-  await run("kcat", args, { deadlineMs: options.deadlineMs, input: Buffer.concat(parts) })
+  return Buffer.concat(parts)
 }
 
 /** Reads a topic to its current end, verifies the checksums, and returns the number of its records. */

@@ -40,7 +40,7 @@ const MIGRATION_PATHS = [
   "source: duplicate"
 ]
 
-it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async () => {
+it("simulated clusters keep every promise", { timeout: scaled(1_800_000) }, async () => {
   const first = testSeed()
   const totals = new Totals()
   const failures: Array<string> = []

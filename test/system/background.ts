@@ -1,19 +1,37 @@
-/** Runs a system test in a second runner at a low priority, so that it uses the CPU time in which other tests wait. */
+/** Runs system tests in a second runner, so that they use the CPU time in which other tests wait. */
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import { execute } from "../release/execute.ts"
+import { releaseLimits } from "../release/limits.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/** Starts a CI test, and returns a test that waits for its result. The test must use no ports or real time. */
-export function startInBackground(test: SystemTest, logFile: string): SystemTest {
+/** Tests that run one at a time, beside the tests of the main runner. */
+export interface Lane {
+  readonly tests: readonly SystemTest[]
+  /** The lane starts when the main runner reaches this test. */
+  readonly startsWith: SystemTest
+  /** A positive value leaves the lane little CPU time, so its tests must not depend on real time. */
+  readonly niceness: number
+}
+
+/** Starts the lane. For each of its tests, it returns a test that waits for the result. */
+export function startLane({ tests, niceness }: Lane, logDirectory: string): SystemTest[] {
   const runner = [process.execPath, ...process.execArgv, join(import.meta.dirname, "run.ts")]
-  const execution = execute(["nice", ...runner, "--ci", "--exact", test.name], logFile, test.deadlineMs)
-  return {
-    ...test,
-    run: async ({ say }) => {
-      const { exit, output } = await execution
-      for (const line of output.trimEnd().split("\n")) say(line.trim())
-      assert(exit === 0, `its runner ended with ${exit}, after the output above`)
+  let previous: Promise<unknown> = Promise.resolve()
+  return tests.map((test) => {
+    const command = ["nice", "-n", String(niceness), ...runner, "--ci", "--exact", test.name]
+    const logFile = join(logDirectory, `${test.name.replaceAll(/\W+/g, "-")}.log`)
+    const deadlineMs = test.deadlineMs + releaseLimits.systemRunnerMs
+    const execution = previous.then(() => execute(command, logFile, deadlineMs))
+    previous = execution
+    return {
+      ...test,
+      deadlineMs,
+      run: async ({ say }) => {
+        const { exit, output } = await execution
+        for (const line of output.trimEnd().split("\n")) say(line.trim())
+        assert(exit === 0, `its runner ended with ${exit}, after the output above`)
+      }
     }
-  }
+  })
 }

@@ -1,4 +1,5 @@
 /** Lists all system tests, and the selection for CI. */
+import { type Lane } from "./background.ts"
 import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
 import { brokerAliases } from "./clients/broker-aliases.ts"
 import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients/clients.ts"
@@ -224,41 +225,36 @@ export const ALL_TESTS: readonly SystemTest[] = [
   randomTests
 ]
 
-/** These tests keep two cores busy. */
-const BUSY_TESTS = [
+export const CI_LANES: readonly Lane[] = [
+  // This test mostly waits.
+  { tests: [disastersPage], startsWith: postgresStore, niceness: 0 },
+  // The slow tests leave no CPU time, so this lane starts after them.
+  { tests: [slowSimulations, terraformRules, terraformModule], startsWith: differential, niceness: 10 }
+]
+
+/** The tests that `--ci` runs, in the order of their results. */
+export const CI_TESTS: readonly SystemTest[] = [
   slowTests,
+  differential,
   migrationFromKafka2,
   upgradeFromLastRelease,
   briefPlacements,
-  briefExactlyOnce,
-  lostThreads
-]
-
-/** These tests mostly wait, or use one core. In CI, the simulations run beside them. */
-export const BESIDE_SIMULATIONS: readonly SystemTest[] = [
-  messageSchema,
-  logState,
-  differential,
-  disastersPage,
-  chartValues,
-  terraformRules,
-  terraformModule,
+  lostThreads,
   postgresStore,
   cockroachdbStore,
   s3OnS3Proxy,
-  otherNetwork,
+  messageSchema,
+  logState,
+  chartValues,
   prometheus,
+  otherNetwork,
   statusPage,
   drillReport,
-  kafkajs,
   segmentInspection,
   mirrorsOfOld[0]!,
-  leaders,
   nodeVersions,
   tutorialPage,
   nodeStart,
-  briefOutages
+  briefOutages,
+  ...CI_LANES.flatMap(({ tests }) => tests)
 ]
-
-/** The tests that `--ci` runs, in this order. */
-export const CI_TESTS: readonly SystemTest[] = [...BUSY_TESTS, ...BESIDE_SIMULATIONS, slowSimulations]

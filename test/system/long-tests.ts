@@ -49,7 +49,8 @@ export const slowTests = slowTestsOf("slow tests: all but the simulations and th
 
 export const slowSimulations = slowTestsOf("slow tests: simulations", {
   files: ["test/simulation/"],
-  flags: ["--project=slow", "--maxWorkers=1"]
+  // In CI, these tests get only the CPU time that other tests leave.
+  flags: ["--project=slow", "--maxWorkers=1", "--testTimeout=1800000"]
 })
 
 export const slowTestsOfStableCode = slowTestsOf("slow tests: launcher, playground, adapters and other stable code", {

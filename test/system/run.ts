@@ -3,7 +3,7 @@
  *
  *   NAME              runs only the tests whose names contain one of these
  *   --exact           NAME must be the whole name
- *   --ci              runs the selection that .ci/run uses, with a fixed seed
+ *   --ci              runs the selection that .ci/run uses, with a fixed seed and some tests in the background
  *   --list            lists each test's name and requirements, and whether it can run here
  *   --list-json       lists names and deadlines as JSON, for `npm run test:release`
  *   --against kafka   uses a three-node Apache Kafka instead of Meridian, to validate the tests themselves
@@ -20,11 +20,10 @@ import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { recordTime } from "../runner/file-times.ts"
 import { killAll, runAndExit } from "../peers/child-process.ts"
-import { startInBackground } from "./background.ts"
+import { startLane } from "./background.ts"
 import { checkBufferUse, logFilesIn } from "./buffer-bugs.ts"
-import { ALL_TESTS, BESIDE_SIMULATIONS, CI_TESTS } from "./catalog.ts"
+import { ALL_TESTS, CI_LANES, CI_TESTS } from "./catalog.ts"
 import { type Cluster, startCluster } from "./harness.ts"
-import { slowSimulations } from "./long-tests.ts"
 import { type Against, Requirements } from "./requirements.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
 
@@ -72,16 +71,17 @@ async function main(): Promise<number> {
   process.env["MERIDIAN_POISON_BUFFERS"] = "1"
   const base = mkdtempSync(join(tmpdir(), "meridian-system-"))
   const count: Count = { passed: 0, failed: 0, skipped: 0 }
+  const lanes = options.isCi && options.names.length === 0 ? CI_LANES : []
+  const started: SystemTest[] = []
   for (const [index, test] of chosen.entries()) {
-    if (options.isCi && BESIDE_SIMULATIONS.includes(test) && chosen.includes(slowSimulations))
-      chosen[chosen.indexOf(slowSimulations)] = startInBackground(slowSimulations, join(base, "simulations.log"))
+    for (const lane of lanes) if (lane.startsWith === test) started.push(...startLane(lane, base))
     const reason = await requirements.missing(test.needs)
     if (reason !== undefined) {
       count.skipped++
       console.log(`SKIP ${test.name}: ${reason}`)
       continue
     }
-    await runOne(test, join(base, String(index + 1)), options, count)
+    await runOne(started.find(({ name }) => name === test.name) ?? test, join(base, String(index + 1)), options, count)
   }
   if (!options.keep && count.failed === 0) rmSync(base, { recursive: true, force: true })
   console.log(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`)

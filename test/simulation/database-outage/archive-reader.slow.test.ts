@@ -17,7 +17,6 @@ import { EARLIEST, LATEST, OldRecords, timestampAt } from "./old-records.ts"
 import { TOPIC } from "./scripted-cluster.ts"
 import { StartingAgent } from "./starting-agent.ts"
 
-const TIMEOUT = { timeout: 120_000 }
 const START_MS = 20_000
 
 const brokerIdsOf = (records: OldRecords, name = TOPIC) => {
@@ -42,7 +41,7 @@ const inOutage = () => {
   return { records, script, leader, endOutage, restart }
 }
 
-it("the only agent starts during an outage, serves all records, and accepts writes afterwards", TIMEOUT, () => {
+it("the only agent starts during an outage, serves all records, and accepts writes afterwards", () => {
   const { records, script, leader, endOutage, restart } = inOutage()
   for (const host of script.cluster.agents) host.kill("reset")
   const written: Array<string> = []
@@ -97,7 +96,7 @@ it("the only agent starts during an outage, serves all records, and accepts writ
   assert.strictEqual(records.listOffset(LATEST), records.endOffset + 1)
 })
 
-it("an agent with a new name uses a broker id that the database never assigns", TIMEOUT, () => {
+it("an agent with a new name uses a broker id that the database never assigns", () => {
   const { records, restart } = inOutage()
   restart((parts) => ({ ...parts, agent: { ...parts.agent, name: "new" } }))
   assert.isTrue(records.connect())
@@ -105,7 +104,7 @@ it("an agent with a new name uses a broker id that the database never assigns", 
   assert.strictEqual(records.fetch(0).error, "NONE")
 })
 
-it("an agent that alone lacks the database closes its port while the other agents write", TIMEOUT, () => {
+it("an agent that alone lacks the database closes its port while the other agents write", () => {
   const { records, script, endOutage, restart } = inOutage()
   const agent = restart()
   assert.isTrue(records.connect())
@@ -124,7 +123,7 @@ it("an agent that alone lacks the database closes its port while the other agent
   records.checkAllReadable()
 })
 
-it("an agent does not serve an archive with a gap, or one that a recovery is replacing", TIMEOUT, () => {
+it("an agent does not serve an archive with a gap, or one that a recovery is replacing", () => {
   const { records, script, restart } = inOutage()
   const { buckets, agents } = script.cluster
   for (const host of agents) host.kill("reset")
@@ -145,7 +144,7 @@ it("an agent does not serve an archive with a gap, or one that a recovery is rep
   assert.isFalse(records.connect())
 })
 
-it("an agent stops serving an archive that has been deleted", TIMEOUT, () => {
+it("an agent stops serving an archive that has been deleted", () => {
   const { records, script, restart } = inOutage()
   restart()
   assert.isTrue(records.connect())
@@ -177,7 +176,7 @@ it.each([
     /no reader/
   ],
   ["enforces ACLs with one bucket and no peer secret", withOneBucketAndAcls, /no secret protects it/]
-])("an agent that %s keeps its port closed", TIMEOUT, (_, changes, reason) => {
+])("an agent that %s keeps its port closed", (_, changes, reason) => {
   const { records, restart } = inOutage()
   assert.match(restart(changes).describe(), reason)
   assert.isFalse(records.connect())

@@ -14,7 +14,6 @@ const [HOME, SECOND, THIRD] = REGIONS
 const OUTAGE_MS = 3 * SESSION_MS
 const REFUSES: Fault = { kind: "database-away", manner: "refuse" }
 const HANGS: Fault = { kind: "database-away", manner: "hang" }
-const TIMEOUT = { timeout: 120_000 }
 
 const startGroups = (regions: ReadonlyArray<string>) => {
   const script = new ScriptedCluster(1)
@@ -39,39 +38,31 @@ it.for([
     regions: [SECOND, THIRD],
     also: ({ cluster }) => cluster.loseRegion(HOME, "hang")
   }
-])(
-  "groups keep their partitions, and commit soon after the outage, when $when",
-  TIMEOUT,
-  ({ fault, regions, also }) => {
-    const { script, members } = startGroups(regions)
-    const [startedAtMs, changes] = [script.world.nowMs, script.groupChanges]
-    const end = script.faults.begin(fault)
-    also?.(script)
-    script.run(OUTAGE_MS)
-    for (const member of members) assert.isBelow(member.committedAtMs, startedAtMs + 1_000)
-    end()
-    script.run(SESSION_MS)
-    for (const member of members) assert.isAbove(member.committedAtMs, startedAtMs + OUTAGE_MS)
-    script.run(SESSION_MS)
-    for (const member of members) assert.isBelow(member.longestGapMs(startedAtMs), 6_000)
-    assert.strictEqual(script.groupChanges, changes)
-  }
-)
+])("groups keep their partitions, and commit soon after the outage, when $when", ({ fault, regions, also }) => {
+  const { script, members } = startGroups(regions)
+  const [startedAtMs, changes] = [script.world.nowMs, script.groupChanges]
+  const end = script.faults.begin(fault)
+  also?.(script)
+  script.run(OUTAGE_MS)
+  for (const member of members) assert.isBelow(member.committedAtMs, startedAtMs + 1_000)
+  end()
+  script.run(SESSION_MS)
+  for (const member of members) assert.isAbove(member.committedAtMs, startedAtMs + OUTAGE_MS)
+  script.run(SESSION_MS)
+  for (const member of members) assert.isBelow(member.longestGapMs(startedAtMs), 6_000)
+  assert.strictEqual(script.groupChanges, changes)
+})
 
-it.for([HOME, THIRD])(
-  "the agents of %s stop accepting heartbeats when only their region is cut off",
-  TIMEOUT,
-  (region) => {
-    const { script, members } = startGroups([region, SECOND])
-    const changes = script.groupChanges
-    script.faults.begin({ kind: "isolate", region })
-    script.run(OUTAGE_MS + SESSION_MS)
-    assert.isAbove(script.groupChanges, changes)
-    for (const member of members.slice(2)) assert.isAbove(member.committedAtMs, script.world.nowMs - 2_000)
-  }
-)
+it.for([HOME, THIRD])("the agents of %s stop accepting heartbeats when only their region is cut off", (region) => {
+  const { script, members } = startGroups([region, SECOND])
+  const changes = script.groupChanges
+  script.faults.begin({ kind: "isolate", region })
+  script.run(OUTAGE_MS + SESSION_MS)
+  assert.isAbove(script.groupChanges, changes)
+  for (const member of members.slice(2)) assert.isAbove(member.committedAtMs, script.world.nowMs - 2_000)
+})
 
-it("agents that have missed a rebalance accept no heartbeats in a later outage", TIMEOUT, () => {
+it("agents that have missed a rebalance accept no heartbeats in a later outage", () => {
   const { script, members } = startGroups([THIRD, SECOND])
   const heal = script.faults.begin({ kind: "isolate", region: THIRD })
   script.run(OUTAGE_MS)
@@ -85,7 +76,7 @@ it("agents that have missed a rebalance accept no heartbeats in a later outage",
   for (const member of members.slice(2)) assert.isBelow(member.longestGapMs(startedAtMs), 6_000)
 })
 
-it("an agent that restarts during an outage is not listed until its port is open", TIMEOUT, () => {
+it("an agent that restarts during an outage is not listed until its port is open", () => {
   const script = new ScriptedCluster(1)
   const client = script.client(SECOND)
   const restarted = script.cluster.agents.findLast(({ region }) => region === SECOND)

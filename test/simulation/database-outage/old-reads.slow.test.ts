@@ -9,9 +9,7 @@ import { EPOCH_MS } from "../engine/world.ts"
 import { EARLIEST, LATEST, OldRecords, READ_COMMITTED, timestampAt } from "./old-records.ts"
 import { TOPIC } from "./scripted-cluster.ts"
 
-const TIMEOUT = { timeout: 120_000 }
-
-it.each(["refuse", "hang"] as const)("old records are readable during an outage (%s)", TIMEOUT, (manner) => {
+it.each(["refuse", "hang"] as const)("old records are readable during an outage (%s)", (manner) => {
   // The first records end up in a base, and the others in the rows after it.
   onTestFinished(changeLimits({ baseIntervalMs: 35_000 }))
   const records = new OldRecords()
@@ -31,7 +29,7 @@ it.each(["refuse", "hang"] as const)("old records are readable during an outage 
   )
 })
 
-it("records that were merged after the newest base are readable during an outage", TIMEOUT, () => {
+it("records that were merged after the newest base are readable during an outage", () => {
   onTestFinished(changeLimits({ mergeReadBytes: 1, mergePeriodDelays: 1 }))
   const records = new OldRecords({ mergeDelayMs: 10_000, mergeTransferPercent: 100 })
   const { script } = records
@@ -46,7 +44,7 @@ it("records that were merged after the newest base are readable during an outage
   assert.strictEqual(records.listOffset(timestampAt(2)), 2)
 })
 
-it("a later outage is served from a new base, after the first one has been deleted", TIMEOUT, () => {
+it("a later outage is served from a new base, after the first one has been deleted", () => {
   onTestFinished(changeLimits({ baseIntervalMs: 2_000, graceMs: 5_000 }))
   const records = new OldRecords()
   const { script } = records
@@ -70,32 +68,28 @@ const withLaggingArchive = () => {
   return { records, script: records.script, lacking, lackingSinceMs, cutArchive }
 }
 
-it(
-  "an archive that is behind the agent causes retriable errors, and no wrong results, until it catches up",
-  TIMEOUT,
-  () => {
-    const { records, script, lacking, lackingSinceMs, cutArchive } = withLaggingArchive()
-    const lastAborted = records.aborted.at(-1)!
-    // The agent caches the last pages, but not the page with their aborted transactions.
-    for (const offset of [lastAborted, lastAborted + 1, records.endOffset - 1])
-      assert.strictEqual(records.fetch(offset).error, "NONE")
-    script.faults.begin({ kind: "database-away", manner: "refuse" })
-    script.run(15_000)
-    const completeArchive = cutArchive()
-    assert.strictEqual(records.fetch(0, READ_COMMITTED).error, "NONE")
-    assert.strictEqual(records.fetch(lacking).error, "KAFKA_STORAGE_ERROR")
-    assert.strictEqual(records.fetch(lastAborted).error, "NONE")
-    assert.strictEqual(records.fetch(lastAborted, READ_COMMITTED).error, "KAFKA_STORAGE_ERROR")
-    // Only transaction markers have such a late timestamp.
-    assert.strictEqual(records.listOffset(lackingSinceMs), "KAFKA_STORAGE_ERROR")
-    completeArchive()
-    script.run(5_000)
-    assert.strictEqual(records.listOffset(lackingSinceMs), records.aborted[1]! + 1)
-    records.checkAllReadable()
-  }
-)
+it("an archive that is behind the agent causes retriable errors, and no wrong results, until it catches up", () => {
+  const { records, script, lacking, lackingSinceMs, cutArchive } = withLaggingArchive()
+  const lastAborted = records.aborted.at(-1)!
+  // The agent caches the last pages, but not the page with their aborted transactions.
+  for (const offset of [lastAborted, lastAborted + 1, records.endOffset - 1])
+    assert.strictEqual(records.fetch(offset).error, "NONE")
+  script.faults.begin({ kind: "database-away", manner: "refuse" })
+  script.run(15_000)
+  const completeArchive = cutArchive()
+  assert.strictEqual(records.fetch(0, READ_COMMITTED).error, "NONE")
+  assert.strictEqual(records.fetch(lacking).error, "KAFKA_STORAGE_ERROR")
+  assert.strictEqual(records.fetch(lastAborted).error, "NONE")
+  assert.strictEqual(records.fetch(lastAborted, READ_COMMITTED).error, "KAFKA_STORAGE_ERROR")
+  // Only transaction markers have such a late timestamp.
+  assert.strictEqual(records.listOffset(lackingSinceMs), "KAFKA_STORAGE_ERROR")
+  completeArchive()
+  script.run(5_000)
+  assert.strictEqual(records.listOffset(lackingSinceMs), records.aborted[1]! + 1)
+  records.checkAllReadable()
+})
 
-it("a page that the archive lacks is read from a database that is only slow", TIMEOUT, () => {
+it("a page that the archive lacks is read from a database that is only slow", () => {
   const { records, script, lacking, cutArchive } = withLaggingArchive()
   const refuse = (operation: string) =>
     script.faults.begin({ kind: "database-fault", fault: "refused", chance: 1, operations: [operation] })

@@ -8,7 +8,7 @@ import { ScriptedCluster } from "./scripted-cluster.ts"
 
 const [HOME, , THIRD] = REGIONS
 
-it("the sequencer stays in the primary's region, unless that region is drained", { timeout: 120_000 }, () => {
+it("the sequencer stays in the primary's region, unless that region is drained", () => {
   const script = new ScriptedCluster(1, [1, 1, 1])
   const { database, agents } = script.cluster
   const { process, running } = agents[1]

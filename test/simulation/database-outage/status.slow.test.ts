@@ -5,15 +5,13 @@
 import { assert, it } from "@effect/vitest"
 import { NO_COMMITS, ScriptedCluster } from "./scripted-cluster.ts"
 
-const TIMEOUT = { timeout: 120_000 }
-
 const readStatus = (script: ScriptedCluster) => {
   const { process, running } = script.cluster.agents[1]
   return script.complete(process, running.status.cluster)
 }
 const notReady = ({ cluster }: ScriptedCluster) => cluster.agents.map(({ running }) => running.status.notReady().join())
 
-it("a database that commits nothing makes the cluster unavailable, and all agents stay listed", TIMEOUT, () => {
+it("a database that commits nothing makes the cluster unavailable, and all agents stay listed", () => {
   const script = new ScriptedCluster(1, [1, 1, 1])
   const end = script.faults.begin(NO_COMMITS)
   script.run(15_000)
@@ -26,7 +24,7 @@ it("a database that commits nothing makes the cluster unavailable, and all agent
   assert.deepEqual(readStatus(script).problems, [])
 })
 
-it("an agent whose own database writes hang stays fenced until they complete", TIMEOUT, () => {
+it("an agent whose own database writes hang stays fenced until they complete", () => {
   const script = new ScriptedCluster(1, [1, 1, 1])
   const { name, running } = script.cluster.agents[2]
   const end = script.faults.begin({ ...NO_COMMITS, caller: name })
@@ -39,7 +37,7 @@ it("an agent whose own database writes hang stays fenced until they complete", T
   assert.isFalse(running.isFenced())
 })
 
-it("buckets that serve reads while their PUTs hang make the cluster unavailable", TIMEOUT, () => {
+it("buckets that serve reads while their PUTs hang make the cluster unavailable", () => {
   const script = new ScriptedCluster(1, [1, 1, 1])
   const ends = script.cluster.buckets
     .slice(1)
@@ -53,7 +51,7 @@ it("buckets that serve reads while their PUTs hang make the cluster unavailable"
   assert.deepEqual(notReady(script), ["", "", ""])
 })
 
-it("an agent that reaches the database a little later than the others after an outage is not fenced", TIMEOUT, () => {
+it("an agent that reaches the database a little later than the others after an outage is not fenced", () => {
   const script = new ScriptedCluster(1, [1, 1, 1])
   const { name, running } = script.cluster.agents[2]
   // Outages of these lengths end at about the time when an agent first asks the others whether they can work.

@@ -16,7 +16,7 @@ import { GROUP, JobQueue } from "./job-queue.ts"
 
 const SHORT_LOCKS = { "share.record.lock.duration.ms": "15000" }
 
-describe("a share group", { timeout: 120_000 }, () => {
+describe("a share group", () => {
   it("delivers a job to one worker at a time, until it is accepted, rejected or at its limit", () => {
     const queue = new JobQueue({ "share.delivery.count.limit": "3" })
     const [near, far] = [queue.join(0), queue.join(2)]

@@ -11,7 +11,7 @@ const SEEDS = [1005, 1020, 1033, 2011, 2058, 2100, 3005, 4126, 4149, 5086, 48013
 const RUNS = SEEDS.map((seed) => ({ seed, scenario: "swarm" as const }))
 const PAIRS = ["forward + promote", "mirror + region-loss", "local + transactions", "transactions + move"]
 
-it("seeds of swarm combine features and keep every promise", { timeout: 900_000 }, async () => {
+it("seeds of swarm combine features and keep every promise", { timeout: 1_800_000 }, async () => {
   const reports: Array<SeedReport> = []
   await runPool({ runs: RUNS, jobs: 1, onReport: (report) => reports.push(report) > 0 })
   for (const report of reports) {

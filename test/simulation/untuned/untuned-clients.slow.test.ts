@@ -15,7 +15,7 @@ const FULL_BATCHES = { partitions: [0, 1, 2], recordsPerBatch: 15 }
 const SECONDS = 6
 
 const test = (name: string, run: () => void): void =>
-  it.effect(name, () => Effect.map(withLimits({ formatUpgradeDelayMs: 0 }), run), 120_000)
+  it.effect(name, () => Effect.map(withLimits({ formatUpgradeDelayMs: 0 }), run))
 
 const medianOf = (values: ReadonlyArray<number>): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
 

@@ -32,7 +32,7 @@ const awayDeadlineMs = 30_000
 const scrubDeadlineMs = 300_000
 /** How many records of a package list are acknowledged before a store is killed or restarted. */
 const recordsBefore = 10_000
-/** How many records wait for that event, so that the list cannot be complete before it. */
+/** How many records wait for that event, so that the same producer writes before and after it. */
 const recordsAfter = 1_000
 const recordsPerSecond = 500
 const enough = 1_000
@@ -168,14 +168,14 @@ async function send(
   const before = await acknowledged()
   const startedAtMs = performance.now()
   const records = packageRecords()
-  const produce = (some: typeof records) =>
-    kcatProduce({ bootstrap, topic, records: some, compression, deadlineMs: stepDeadlineMs })
   const isUnderWay = async (): Promise<boolean> => (await acknowledged()) >= before + recordsBefore
-  await Promise.all([
-    produce(records.slice(0, -recordsAfter)),
-    meanwhile && until("some of the package list is acknowledged", stepDeadlineMs, isUnderWay).then(meanwhile)
-  ])
-  await produce(records.slice(-recordsAfter))
+  const input = meanwhile && {
+    records: records.slice(0, -recordsAfter),
+    laterRecords: until("some of the package list is acknowledged", stepDeadlineMs, isUnderWay)
+      .then(meanwhile)
+      .then(() => records.slice(-recordsAfter))
+  }
+  await kcatProduce({ bootstrap, topic, records, ...input, compression, deadlineMs: stepDeadlineMs })
   context.say(`${compression}: ${records.length} records in ${seconds(performance.now() - startedAtMs)}`)
 }
 
