@@ -60,5 +60,5 @@ describe("a mirror with forward", () => {
     assert.strictEqual(await produce(first, batch(1, 1)), 5)
     assert.deepStrictEqual([await endsOf(source, "orders"), await endsOf(copy, "orders")], [["0: 5"], ["0: 6"]])
     for (const client of [direct, bootstrap, first, second]) client.close()
-  }, 60_000)
+  })
 })

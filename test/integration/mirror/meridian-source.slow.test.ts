@@ -88,4 +88,4 @@ it("mirrors another Meridian cluster, and is promoted, rolled back and promoted 
   const read = await Promise.all([source, copy].flatMap((each) => NAMES.map((topic) => readUntilLast(each, topic))))
   assert.deepEqual(read, [expected, expected, expected, expected])
   await Promise.all([sourceAdmin, admin, old, moved, forwarded].map((each) => each.disconnect()))
-}, 90_000)
+})

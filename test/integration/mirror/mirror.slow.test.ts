@@ -112,5 +112,5 @@ describe("a mirror", () => {
     })
     assert.strictEqual((await mirror("delete", "old")).exitCode, 0)
     await Promise.all([admin, producer, newAdmin, newProducer].map((each) => each.disconnect()))
-  }, 300_000)
+  })
 })

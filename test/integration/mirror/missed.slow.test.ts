@@ -66,5 +66,5 @@ describe("a mirror whose source deletes records early", () => {
       return !LOST.test((await mirrorAgain("status", "old")).stdout)
     })
     await Promise.all([admin, producer].map((each) => each.disconnect()))
-  }, 300_000)
+  })
 })

@@ -98,7 +98,7 @@ describe("a promoted topic", () => {
     assert.strictEqual(await there.read("f"), "0:a 1:b 2:c 3:late 4:d 5:e 6:f")
     assert.match(await run("status"), /group, fed back[^]*moves +synced/)
     await Promise.all([here.close(), there.close()])
-  }, 90_000)
+  })
 
   it("gets the committed late records once without reverse, and waits for an open transaction", async () => {
     const { there, here, run } = await startMirror("")
@@ -118,5 +118,5 @@ describe("a promoted topic", () => {
     assert.strictEqual(await here.read("last"), "0:a 1:b 2:c 3:late@2 4:open@5 5:last")
     await until("the status has no problem", async () => !/problems/.test(await run("status")))
     await Promise.all([here.close(), there.close()])
-  }, 90_000)
+  })
 })

@@ -47,5 +47,5 @@ describe("a mirror with forward and reverse", () => {
     assert.deepEqual(here, there)
     assert.deepEqual(here.toSpliced(here.indexOf("commit"), 1), [...sent, "last"])
     assert.match(await run("verify"), /orders: equal/)
-  }, 90_000)
+  })
 })

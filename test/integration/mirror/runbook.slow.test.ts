@@ -126,4 +126,4 @@ it("moves applications, rolls back and finishes with the commands of the runbook
   assert.match(await run("5. Finish"), /mirror old is deleted/)
   assert.isEmpty([...unused])
   await Promise.all([atSource.stop(), moved.stop(), billing.disconnect()])
-}, 180_000)
+})

@@ -67,7 +67,7 @@ describe("the status of a playground", () => {
     assert.match(degraded.stdout, new RegExp(`region ${WEST} has no live agent, for \\d+ s`))
     assert.match(degraded.stdout, new RegExp(`^${EAST}`, "m"))
     assert.match(degraded.stderr, /the cluster is degraded/)
-  }, 300_000)
+  })
 
   it("is not there where no agent responds: the address and the fix are named", async () => {
     const port = await freeBase()
@@ -79,5 +79,5 @@ describe("the status of a playground", () => {
       assert.strictEqual(exitCode, 2, written)
       assert.match(stderr, /--bootstrap-server: ".*" is not an address: write HOST:PORT/)
     }
-  }, 300_000)
+  })
 })
