@@ -268,7 +268,7 @@ function inheritPriority<Child extends ChildProcess>(child: Child): Child {
   try {
     if (getPriority() > 0) writeFileSync(`/proc/${child.pid}/autogroup`, String(getPriority()))
   } catch {
-    // The system has no such groups, or the child has exited. Only the speed of other tests depends on this.
+    // The system may lack such groups, or limit how often a user changes them. Other tests then run more slowly.
   }
   return child
 }

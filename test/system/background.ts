@@ -6,16 +6,16 @@ import { releaseLimits } from "../release/limits.ts"
 import { type SystemTest } from "./system-test.ts"
 
 /** Tests that run one at a time, beside the tests of the main runner. */
-export interface Lane {
+export interface BackgroundQueue {
   readonly tests: readonly SystemTest[]
-  /** The lane starts when the main runner reaches this test. */
+  /** The queue starts when the main runner reaches this test. */
   readonly startsWith: SystemTest
-  /** A positive value leaves the lane little CPU time, so its tests must not depend on real time. */
+  /** A positive value leaves the queue little CPU time, so its tests must not depend on real time. */
   readonly niceness: number
 }
 
-/** Starts the lane. For each of its tests, it returns a test that waits for the result. */
-export function startLane({ tests, niceness }: Lane, logDirectory: string): SystemTest[] {
+/** Starts the queue. For each of its tests, it returns a test that waits for the result. */
+export function startQueue({ tests, niceness }: BackgroundQueue, logDirectory: string): SystemTest[] {
   const runner = [process.execPath, ...process.execArgv, join(import.meta.dirname, "run.ts")]
   let previous: Promise<unknown> = Promise.resolve()
   return tests.map((test) => {

@@ -1,5 +1,5 @@
 /** Lists all system tests, and the selection for CI. */
-import { type Lane } from "./background.ts"
+import { type BackgroundQueue } from "./background.ts"
 import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
 import { brokerAliases } from "./clients/broker-aliases.ts"
 import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients/clients.ts"
@@ -225,11 +225,15 @@ export const ALL_TESTS: readonly SystemTest[] = [
   randomTests
 ]
 
-export const CI_LANES: readonly Lane[] = [
-  // This test mostly waits.
-  { tests: [disastersPage], startsWith: postgresStore, niceness: 0 },
-  // The slow tests leave no CPU time, so this lane starts after them.
-  { tests: [slowSimulations, terraformRules, terraformModule], startsWith: differential, niceness: 10 }
+export const CI_QUEUES: readonly BackgroundQueue[] = [
+  // These tests mostly wait, or use one core.
+  {
+    tests: [disastersPage, terraformRules, terraformModule, chartValues, logState, messageSchema],
+    startsWith: postgresStore,
+    niceness: 0
+  },
+  // `slowTests` leaves no CPU time, so the simulations start after it.
+  { tests: [slowSimulations], startsWith: differential, niceness: 10 }
 ]
 
 /** The tests that `--ci` runs, in the order of their results. */
@@ -239,13 +243,11 @@ export const CI_TESTS: readonly SystemTest[] = [
   migrationFromKafka2,
   upgradeFromLastRelease,
   briefPlacements,
+  briefExactlyOnce,
   lostThreads,
   postgresStore,
   cockroachdbStore,
   s3OnS3Proxy,
-  messageSchema,
-  logState,
-  chartValues,
   prometheus,
   otherNetwork,
   statusPage,
@@ -256,5 +258,5 @@ export const CI_TESTS: readonly SystemTest[] = [
   tutorialPage,
   nodeStart,
   briefOutages,
-  ...CI_LANES.flatMap(({ tests }) => tests)
+  ...CI_QUEUES.flatMap(({ tests }) => tests)
 ]

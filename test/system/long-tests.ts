@@ -1,4 +1,5 @@
 /** The tests that need no peer but take too long for `npm test`. */
+import { scaled } from "../support/random-runs.ts"
 import { type SystemTest } from "./system-test.ts"
 import { runVitest, type VitestRun } from "./vitest-run.ts"
 
@@ -50,7 +51,7 @@ export const slowTests = slowTestsOf("slow tests: all but the simulations and th
 export const slowSimulations = slowTestsOf("slow tests: simulations", {
   files: ["test/simulation/"],
   // In CI, these tests get only the CPU time that other tests leave.
-  flags: ["--project=slow", "--maxWorkers=1", "--testTimeout=1800000"]
+  flags: ["--project=slow", "--maxWorkers=1", `--testTimeout=${scaled(900_000)}`]
 })
 
 export const slowTestsOfStableCode = slowTestsOf("slow tests: launcher, playground, adapters and other stable code", {

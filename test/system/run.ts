@@ -20,9 +20,9 @@ import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { recordTime } from "../runner/file-times.ts"
 import { killAll, runAndExit } from "../peers/child-process.ts"
-import { startLane } from "./background.ts"
+import { startQueue } from "./background.ts"
 import { checkBufferUse, logFilesIn } from "./buffer-bugs.ts"
-import { ALL_TESTS, CI_LANES, CI_TESTS } from "./catalog.ts"
+import { ALL_TESTS, CI_QUEUES, CI_TESTS } from "./catalog.ts"
 import { type Cluster, startCluster } from "./harness.ts"
 import { type Against, Requirements } from "./requirements.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
@@ -71,10 +71,10 @@ async function main(): Promise<number> {
   process.env["MERIDIAN_POISON_BUFFERS"] = "1"
   const base = mkdtempSync(join(tmpdir(), "meridian-system-"))
   const count: Count = { passed: 0, failed: 0, skipped: 0 }
-  const lanes = options.isCi && options.names.length === 0 ? CI_LANES : []
+  const queues = options.isCi && options.names.length === 0 ? CI_QUEUES : []
   const started: SystemTest[] = []
   for (const [index, test] of chosen.entries()) {
-    for (const lane of lanes) if (lane.startsWith === test) started.push(...startLane(lane, base))
+    for (const queue of queues) if (queue.startsWith === test) started.push(...startQueue(queue, base))
     const reason = await requirements.missing(test.needs)
     if (reason !== undefined) {
       count.skipped++

@@ -78,7 +78,7 @@ interface PromotionDetail extends Detail {
 const OLDER_AGENT =
   "the agent runs an older version, which does not check the source for active clients or the mirror topics for missed tombstones"
 
-const EARLIEST_START = `for up to ${LOST_STARTS_DAYS} days, share groups without a start offset start at the earliest offset of`
+const EARLIEST_START = `for up to ${LOST_STARTS_DAYS} days from now, share groups without a start offset start at the earliest offset of`
 
 export const promotionText = (promotion: Promotion, detail: PromotionDetail = { verbose: false }): string => {
   const { pending, promoted, groups, forecasts = [], earliestStartTopics = [], warnings = [OLDER_AGENT] } = promotion

@@ -38,7 +38,7 @@ describe("a promotion", () => {
     assert.strictEqual(
       text,
       "logs is writable here, from offsets 0, 0 on\norders is writable here, from offset 50 on\n" +
-        "for up to 7 days, share groups without a start offset start at the earliest offset of logs, orders\n"
+        "for up to 7 days from now, share groups without a start offset start at the earliest offset of logs, orders\n"
     )
     assert.deepEqual([...mirrored], [2, 0])
     assert.deepEqual(

@@ -34,9 +34,8 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "the deletion of a mirror topic reserves nothing, so the next topic gets the default placement",
     edits: [{ file: "core/log/features/topics/topic-rules.ts", find: "vacateName(context, topic)", replace: "" }],
     scenario: "swarm",
-    firstSeed: 26003,
     features: ["local", "changed-default", "restart"],
-    firstSeed: 9618,
+    firstSeed: 26003,
     caughtBy: ["resident"]
   }
 ]

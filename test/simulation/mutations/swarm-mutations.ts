@@ -48,9 +48,8 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a segment is committed before the previous one, which reorders the records of a producer without idempotence",
     edits: [{ file: "core/produce/segment-lane.ts", find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "swarm",
-    firstSeed: 300,
     features: ["pipelining"],
-    firstSeed: 60,
+    firstSeed: 300,
     caughtBy: ["order"]
   }
 ]

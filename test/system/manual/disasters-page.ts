@@ -23,7 +23,7 @@ import { type SystemTest } from "../system-test.ts"
 export const disastersPage: SystemTest = {
   name: "disasters page: its commands rebuild a lost database, and restore a backup",
   needs: ["kcat", "postgresql", "meridian"],
-  deadlineMs: 400_000,
+  deadlineMs: 600_000,
   run: async ({ dir, onEnd, startCluster }) => {
     const [checkArchive, create, rebuild, check, ...more] = shellBlocksOf(readPage("disasters.md"))
     const [backUp, tryIt, restore, recover, ...others] = shellBlocksOf(readPage("reference/recovery.md"))

@@ -169,13 +169,16 @@ async function send(
   const startedAtMs = performance.now()
   const records = packageRecords()
   const isUnderWay = async (): Promise<boolean> => (await acknowledged()) >= before + recordsBefore
-  const input = meanwhile && {
+  const event =
+    meanwhile && until("some of the package list is acknowledged", stepDeadlineMs, isUnderWay).then(meanwhile)
+  await kcatProduce({
+    bootstrap,
+    topic,
     records: records.slice(0, -recordsAfter),
-    laterRecords: until("some of the package list is acknowledged", stepDeadlineMs, isUnderWay)
-      .then(meanwhile)
-      .then(() => records.slice(-recordsAfter))
-  }
-  await kcatProduce({ bootstrap, topic, records, ...input, compression, deadlineMs: stepDeadlineMs })
+    laterRecords: Promise.resolve(event).then(() => records.slice(-recordsAfter)),
+    compression,
+    deadlineMs: stepDeadlineMs
+  })
   context.say(`${compression}: ${records.length} records in ${seconds(performance.now() - startedAtMs)}`)
 }
 
