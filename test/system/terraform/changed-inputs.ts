@@ -81,6 +81,7 @@ export async function changeEachInput(example: Example, say: (line: string) => v
         ["aws_s3_bucket", "aws_secretsmanager_secret"].includes(type) && change.actions.includes("delete")
     )
     assert.deepEqual(addresses(lost), [], Object.keys(inputs).join())
+    say(`plan ${planned.indexOf(inputs) + 1} of ${planned.length}: ${changes.length} changes`)
   }
   for (const [sentence, inputs] of refused) {
     example.override(inputs)
