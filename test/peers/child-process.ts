@@ -263,14 +263,18 @@ function spawnIn<Stdio extends StdioOptions>(
   return inheritPriority(spawn(program, rest, options))
 }
 
-/** Linux gives each detached child its own scheduling group, whose share of the CPU ignores the inherited nice value. */
 function inheritPriority<Child extends ChildProcess>(child: Child): Child {
-  try {
-    if (getPriority() > 0) writeFileSync(`/proc/${child.pid}/autogroup`, String(getPriority()))
-  } catch {
-    // The system may lack such groups, or limit how often a user changes them. Other tests then run more slowly.
-  }
+  if (getPriority() > 0) setNiceness(child, getPriority())
   return child
+}
+
+/** Linux gives each detached child its own scheduling group, whose share of the CPU ignores the child's nice value. */
+export function setNiceness({ pid }: ChildProcess, niceness: number): void {
+  try {
+    writeFileSync(`/proc/${pid}/autogroup`, String(niceness))
+  } catch {
+    // The system may lack such groups, or limit how often a user changes them. The child then keeps its share.
+  }
 }
 
 function lastLines(finished: { readonly stdout: Buffer; readonly stderr: string }): string {

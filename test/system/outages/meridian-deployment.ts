@@ -7,7 +7,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { run, type Running, start, stop } from "../../peers/child-process.ts"
+import { run, type Running, start, setNiceness, stop } from "../../peers/child-process.ts"
 import { ACCESS_KEY_ID, SECRET_ACCESS_KEY } from "../../peers/object-stores/s3-fake.ts"
 import { startS3FakeServer } from "../../peers/object-stores/s3-fake-server.ts"
 import { PatroniCluster, type PatroniSettings } from "../../peers/postgres/patroni.ts"
@@ -126,7 +126,11 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
       for (const agent of agents.toSorted((one, other) => one.number - other.number)) {
         await stop(agent.process)
         agent.bundle = bundles.present
-        await agent.start()
+        // Some clients wait for this restart. In a deployment, the agent does not share its CPU with three regions.
+        const starting = agent.start()
+        setNiceness(agent.process.child, -10)
+        await starting
+        setNiceness(agent.process.child, 0)
         await sleep(UPGRADE_PAUSE_MS)
       }
       await until("the format level is raised", DEADLINE_MS, () => countRaises() > raisesBefore)
