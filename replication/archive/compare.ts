@@ -4,9 +4,11 @@ import { checkpointSlices } from "#core/log/checkpoint/checkpoint.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { readPageRanges } from "#core/log/tail/bulk-pages.ts"
 import { assert } from "#core/model/assert.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { decodeList, forEachListPage } from "../garbage-collection/garbage-lists.ts"
+import { forEachLiveSegment } from "../garbage-collection/mark.ts"
 import { forEachPage } from "./layers.ts"
 import { neededPagesOf } from "./page-ranges.ts"
 
@@ -24,10 +26,14 @@ export interface Comparison {
 }
 
 const DIFFERENCES_MAX = 20
+const PURGED_SEGMENTS_MAX = 1_000_000
 
 /**
  * The live database may change during the comparison, but its log state must not. A page that it has deleted since is
  * not compared, and a list that it has shortened must be contained in the rebuilt list.
+ *
+ * The exception is a topic that was purged during an index flush. The live lists may have its segments, but a replay
+ * writes the lists at the end of the flush, and omits them. Such a segment is a difference only if it is still in use.
  */
 export const compareDatabases = Effect.fnUntraced(function* (
   live: Database,
@@ -57,24 +63,36 @@ export const compareDatabases = Effect.fnUntraced(function* (
       result.pages += pages.length
     })
   )
+  const lastPurgeSeq = [...live.state.deletedTopicIds.values()].at(-1) ?? 0
+  const maybePurged = new Set<Uuid>()
+  const reportUnlisted = (segmentId: Uuid): void => differs(`segment ${segmentId} is in no list`)
   for (const bucketSet of bucketSets) {
     const compare = Effect.fnUntraced(function* (all: ReadonlyArray<SegmentList>) {
       const lists = all.filter(({ throughSeq }) => throughSeq <= live.state.indexedSeq)
-      for (const segmentId of yield* findUnlisted(lists, rebuilt)) differs(`segment ${segmentId} is in no list`)
+      for (const [segmentId, throughSeq] of yield* findUnlisted(lists, rebuilt)) {
+        if (throughSeq < lastPurgeSeq && maybePurged.size < PURGED_SEGMENTS_MAX) maybePurged.add(segmentId)
+        else reportUnlisted(segmentId)
+      }
       result.lists += lists.length
     })
     yield* forEachListPage(live.store, { shard: live.state.shard, bucketSet }, compare)
   }
+  if (maybePurged.size === 0) return result
+  yield* forEachLiveSegment(rebuilt, (segmentId) => {
+    if (maybePurged.delete(segmentId)) reportUnlisted(segmentId)
+  }).pipe(Effect.catchTag("IndexUnreadable", ({ message }) => Effect.sync(() => differs(message))))
   return result
 })
 
 const encodeState = ({ state }: Database): Effect.Effect<Buffer> =>
   Effect.map(inSlices(checkpointSlices(state)), ({ chunks }) => Buffer.concat(chunks))
 
+/** Returns the segments of these lists that the database does not list, each with the seq of its list. */
 const findUnlisted = Effect.fnUntraced(function* (lists: ReadonlyArray<SegmentList>, { store }: Database) {
-  const unlisted = new Set<string>()
+  const unlisted = new Map<Uuid, number>()
   if (lists.length === 0) return unlisted
-  for (const list of lists) for (const { segmentId } of yield* decodeList(list)) unlisted.add(segmentId)
+  for (const list of lists)
+    for (const { segmentId } of yield* decodeList(list)) unlisted.set(segmentId, list.throughSeq)
   const { shard, bucketSet, periodMs: fromMs } = lists[0]!
   const remove = Effect.fnUntraced(function* (copies: ReadonlyArray<SegmentList>) {
     for (const copy of copies) for (const { segmentId } of yield* decodeList(copy)) unlisted.delete(segmentId)

@@ -13,7 +13,7 @@
  */
 import { Effect } from "effect"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
-import { type RunRef } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { gcLimits } from "./limits.ts"
@@ -26,18 +26,33 @@ export interface Marker extends Coverage {
   readonly removeLive: (segments: Map<Uuid, ListedSegment>) => Effect.Effect<void, WalkError>
 }
 
+const partitionsOf = (state: LogState): ReadonlyArray<PartitionState> =>
+  state.storedTopics().flatMap((topic) => topic.partitions)
+
+/** Scans the whole index. A segment may be visited several times. */
+export const forEachLiveSegment = Effect.fnUntraced(function* (
+  source: IndexSource,
+  visit: (segmentId: Uuid) => void
+): Effect.fn.Return<void, WalkError> {
+  const { state } = source
+  for (const segmentId of (yield* listResidentSegments(state)).segments.keys()) visit(segmentId)
+  const ranges = partitionsOf(state).map((partition) => ({
+    partition,
+    baseOffset: 0,
+    nextOffset: partition.residentOffset
+  }))
+  yield* walkPages(source, ranges, { take: (runs) => runs.forEach(({ segment }) => visit(segment.segmentId)) })
+})
+
 export const markLive = Effect.fnUntraced(function* (
   source: IndexSource,
   salt: number
 ): Effect.fn.Return<Marker & { readonly marks: LiveMarks }, WalkError> {
   const { state } = source
   const { indexedSeq } = state
-  const partitionsOf = () => state.storedTopics().flatMap((topic) => topic.partitions)
-  const liveBytes = partitionsOf().reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0)
+  const liveBytes = partitionsOf(state).reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0)
   const marks = new LiveMarks(salt, liveBytes)
-  for (const segmentId of (yield* listResidentSegments(state)).segments.keys()) marks.add(segmentId)
-  const ranges = partitionsOf().map((partition) => ({ partition, baseOffset: 0, nextOffset: partition.residentOffset }))
-  yield* walkPages(source, ranges, { take: (runs) => runs.forEach(({ segment }) => marks.add(segment.segmentId)) })
+  yield* forEachLiveSegment(source, (segmentId) => marks.add(segmentId))
   const removeLive = (segments: Map<Uuid, ListedSegment>) =>
     Effect.sync(() => {
       for (const segmentId of segments.keys()) if (marks.mayBeLive(segmentId)) segments.delete(segmentId)
