@@ -57,7 +57,7 @@ export const syncGroups = Effect.fnUntraced(function* (
   })
   let plans = groups.map(({ groupId }, index) => {
     const groupOffsets = translated[index]!.map((each) => {
-      return { ...each, isStopped: recreated.has(each.topic) || hasDiverged(state, each) }
+      return { ...each, copiedEnd: endOf(each), isStopped: recreated.has(each.topic) || hasDiverged(state, each) }
     })
     return planGroup(mirror, groupId, groupOffsets)
   })
@@ -73,6 +73,9 @@ export const syncGroups = Effect.fnUntraced(function* (
     plans = plans.map(({ groupId, groupOffsets }) => planGroup(mirror, groupId, groupOffsets))
   }
   const codeOf = (index: number): number => codes[index] ?? errorCodes.NONE
+  // Such a group has no last offset. The controller copies its offsets at the same time, and after the promotion.
+  const staysAtSource = (index: number): boolean =>
+    mirror.document.reverse === true && groups[index]!.state === "Stable"
   return {
     groups: groups.map(({ groupId: group, offsets }, index) =>
       "_tag" in offsets
@@ -81,7 +84,8 @@ export const syncGroups = Effect.fnUntraced(function* (
     ),
     outdated,
     isComplete:
-      recreated.size === 0 && plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
+      recreated.size === 0 &&
+      plans.every(({ due }, index) => due.length === 0 || staysAtSource(index) || codeOf(index) !== errorCodes.NONE)
   }
 })
 
@@ -150,6 +154,8 @@ interface GroupOffset extends Omit<CommittedOffset, "topic"> {
 }
 
 interface SourceOffset extends GroupOffset {
+  /** The end is read only once. Otherwise the sync of a group that stays ahead of a growing topic would never complete. */
+  readonly copiedEnd: number | undefined
   /** The partition has diverged from its source, so the same offset refers to different records in the two clusters. */
   readonly isStopped: boolean
 }
@@ -236,7 +242,7 @@ const stateOf = (
 const dueOf = (groupOffset: SourceOffset, committed: Committed | undefined): GroupOffset | undefined => {
   if (isFedInstead(groupOffset, committed)) return undefined
   if (isCopied(groupOffset)) return replaces(groupOffset, committed) ? groupOffset : undefined
-  const end = { ...groupOffset, offset: endOf(groupOffset) ?? 0, metadata: "" }
+  const end = { ...groupOffset, offset: groupOffset.copiedEnd ?? 0, metadata: "" }
   return isCopied(end) && end.offset > (committed?.offset ?? 0) ? end : undefined
 }
 
@@ -244,7 +250,7 @@ const endOf = ({ topic, partition, sharedEnd }: GroupOffset): number | undefined
   sharedEnd ?? topic.partitions[partition]?.highWatermark
 
 const isCopied = (groupOffset: SourceOffset): boolean =>
-  groupOffset.offset <= (endOf(groupOffset) ?? -1) && !groupOffset.isStopped
+  groupOffset.offset <= (groupOffset.copiedEnd ?? -1) && !groupOffset.isStopped
 
 const replaces = ({ offset, metadata }: GroupOffset, committed: Committed | undefined): boolean => {
   if (committed === undefined || offset > committed.offset) return true

@@ -65,7 +65,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "replication/mirror/sync/mirror-groups.ts",
-        find: "groupOffset.offset <= (endOf(groupOffset) ?? -1)",
+        find: "groupOffset.offset <= (groupOffset.copiedEnd ?? -1)",
         replace: "groupOffset.offset >= 0"
       }
     ],

@@ -556,3 +556,17 @@ it("does not let a promotion complete without the offsets of a topic that the so
   source.topicError = errorCodes.NONE
   assert.isTrue((await Effect.runPromise(sync)).isComplete)
 })
+
+it.each([
+  { hasMembers: true, reverse: true, isComplete: true },
+  { hasMembers: false, reverse: true, isComplete: false },
+  { hasMembers: true, reverse: false, isComplete: false }
+])("repeats a sync that another agent has overtaken, unless the group stays at the source: %o", async (each) => {
+  const world = shifted()
+  const mirror = { ...world.mirror, document: { name: "old", reverse: each.reverse } }
+  Object.assign(world.source, { hasMembers: each.hasMembers, committed: { offset: 1, metadata: "" } })
+  const groups = await Effect.runPromise(readSourceGroups(mirror, new Set(["orders"])))
+  world.commit(2, "", { readAtSeq: world.state.seq })
+  const { isComplete } = await Effect.runPromise(syncGroups(mirror, [world.partition.topic], groups))
+  assert.deepEqual([isComplete, world.committed.offset], [each.isComplete, 2])
+})
