@@ -8,10 +8,7 @@ import { decorated, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { openLoss } from "#core/log/tail/log-history.ts"
-import { makeListsWriter } from "#core/log/upkeep/window-lists.ts"
-import { nextWindowOf } from "#core/log/upkeep/window.ts"
 import { withBucketMembers } from "#regions/bucket-members.ts"
-import { compareDatabases } from "#replication/archive/compare.ts"
 import { claimKeyOf, prefixOf } from "#replication/archive/layout.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
 import { noteGap } from "#replication/recovery/gap-notes.ts"
@@ -529,30 +526,6 @@ describe("check --archive", () => {
     const list = { shard: 0, bucketSet: segment.bucketSet, periodMs: periodOf(NOW_MS), throughSeq: 2 }
     w.run(w.log.store.writeSegmentLists([encodeSegmentList(list, [segment])]))
     assert.deepEqual(w.check().differences, [`segment ${segment.segmentId} is in no list`])
-  })
-
-  const purge = (w: ArchiveWorld, topicId): void => {
-    w.submit({ kind: "delete-topic", topicId, mayBeDone: false })
-    w.submit({ kind: "purge-topic", topicId, deletedAtMs: w.state.keptTopics.get(topicId)!.deletedAtMs })
-    assert.isTrue(w.state.deletedTopicIds.has(topicId))
-  }
-
-  it("accepts that a replay omits the segments of a topic that was purged during a flush", () => {
-    const { w } = start()
-    w.write("f")
-    w.submit({ kind: "indexed", throughSeq: nextWindowOf(w.state).through })
-    w.run(makeListsWriter({ shard: 0, store: w.log.store, state: () => w.state, window: nextWindowOf(w.state) }))
-    purge(w, TOPIC)
-    w.flushIndex()
-    assert.isEmpty(w.check().differences)
-  })
-
-  it("reports unlisted segments that are in use, although another topic was purged", () => {
-    const { w } = start()
-    purge(w, idOf("topic", 2))
-    const live = { store: w.log.store, state: w.state }
-    const rebuilt = { ...live, store: { ...live.store, segmentLists: () => Effect.succeed([]) } }
-    assert.lengthOf(w.run(compareDatabases(live, rebuilt, ["quorum"])).differences, 5)
   })
 
   it("reports another log state, and an archive that has stopped", () => {

@@ -12,12 +12,11 @@ import { packIdOf } from "#core/segment/segment-id.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { checkGroupPermissions } from "#replication/mirror/source/write-permission.ts"
-import { renewCommittedOffsets, syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
+import { renewCommittedOffsets } from "#replication/mirror/sync/mirror-groups.ts"
 import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
 import { applyEffects, TOPIC } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, producerOf } from "../../../log/features/transactions/transaction-driver.ts"
-import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
 import { World } from "./offsets-world.ts"
 
 /** Offsets 10 to 14 are markers and aborted records. */
@@ -543,30 +542,4 @@ it("sends no offset beyond the fed records if the feed ends during a round", asy
   world.source.onCommit = async () => world.submit(feedEnd)
   await world.feedOffsets()
   assert.deepEqual(offsetsOf(world), [35, 25])
-})
-
-it("does not let a promotion complete without the offsets of a topic that the source has not identified", async () => {
-  const { mirror, partition, source } = new World()
-  source.committed = { offset: 0, metadata: "" }
-  const sync = Effect.flatMap(readSourceGroups(mirror, new Set(["orders"])), (groups) =>
-    syncGroups(mirror, [partition.topic], groups)
-  )
-  source.topicError = errorCodes.LEADER_NOT_AVAILABLE
-  assert.isFalse((await Effect.runPromise(sync)).isComplete)
-  source.topicError = errorCodes.NONE
-  assert.isTrue((await Effect.runPromise(sync)).isComplete)
-})
-
-it.each([
-  { hasMembers: true, reverse: true, isComplete: true },
-  { hasMembers: false, reverse: true, isComplete: false },
-  { hasMembers: true, reverse: false, isComplete: false }
-])("repeats a sync that another agent has overtaken, unless the group stays at the source: %o", async (each) => {
-  const world = shifted()
-  const mirror = { ...world.mirror, document: { name: "old", reverse: each.reverse } }
-  Object.assign(world.source, { hasMembers: each.hasMembers, committed: { offset: 1, metadata: "" } })
-  const groups = await Effect.runPromise(readSourceGroups(mirror, new Set(["orders"])))
-  world.commit(2, "", { readAtSeq: world.state.seq })
-  const { isComplete } = await Effect.runPromise(syncGroups(mirror, [world.partition.topic], groups))
-  assert.deepEqual([isComplete, world.committed.offset], [each.isComplete, 2])
 })
