@@ -26,14 +26,16 @@ export interface Comparison {
 }
 
 const DIFFERENCES_MAX = 20
+/** Further unlisted segments are reported even if they are unused. */
 const PURGED_SEGMENTS_MAX = 1_000_000
 
 /**
  * The live database may change during the comparison, but its log state must not. A page that it has deleted since is
  * not compared, and a list that it has shortened must be contained in the rebuilt list.
  *
- * The exception is a topic that was purged during an index flush. The live lists may have its segments, but a replay
- * writes the lists at the end of the flush, and omits them. Such a segment is a difference only if it is still in use.
+ * Below format level 4, a deletion purges its topic at once, even during an index flush. The live lists may then have its
+ * segments, but a replay of that flush omits them. Lists do not name topics, so any segment of a list from before the
+ * last purge is a difference only if it is still in use.
  */
 export const compareDatabases = Effect.fnUntraced(function* (
   live: Database,

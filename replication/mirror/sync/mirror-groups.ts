@@ -32,7 +32,10 @@ export interface SyncedGroups {
   readonly groups: ReadonlyArray<GroupSync>
   /** The ids of the groups for which the source had an offset that this cluster lacked. */
   readonly outdated: ReadonlySet<string>
-  /** False if an offset still has to be committed, for example because another agent committed at the same time. */
+  /**
+   * False if an offset still has to be committed, for example because another agent committed at the same time. With
+   * `reverse`, groups that have members at the source do not count.
+   */
   readonly isComplete: boolean
 }
 
@@ -73,7 +76,7 @@ export const syncGroups = Effect.fnUntraced(function* (
     plans = plans.map(({ groupId, groupOffsets }) => planGroup(mirror, groupId, groupOffsets))
   }
   const codeOf = (index: number): number => codes[index] ?? errorCodes.NONE
-  // Such a group has no last offset. The controller copies its offsets at the same time, and after the promotion.
+  // A group with members at the source keeps committing. With `reverse`, its offsets are copied after the promotion too.
   const staysAtSource = (index: number): boolean =>
     mirror.document.reverse === true && groups[index]!.state === "Stable"
   return {
