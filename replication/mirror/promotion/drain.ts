@@ -21,6 +21,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { divergedOf, divergedText, isSealed, sourceNameOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { isUnverified, missedTombstonesText } from "../copy/missed-tombstones.ts"
+import { syncLastOffsets } from "./last-offsets.ts"
 import {
   hasOpenTransactions,
   openTransactionText,
@@ -114,7 +115,8 @@ export const drain = Effect.fnUntraced(function* (
   // A transaction that is open in a lagging topic may have ended at the source.
   const open = requireStable ? comparable.filter((topic) => behind.get(topic) === 0 && hasOpenTransactions(topic)) : []
   const ofTopics = open.map(openTransactionText)
-  const source = yield* readSourceGroups(mirror, new Set(comparable.map(sourceNameOf)), { requireStable })
+  const readGroups = readSourceGroups(mirror, new Set(comparable.map(sourceNameOf)), { requireStable })
+  const source = yield* readGroups
   const shares = yield* syncShareGroups(mirror, comparable, { listed: source.shareGroups, isDryRun: true })
   const { watch, activity } = yield* watchSource(mirror, options, { ends, groups: source, shares, direct })
   const drained: Drained = {
@@ -143,7 +145,7 @@ export const drain = Effect.fnUntraced(function* (
   // The source may have workers of a share group whose offsets could not be read.
   if (shares.groups.some(({ state }) => state === "failed")) return withGroups(drained, shares.groups)
   yield* syncAcls(mirror)
-  const synced = yield* syncGroups(mirror, topics, source)
+  const synced = yield* syncLastOffsets(mirror, topics, source, readGroups)
   const lastShares = yield* syncShareGroups(mirror, topics, { listed: source.shareGroups, isDryRun: false })
   const groups = [...synced.groups, ...lastShares.groups]
   const warnings = [...new Set([...drained.warnings, ...lastShares.warnings])]

@@ -32,10 +32,7 @@ export interface SyncedGroups {
   readonly groups: ReadonlyArray<GroupSync>
   /** The ids of the groups for which the source had an offset that this cluster lacked. */
   readonly outdated: ReadonlySet<string>
-  /**
-   * False if an offset still has to be committed, for example because another agent committed at the same time. With
-   * `reverse`, groups that have members at the source do not count.
-   */
+  /** False if an offset still has to be committed, for example because another agent committed at the same time. */
   readonly isComplete: boolean
 }
 
@@ -76,9 +73,6 @@ export const syncGroups = Effect.fnUntraced(function* (
     plans = plans.map(({ groupId, groupOffsets }) => planGroup(mirror, groupId, groupOffsets))
   }
   const codeOf = (index: number): number => codes[index] ?? errorCodes.NONE
-  // A group with members at the source keeps committing. With `reverse`, its offsets are copied after the promotion too.
-  const staysAtSource = (index: number): boolean =>
-    mirror.document.reverse === true && groups[index]!.state === "Stable"
   return {
     groups: groups.map(({ groupId: group, offsets }, index) =>
       "_tag" in offsets
@@ -87,8 +81,7 @@ export const syncGroups = Effect.fnUntraced(function* (
     ),
     outdated,
     isComplete:
-      recreated.size === 0 &&
-      plans.every(({ due }, index) => due.length === 0 || staysAtSource(index) || codeOf(index) !== errorCodes.NONE)
+      recreated.size === 0 && plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
   }
 })
 

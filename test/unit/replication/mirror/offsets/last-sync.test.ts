@@ -5,6 +5,8 @@
 import { Effect } from "effect"
 import { assert, it } from "vitest"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { syncLastOffsets } from "#replication/mirror/promotion/last-offsets.ts"
 import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
 import { syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
 import { World } from "./offsets-world.ts"
@@ -21,17 +23,35 @@ it("does not let a promotion complete without the offsets of a topic that the so
   assert.isTrue((await Effect.runPromise(sync)).isComplete)
 })
 
-it.each([
-  { hasMembers: true, reverse: true, isComplete: true },
-  { hasMembers: false, reverse: true, isComplete: false },
-  { hasMembers: true, reverse: false, isComplete: false }
-])("repeats a sync that another agent has overtaken, unless the group stays at the source: %o", async (each) => {
+/** The source's offset is 1. After each of the first `overtaken` reads, another agent copies offset 2. */
+const syncOvertaken = async (overtaken: number, laterReads = {}) => {
   const world = new World()
   world.feed([[5, 5]])
-  const mirror = { ...world.mirror, document: { name: "old", reverse: each.reverse } }
-  Object.assign(world.source, { hasMembers: each.hasMembers, committed: { offset: 1, metadata: "" } })
-  const groups = await Effect.runPromise(readSourceGroups(mirror, new Set(["orders"])))
-  world.commit(2, "", { readAtSeq: world.state.seq })
-  const { isComplete } = await Effect.runPromise(syncGroups(mirror, [world.partition.topic], groups))
-  assert.deepEqual([isComplete, world.committed.offset], [each.isComplete, 2])
+  Object.assign(world.source, { hasMembers: true, committed: { offset: 1, metadata: "" } })
+  const mirror = { ...world.mirror, document: { name: "old", reverse: true } }
+  let reads = 0
+  const read = Effect.map(readSourceGroups(mirror, new Set(["orders"])), (groups) => {
+    if (++reads <= overtaken) world.commit(2, "", { readAtSeq: world.state.seq })
+    return reads === 1 ? groups : { ...groups, ...laterReads }
+  })
+  const sync = Effect.flatMap(read, (groups) => syncLastOffsets(mirror, [world.partition.topic], groups, read))
+  const { isComplete } = await Effect.runPromise(sync)
+  return { isComplete, reads, offset: world.committed.offset }
+}
+
+it("reads the source once if no other agent interferes", async () => {
+  assert.deepEqual(await syncOvertaken(0), { isComplete: true, reads: 1, offset: 1 })
+})
+
+it("copies the rewind of an active group, although another agent has overtaken the first sync", async () => {
+  assert.deepEqual(await syncOvertaken(1), { isComplete: true, reads: 2, offset: 1 })
+})
+
+it("stays incomplete if every sync is overtaken", async () => {
+  const reads = mirrorLimits.mirrorLastSyncsMax
+  assert.deepEqual(await syncOvertaken(Infinity), { isComplete: false, reads, offset: 2 })
+})
+
+it("stays incomplete if a transaction has started to commit offsets", async () => {
+  assert.deepEqual(await syncOvertaken(1, { pending: ["billing"] }), { isComplete: false, reads: 2, offset: 2 })
 })
