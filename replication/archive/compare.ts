@@ -34,8 +34,8 @@ const PURGED_SEGMENTS_MAX = 1_000_000
  * not compared, and a list that it has shortened must be contained in the rebuilt list.
  *
  * Below format level 4, a deletion purges its topic at once, even during an index flush. The live lists may then have its
- * segments, but a replay of that flush omits them. Lists do not name topics, so any segment of a list from before the
- * last purge is a difference only if it is still in use.
+ * segments, but a replay of that flush omits them. Lists do not name topics, so any segment of that flush is a
+ * difference only if it is still in use.
  */
 export const compareDatabases = Effect.fnUntraced(function* (
   live: Database,
@@ -65,19 +65,27 @@ export const compareDatabases = Effect.fnUntraced(function* (
       result.pages += pages.length
     })
   )
-  const lastPurgeSeq = [...live.state.deletedTopicIds.values()].at(-1) ?? 0
-  const maybePurged = new Set<Uuid>()
+  const purgeSeqs = new Set(live.state.deletedTopicIds.values())
+  const flushSeqs = new Set<number>()
+  const unlisted = new Map<Uuid, number>()
   const reportUnlisted = (segmentId: Uuid): void => differs(`segment ${segmentId} is in no list`)
   for (const bucketSet of bucketSets) {
     const compare = Effect.fnUntraced(function* (all: ReadonlyArray<SegmentList>) {
       const lists = all.filter(({ throughSeq }) => throughSeq <= live.state.indexedSeq)
       for (const [segmentId, throughSeq] of yield* findUnlisted(lists, rebuilt)) {
-        if (throughSeq < lastPurgeSeq && maybePurged.size < PURGED_SEGMENTS_MAX) maybePurged.add(segmentId)
+        if (unlisted.size < PURGED_SEGMENTS_MAX) unlisted.set(segmentId, throughSeq)
         else reportUnlisted(segmentId)
       }
+      for (const { throughSeq } of lists) flushSeqs.add(throughSeq)
       result.lists += lists.length
     })
     yield* forEachListPage(live.store, { shard: live.state.shard, bucketSet }, compare)
+  }
+  const flushedAtPurge = lastBeforeEach(purgeSeqs, flushSeqs)
+  const maybePurged = new Set<Uuid>()
+  for (const [segmentId, throughSeq] of unlisted) {
+    if (flushedAtPurge.has(throughSeq)) maybePurged.add(segmentId)
+    else reportUnlisted(segmentId)
   }
   if (maybePurged.size === 0) return result
   yield* forEachLiveSegment(rebuilt, (segmentId) => {
@@ -85,6 +93,12 @@ export const compareDatabases = Effect.fnUntraced(function* (
   }).pipe(Effect.catchTag("IndexUnreadable", ({ message }) => Effect.sync(() => differs(message))))
   return result
 })
+
+/** A window is flushed until the next one ends (window.ts), so only the last window before a purge can be affected. */
+const lastBeforeEach = (purgeSeqs: ReadonlySet<number>, flushSeqs: ReadonlySet<number>): ReadonlySet<number> => {
+  const seqs = Float64Array.from(new Set([...flushSeqs, ...purgeSeqs])).sort()
+  return new Set(seqs.filter((_, index) => purgeSeqs.has(seqs[index + 1] ?? -1)))
+}
 
 const encodeState = ({ state }: Database): Effect.Effect<Buffer> =>
   Effect.map(inSlices(checkpointSlices(state)), ({ chunks }) => Buffer.concat(chunks))

@@ -15,6 +15,7 @@ import { Effect } from "effect"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { gcLimits } from "./limits.ts"
 import { type IndexSource, type OffsetRange, rangesPerWalk, type WalkError, walkPages } from "./page-walk.ts"
@@ -50,7 +51,7 @@ export const markLive = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Marker & { readonly marks: LiveMarks }, WalkError> {
   const { state } = source
   const { indexedSeq } = state
-  const liveBytes = partitionsOf(state).reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0)
+  const liveBytes = sumOf(partitionsOf(state), ({ sizeBytes }) => sizeBytes)
   const marks = new LiveMarks(salt, liveBytes)
   yield* forEachLiveSegment(source, (segmentId) => marks.add(segmentId))
   const removeLive = (segments: Map<Uuid, ListedSegment>) =>

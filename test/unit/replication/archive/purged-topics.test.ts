@@ -35,10 +35,22 @@ it("accepts that a replay omits the segments of a topic that was purged during a
   assert.isEmpty(w.check().differences)
 })
 
+const compareWithoutLists = (w: ArchiveWorld) => {
+  const live = { store: w.log.store, state: w.state }
+  const rebuilt = { ...live, store: { ...live.store, segmentLists: () => Effect.succeed([]) } }
+  return w.run(compareDatabases(live, rebuilt, ["quorum"])).differences
+}
+
 it("reports unlisted segments that are in use, although another topic was purged", () => {
   const w = start()
   purge(w, idOf("topic", 2))
-  const live = { store: w.log.store, state: w.state }
-  const rebuilt = { ...live, store: { ...live.store, segmentLists: () => Effect.succeed([]) } }
-  assert.lengthOf(w.run(compareDatabases(live, rebuilt, ["quorum"])).differences, 2)
+  assert.lengthOf(compareWithoutLists(w), 2)
+})
+
+it("reports the unlisted segments of earlier flushes, although their topic was purged", () => {
+  const w = start()
+  w.write("c")
+  w.flushIndex()
+  purge(w, TOPIC)
+  assert.lengthOf(compareWithoutLists(w), 2)
 })
