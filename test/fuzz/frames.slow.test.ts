@@ -13,7 +13,7 @@ import { scaled, testSeed } from "../support/random-runs.ts"
 
 /** Each has an agent of its own. */
 const EPISODES = scaled(1)
-const FRAMES_PER_EPISODE = 10_000
+const FRAMES_PER_EPISODE = Math.min(scaled(2_500), 10_000)
 const THREADS = 2
 /** A thread that needs more falls: its agent, all that its stores keep, and the checks. */
 const HEAP_MEGABYTES_MAX = 512

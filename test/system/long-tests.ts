@@ -19,11 +19,13 @@ const STABLE_FILES = [
   "contract/object-store/http-threads",
   "contract/object-store/s3",
   "integration/mirror/forward",
+  "integration/mirror/mirror",
   "integration/mirror/missed",
   "integration/mirror/offsets",
   "integration/mirror/rollback",
   "integration/mirror/runbook",
   "integration/operations/playground",
+  "integration/operations/pools",
   "integration/security/security-rollback",
   "integration/operations/topology-change",
   "integration/operations/traces",
@@ -73,7 +75,12 @@ export const randomTests: SystemTest = {
         "random-walk",
         "peer-apis",
         "validate-batch",
-        "command-bytes"
+        "command-bytes",
+        "archive/commands.slow",
+        "checkpoint/checkpoint.slow",
+        "index-flusher.slow",
+        "run-table.slow",
+        "sequenced-log-model"
       ],
       env: { MERIDIAN_TEST_SCALE: "10" },
       deadlineMs: randomDeadlineMs

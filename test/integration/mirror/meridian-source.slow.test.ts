@@ -65,6 +65,9 @@ it("mirrors another Meridian cluster, and is promoted, rolled back and promoted 
     assert.strictEqual(exitCode, 0, stdout + stderr)
     return stdout
   }
+  const misspelt = await mirror("apply", writeDocument(copy, source, { include: "pined" }))
+  assert.strictEqual(misspelt.exitCode, 2)
+  assert.match(misspelt.stderr, /topics\.include: "pined" matches nothing/)
   const document = writeDocument(copy, source, { include: '"*"', more: "forward: true\nreverse: true" })
   const applied = await until("the mirror is applied", async () => (await mirror("apply", document)).stdout)
   assert.include(applied, "meridian.inline, meridian.placement, because such settings refer to the source's regions")

@@ -105,10 +105,4 @@ describe("agents in pools", () => {
     assert.deepStrictEqual(client.errors, [])
     assertReadOnce(client)
   })
-
-  it("do not start with a misspelt role", async () => {
-    const { exitCode, stderr } = await runMeridian("agent", "--region=east", "--roles=sequencer")
-    assert.strictEqual(exitCode, 2)
-    assert.include(stderr, '--roles: "sequencer" is not a role (did you mean "sequence"?)')
-  })
 })

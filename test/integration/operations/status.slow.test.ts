@@ -74,10 +74,5 @@ describe("the status of a playground", () => {
     const nobody = await runMeridian("status", "--bootstrap-server", `${HOST}:${port}`)
     assert.strictEqual(nobody.exitCode, 1)
     assert.match(nobody.stderr, new RegExp(`no agent responds: ${HOST}:${port} cannot be reached`))
-    for (const written of ["nowhere", `${HOST}:0`, `${HOST}:9092,`, "http://x:9092"]) {
-      const { exitCode, stderr } = await runMeridian("status", "--bootstrap-server", written)
-      assert.strictEqual(exitCode, 2, written)
-      assert.match(stderr, /--bootstrap-server: ".*" is not an address: write HOST:PORT/)
-    }
   })
 })

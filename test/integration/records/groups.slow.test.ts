@@ -104,7 +104,8 @@ describe("consumer groups", () => {
             clientId: agent.region,
             logLevel: logLevel.NOTHING
           })
-          return { name: agent.region, consumer: kafka.consumer({ groupId: "readers", sessionTimeout: 10_000 }) }
+          const times = { sessionTimeout: 10_000, heartbeatInterval: 200, maxWaitTimeInMs: 200 }
+          return { name: agent.region, consumer: kafka.consumer({ groupId: "readers", ...times }) }
         })
         try {
           for (const { name, consumer } of consumers) {

@@ -18,6 +18,7 @@ import { untilStepped } from "../../support/until.ts"
 import { startCluster, type TestCluster } from "../cluster.ts"
 import { type FetchOptions, type KafkaClient } from "../kafka-client.ts"
 import { connected } from "../connected-clients.ts"
+import { withLimits } from "../../support/limits.ts"
 
 const batchOf = (values: ReadonlyArray<string>, more: Partial<Parameters<typeof buildBatch>[0]> = {}) =>
   buildBatch({
@@ -316,8 +317,10 @@ describe("produce checks", () => {
       (_, [east]) =>
         Effect.gen(function* () {
           yield* createTopic(east!, "t")
+          yield* withLimits({ requestBytesUncompressedMax: 8 * 1024 * 1024 })
+          const valueBytes = 960 * 1024
           const bomb = buildBatch({
-            records: [{ key: null, value: Buffer.alloc(60 * 1024 * 1024) }],
+            records: [{ key: null, value: Buffer.alloc(valueBytes) }],
             timestampMs: Date.now(),
             codec: CODEC_GZIP
           })
@@ -332,7 +335,7 @@ describe("produce checks", () => {
             })
           )
           const codes = answer.responses[0]!.partitionResponses.map(({ errorCode }) => errorCode)
-          const kept = Math.floor(produceLimits.requestBytesUncompressedMax / (60 * 1024 * 1024))
+          const kept = Math.floor(produceLimits.requestBytesUncompressedMax / valueBytes)
           assert.deepStrictEqual(
             codes,
             codes.map((_unused, index) => (index < kept ? errorCodes.NONE : errorCodes.MESSAGE_TOO_LARGE))

@@ -3,8 +3,11 @@
  * started. Method: the program's own entry, loaded anew for each command line; a process of its own where that is the point.
  */
 import { readFileSync, writeFileSync } from "node:fs"
+import { registerHooks } from "node:module"
 import { createServer } from "node:net"
 import { join } from "node:path"
+import { pathToFileURL } from "node:url"
+import { constants, runInThisContext } from "node:vm"
 import { afterAll, afterEach, assert, describe, it, vi } from "vitest"
 import { settingsTable } from "#core/config/settings.ts"
 import { freePort } from "../../support/free-ports.ts"
@@ -14,14 +17,23 @@ import { DIALECTS, digestFileOf, digestOf } from "../../goldens/metadata/parsed-
 import { listenInTest } from "../../support/local-server.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
-const program = vi.hoisted(() => ({ end: (_exitCode: number): void => {} }))
-vi.mock("../../../bin/process/process-end.ts", () => ({
-  endProcess: (exitCode: number) => program.end(exitCode),
-  stopRequest: { by: undefined }
-}))
-afterAll(() => vi.doUnmock("../../../bin/process/process-end.ts"))
+/** Replaces bin/process/process-end.ts, so that the program reports its exit code instead of exiting. */
+const PROCESS_END = `data:text/javascript,${encodeURIComponent(`
+  export const program = {}, stopRequest = {}
+  export const endProcess = (exitCode) => program.end(exitCode)
+`)}`
+const hooks = registerHooks({
+  resolve: (specifier, context, next) => next(specifier.endsWith("/process-end.ts") ? PROCESS_END : specifier, context)
+})
+afterAll(() => hooks.deregister())
 
-const ENTRY = join(repository, "bin/meridian.ts")
+/** Node's own `import`. Vite would transform every file of the product, which takes longer than all of these tests. */
+const importNatively = runInThisContext("(url) => import(url)", {
+  importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER
+})
+const { program } = await importNatively(PROCESS_END)
+
+const ENTRY = pathToFileURL(join(repository, "bin/meridian.ts")).href
 let runs = 0
 
 /** Runs a command line in this process, without what the program would leave behind there. */
@@ -49,7 +61,7 @@ const run = async (...args: ReadonlyArray<string>): Promise<Ended> => {
     const exitCode = await new Promise<number>((resolve, reject) => {
       program.end = resolve
       runs += 1
-      import(/* @vite-ignore */ `${ENTRY}?run=${runs}`).catch(reject)
+      importNatively(`${ENTRY}?run=${runs}`).catch(reject)
     })
     return { exitCode, ...written }
   } finally {
@@ -132,6 +144,17 @@ describe("mistakes on the command line", () => {
   it.each(["60", "1.5s", "5w", "999ms", "61m"])("the duration %s", (written) =>
     assertRefused(["drill", "--kill-region", "r", "--for", written], "--for", "unit ms, s, m, h or d, from 1s to 1h")
   )
+  it.each(["nowhere", "127.0.0.1:0", "127.0.0.1:9092,", "http://x:9092"])("the address %s", (written) =>
+    assertRefused(
+      ["status", "--bootstrap-server", written],
+      /--bootstrap-server: ".*" is not an address: write HOST:PORT/
+    )
+  )
+  it("a misspelt role", () =>
+    assertRefused(
+      ["agent", "--region=east", "--roles=sequencer"],
+      '--roles: "sequencer" is not a role (did you mean "sequence"?)'
+    ))
   it("a wrong log level", () => assertRefused(["playground", "--log-level", "loud"], "--log-level", '"loud"'))
 })
 

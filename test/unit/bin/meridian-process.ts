@@ -1,7 +1,8 @@
-/** Runs `meridian …` for tests as users do, through bin/run.mjs. `runMeridian` kills a process that takes too long. */
+/** Runs `meridian …` for tests. `startMeridian` goes through bin/run.mjs, as users do. */
 import { type ChildProcess, spawn } from "node:child_process"
 import { join } from "node:path"
 import { repository } from "../../support/repository.ts"
+import { ENVIRONMENT, NODE_FLAGS } from "../../../bin/launcher/process-settings.mjs"
 
 /** The test commands build this file before they start any test. */
 export const bundle = join(repository, "dist", "meridian.mjs")
@@ -54,8 +55,9 @@ const startProgram = (
   return { child, output: () => ({ stdout, stderr }), ended }
 }
 
+/** Runs a short command directly from the bundle, which saves the start of the launcher. */
 export const runMeridian = async (...args: ReadonlyArray<string>): Promise<Ended> => {
-  const { child, ended } = startMeridian(...args)
+  const { child, ended } = startProgram(process.execPath, [...NODE_FLAGS, bundle, ...args], ENVIRONMENT)
   const timer = setTimeout(() => child.kill("SIGKILL"), RUN_TIMEOUT_MS)
   try {
     return await ended

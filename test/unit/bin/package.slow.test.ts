@@ -7,7 +7,6 @@ import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } fro
 import { join } from "node:path"
 import { assert, describe, it } from "vitest"
 import { repository } from "../../support/repository.ts"
-import { runMeridian } from "./meridian-process.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const manifest = JSON.parse(readFileSync(join(repository, "package.json"), "utf8")) as {
@@ -21,9 +20,7 @@ interface Installed {
   readonly run: () => { readonly status: number | null; readonly stdout: string; readonly stderr: string }
 }
 
-const install = async (): Promise<Installed> => {
-  // Builds the bundle.
-  await runMeridian("--version")
+const install = (): Installed => {
   const modules = join(temporaryDirectory(), "node_modules")
   const folder = join(modules, "meridian")
   mkdirSync(join(folder, "bin"), { recursive: true })
@@ -43,15 +40,15 @@ const install = async (): Promise<Installed> => {
 const contents = (folder: string): ReadonlyArray<string> => readdirSync(folder, { recursive: true, encoding: "utf8" })
 
 describe("the package", () => {
-  it("runs where it is installed, and is left as it was", async () => {
-    const { folder, run } = await install()
+  it("runs where it is installed, and is left as it was", () => {
+    const { folder, run } = install()
     const before = contents(folder)
     assert.deepInclude(run(), { status: 0, stdout: `meridian v${manifest.version}\n`, stderr: "" })
     assert.deepStrictEqual(contents(folder), before)
   })
 
-  it("that npm made without its scripts says how to install it", async () => {
-    const { folder, run } = await install()
+  it("that npm made without its scripts says how to install it", () => {
+    const { folder, run } = install()
     rmSync(join(folder, "dist"), { recursive: true })
     const { status, stderr } = run()
     assert.strictEqual(status, 2)

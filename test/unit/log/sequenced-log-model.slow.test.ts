@@ -17,6 +17,7 @@ import { batchOf, commitOf, createTopicOf, idempotent, randomOf, runOf } from ".
 import { agentOf, allRows, inTime, makeWorld, setClock } from "./log-harness.ts"
 import { type BatchCommitResult, type CommitSegment } from "#core/log/features/segments/format.ts"
 import { type BatchSummary, type CommittedRun } from "#core/log/format/run.ts"
+import { scaled } from "../../support/random-runs.ts"
 
 type Log = CommitLog["Service"]
 const AGENTS = 3
@@ -192,7 +193,7 @@ const runSeed = Effect.fnUntraced(function* (seed: number) {
 })
 
 describe("three agents on a faulty database", () => {
-  for (const seed of Array.from({ length: 25 }, (_, index) => index + 1)) {
+  for (const seed of Array.from({ length: Math.min(scaled(5), 25) }, (_, index) => index + 1)) {
     it.effect(`keep every promise of the log, seed ${seed}`, () =>
       Effect.gen(function* () {
         const { world, digests, rows } = yield* Random.withSeed(runSeed(seed), seed)

@@ -75,12 +75,14 @@ describe("a PUT budget", () => {
         taken.push(nowMs)
       }
       const saved = Math.max(1, (perSecond * produceLimits.putBudgetSavedMs) / 1_000)
+      let excess = -Infinity
       for (let from = 0; from < taken.length; from++) {
         for (let to = from; to < taken.length; to++) {
           const bound = saved + (perSecond * (taken[to]! - taken[from]!)) / 1_000
-          assert.isAtMost(to - from + 1, bound + 1e-6)
+          excess = Math.max(excess, to - from + 1 - bound)
         }
       }
+      assert.isAtMost(excess, 1e-6, `run ${run}`)
     }
   })
 })

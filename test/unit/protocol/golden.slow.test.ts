@@ -1,7 +1,7 @@
 /**
  * Goal: our codecs and Kafka's agree to the byte, both ways, for every API, version and direction. Method: goldens
  * captured from Kafka's Java classes (test/goldens/protocol): decoding gives their values, encoding their bytes, with
- * headers. Then each golden is cut at every byte: each cut is refused, and only with ProtocolError.
+ * headers. Then each golden is truncated: each cut is refused, and only with ProtocolError.
  */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { decodeResponse, encodeRequest, encodeResponse } from "#core/protocol/frame.ts"
@@ -14,8 +14,11 @@ import { decodedForm } from "./random-message.ts"
 import { decodeRequest, kafkaRegistry } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { thrownBy } from "../../support/thrown-by.ts"
+import { scaled } from "../../support/random-runs.ts"
 
 const goldens = readGoldens()
+/** Only the "full" goldens are cut at every byte by default. With MERIDIAN_TEST_SCALE=10, all are. */
+const cutStepOf = (mode: string): number => (mode === "full" || scaled(1) > 1 ? 1 : 11)
 const MODES = ["default", "null", "extreme", "random", "more", "full"]
 
 // Very many errors: their stacks would take most of the time.
@@ -81,8 +84,8 @@ describe("goldens of Kafka's Java classes", () => {
     })
 
     it(`${api.name}: every cut of a body is refused, and only with ProtocolError`, () => {
-      for (const { message, version, body, title } of own) {
-        for (let length = 0; length < body.length; length++) {
+      for (const { message, version, body, title, mode } of own) {
+        for (let length = 0; length < body.length; length += cutStepOf(mode)) {
           const error = thrownBy(() => decodeBody(message, version, body.subarray(0, length)))
           const isRefused = error instanceof ProtocolError && ["truncated", "malformed"].includes(error.reason)
           if (!isRefused) assert.fail(`${title} cut to ${length} of ${body.length} bytes: ${String(error)}`)
@@ -91,10 +94,10 @@ describe("goldens of Kafka's Java classes", () => {
     })
 
     it(`${api.name}: every cut of a request's frame is refused`, () => {
-      for (const { version, header, body, title } of own.filter(({ direction }) => direction === "request")) {
+      for (const { version, header, body, title, mode } of own.filter(({ direction }) => direction === "request")) {
         if (!isServed(api, version)) continue
         const frame = Buffer.concat([header, body])
-        for (let length = 0; length < frame.length; length++) {
+        for (let length = 0; length < frame.length; length += cutStepOf(mode)) {
           const error = thrownBy(() => decodeRequest(frame.subarray(0, length)))
           if (!(error instanceof ProtocolError))
             assert.fail(`${title} cut to ${length} of ${frame.length}: ${String(error)}`)

@@ -1,8 +1,8 @@
 /**
  * Goal: no bytes make the decoder do anything but answer or throw ProtocolError, and a length that lies costs no
- * memory. Method: in goldens of every API and version each position is overwritten with what a length or count could
- * lie (as one byte, int16, int32, varint: huge, negative, off by one; every third, and in versions between the telling ones every
- * 21st position, or three times as many with MERIDIAN_TEST_SCALE=10); seeded noise; and counts that promise far more than there is.
+ * memory. Method: in goldens of every API and version sampled positions are overwritten with what a length or count could
+ * lie (as one byte, int16, int32, varint: huge, negative, off by one; a seventh as many positions in versions between
+ * the telling ones); seeded noise; and counts that promise far more than there is.
  */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { protocolLimits } from "#core/protocol/limits.ts"
@@ -18,7 +18,8 @@ import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { seededRandom } from "../../support/seeded-random.ts"
 
 const SEED = 90_210
-const STRIDE = scaled(1) > 1 ? 1 : 3
+/** By default, at most 40 positions of a body are tried. MERIDIAN_TEST_SCALE=10 tries all of them. */
+const strideOf = (body: Buffer): number => (scaled(1) > 1 ? 1 : Math.max(3, Math.ceil(body.length / 40)))
 const goldens = readGoldens()
 
 // Very many errors: their stacks would take most of the time.
@@ -73,7 +74,7 @@ describe("lengths and counts that lie", () => {
       for (const { message, version, body } of goldens.filter(
         (golden) => golden.api === api && golden.mode === "full"
       )) {
-        const step = (isTelling(api, version) ? 1 : 7) * STRIDE
+        const step = (isTelling(api, version) ? 1 : 7) * strideOf(body)
         for (let at = 0; at < body.length; at += step) {
           for (const lie of liesAt(body, at)) {
             const outcome = outcomeOf(message, version, lie)
@@ -130,7 +131,7 @@ describe("noise", () => {
     for (const api of servedApis) {
       for (let version = api.versionMin; version <= api.versionLatest; version++) {
         for (const message of [api.request, api.response]) {
-          for (let round = 0; round < 50; round++) {
+          for (let round = 0; round < scaled(10); round++) {
             const bytes = Buffer.from(
               Array.from({ length: random() * 64 }, () => random() * (round % 2 === 0 ? 256 : 4))
             )
@@ -144,7 +145,7 @@ describe("noise", () => {
   it(`in whole frames never gets past ProtocolError (seed ${SEED})`, () => {
     const random = seededRandom(SEED)
     let refused = 0
-    for (let round = 0; round < 20_000; round++) {
+    for (let round = 0; round < scaled(4_000); round++) {
       const frame = Buffer.from(Array.from({ length: random() * 48 }, () => random() * 256))
       if (frame.length >= 4) {
         const api = servedApis[Math.floor(random() * servedApis.length)]!

@@ -39,6 +39,10 @@ import {
 } from "../log-builders.ts"
 import { assertSound, bodyOf, decodeBody, goldenOf, hexOf, rememberedOf, restored } from "./checkpoint-builders.ts"
 import { stateOf, historyOf } from "../log-history.ts"
+import { scaled } from "../../../support/random-runs.ts"
+
+/** The long loops check every fifth case, or all cases with MERIDIAN_TEST_SCALE=10. */
+const STRIDE = scaled(1) > 1 ? 1 : 5
 
 const applyOn = (logState: MutableLogState, rows: ReadonlyArray<LogRow>): MutableLogState => {
   for (const row of rows) if (row.seq > logState.seq) applyRow(logState, row)
@@ -86,7 +90,7 @@ describe("a restored log state", () => {
   ] as const) {
     it(`equals the log state that applied every entry, at any seq and after later entries, seed ${seed}`, () => {
       const { rows, state: whole } = historyOf(seed, { stepMs, isSteady: true })
-      for (let count = 1; count <= rows.length; count += 23) {
+      for (let count = 1; count <= rows.length; count += 23 * STRIDE) {
         const before = stateOf(rows, count)
         const chunks = encodeCheckpoint(before)
         const again = restored(chunks)
@@ -240,17 +244,18 @@ describe("deleted topics", () => {
     it(`are the same after a restore from any earlier seq, if ${kept} are kept`, () =>
       keepingDeleted(kept, () => {
         const rows = historyOfDeletions(120)
-        const whole = stateOf(rows)
+        const expected = digest(stateOf(rows))
         for (let count = 3; count <= rows.length; count += 7) {
-          const chunks = encodeCheckpoint(stateOf(rows, count))
-          for (let behind = 0; behind < count; behind += 3) {
+          const late = stateOf(rows, count)
+          const chunks = encodeCheckpoint(late)
+          for (let behind = 0; behind < count; behind += 3 * STRIDE) {
             const logState = stateOf(rows, behind)
             const { effects } = restoreLogState(logState, chunks)
-            assert.equal(digest(applyOn(logState, rows)), digest(whole), `from seq ${behind} to ${count}`)
+            assert.equal(digest(applyOn(logState, rows)), expected, `from seq ${behind} to ${count}`)
             const gone = stateOf(rows, behind)
               .topics()
               .map(({ topicId }) => topicId)
-              .filter((topicId) => stateOf(rows, count).topicById(topicId) === undefined)
+              .filter((topicId) => late.topicById(topicId) === undefined)
             assert.deepEqual(
               effects,
               gone.map((topicId) => ({ kind: "topic-deleted", topicId }))
@@ -477,7 +482,7 @@ describe("damaged checkpoints", () => {
     const old = joinChunks(goldenOf(1), { shard: 0 })
     for (const { body, seq, version } of [{ body: bodyOf(logState), seq: logState.seq, version: 4 as const }, old]) {
       let refusals = 0
-      for (let at = 0; at < body.length; at += 1) {
+      for (let at = 0; at < body.length; at += STRIDE) {
         const lying = Buffer.from(body)
         lying[at] = lying[at]! ^ (1 + Math.floor(random() * 255))
         try {
@@ -489,8 +494,8 @@ describe("damaged checkpoints", () => {
           refusals += 1
         }
       }
-      assert.isAbove(refusals, body.length / 10)
-      for (let length = 0; length < body.length; length += 1) {
+      assert.isAbove(refusals, body.length / STRIDE / 10)
+      for (let length = 0; length < body.length; length += STRIDE) {
         assert.throws(() => decodeBody(body.subarray(0, length), seq, version), EntryError)
       }
     }

@@ -1,6 +1,6 @@
 /**
  * Goal: an agent starts however slow its link to the database is, as long as it makes progress.
- * Method: the log's checkpoint has many chunks, and each read of a chunk takes seconds of virtual time.
+ * Method: the log's checkpoint has many chunks, and each read of a chunk is delayed in virtual time.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit } from "effect"
@@ -13,14 +13,14 @@ import { MetadataError } from "#core/ports/metadata-store.ts"
 import { batchOf, commitOf, createTopicOf, runOf } from "../log-builders.ts"
 import { agentOf, inTime, makeWorld, nowMs, setClock, type Store } from "../log-harness.ts"
 
-const CHUNK_MS = 4_000
+const CHUNK_MS = 400
 
 const indexFlusher = { keepEntries: 4, keepMs: 10, intervalMs: 20, checkpointEntries: 5, keepRows: 5 }
 
 /** Builds a log whose newest checkpoint takes longer to read than the timeout for a start without progress. */
 const withLargeCheckpoint = Effect.gen(function* () {
   yield* setClock
-  yield* withLimits({ checkpointChunkBytesMax: 100 })
+  yield* withLimits({ checkpointChunkBytesMax: 100, logStartMs: 15 * CHUNK_MS })
   const world = yield* makeWorld
   const first = yield* inTime(agentOf(world, { indexFlusher }))
   yield* inTime(first.log.submit(createTopicOf("orders")))

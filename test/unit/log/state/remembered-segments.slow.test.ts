@@ -4,7 +4,7 @@
  * Method: commands are resent throughout a long log, to states that have their results in memory, have restored them
  * from a checkpoint, or have forgotten them. The limits are exceeded, and the clocks of writers and sequencers differ.
  */
-import { assert, describe, it } from "vitest"
+import { assert, beforeEach, describe, it, onTestFinished } from "vitest"
 import { type Command } from "#core/log/format/command.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
@@ -17,6 +17,7 @@ import {
   type CommitSegment,
   type CommitSegmentResult
 } from "#core/log/features/segments/format.ts"
+import { changeLimits } from "../../../support/limits.ts"
 
 const HORIZON_MS = limits.orphanHorizonMs
 const AHEAD_MS = logLimits.segmentAheadMaxMs
@@ -128,6 +129,7 @@ describe("a resent commit", () => {
   })
 
   it("finds only the newest entries in memory, up to a size limit", () => {
+    onTestFinished(changeLimits({ entriesRememberedBytes: 1_048_576 }))
     const log = new Log()
     const batches = Array.from({ length: limits.segmentBatchesMax }, () => batchOf())
     const large = (n: number): CommitSegment => commitOf(n, [runOf(batches)], { createdAtMs: NOW_MS })
@@ -224,6 +226,8 @@ describe("a wrong clock", () => {
 })
 
 describe("more segments than can be remembered", () => {
+  beforeEach(() => changeLimits({ segmentsRemembered: 10_000 }))
+
   /** So many commits in one entry as fit, each of a millisecond of its own. */
   const fill = (log: Log, count: number, at: (n: number) => number): void => {
     for (let n = 0; n < count; n += logLimits.commandsPerEntry) {

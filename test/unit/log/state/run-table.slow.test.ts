@@ -6,6 +6,7 @@ import { assert, describe, it } from "vitest"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { RunTable } from "#core/log/state/run-table.ts"
 import { idOf, NOW_MS, randomOf } from "../log-builders.ts"
+import { scaled } from "../../../support/random-runs.ts"
 
 const segmentOf = (seq: number): SegmentRef => ({
   segmentId: idOf("segment", seq),
@@ -54,7 +55,7 @@ const assertEqual = (table: RunTable, runs: ReadonlyArray<RunRef>): void => {
 }
 
 describe("a table of runs", () => {
-  for (const seed of [1, 2, 3, 4]) {
+  for (const seed of [1, 2, 3, 4].slice(0, scaled(1))) {
     it(`holds the runs that were added and not dropped, seed ${seed}`, () => {
       const random = randomOf(seed)
       const table = new RunTable()

@@ -33,9 +33,10 @@ import {
   step,
   type TestSequencer
 } from "./index-flusher-harness.ts"
+import { scaled } from "../../../support/random-runs.ts"
 
 describe("an index flusher", () => {
-  for (const seed of [1, 2, 3, 4]) {
+  for (const seed of [1, 2, 3, 4].slice(0, scaled(2))) {
     it.effect(`keeps every record findable, and followers and new agents reach the same state, seed ${seed}`, () =>
       Effect.flatMap(memoryStore, (store) => flushIndexAlong(store, seed))
     )
@@ -190,9 +191,9 @@ const denseHistory = (seed: number) => {
 }
 
 describe("a crash", () => {
-  for (const [seed, when] of [18, 22, 30].flatMap((each) =>
-    (["before", "half", "after"] as const).map((w) => [each, w] as const)
-  )) {
+  for (const [seed, when] of [18, 22, 30]
+    .slice(0, scaled(1))
+    .flatMap((each) => (["before", "half", "after"] as const).map((w) => [each, w] as const))) {
     it.effect(`loses nothing at any step (${when}), and an agent with other options continues, seed ${seed}`, () =>
       Effect.gen(function* () {
         const history = denseHistory(seed)
@@ -246,7 +247,7 @@ const crashAndGoOn = Effect.fnUntraced(function* (
 })
 
 describe("a deposed sequencer that still flushes", () => {
-  for (const seed of [7, 8, 9]) {
+  for (const seed of [7, 8, 9].slice(0, scaled(1))) {
     it.effect(`writes only what its successor also writes, and deletes nothing that is needed, seed ${seed}`, () =>
       Effect.gen(function* () {
         const store = yield* memoryStore

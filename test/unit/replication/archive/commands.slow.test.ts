@@ -19,6 +19,7 @@ import { commitOf, createTopicOf, idOf, NOW_MS, TOPIC } from "../../log/log-buil
 import { appendEffects } from "../../log/upkeep/index-flusher-harness.ts"
 import { produced } from "../recovery/recovery-world.ts"
 import { ArchiveWorld, BASE_MS, GRACE_MS, JUNK, SMALL_PARTS, STARTS } from "./archive-world.ts"
+import { scaled } from "../../../support/random-runs.ts"
 
 let restoreLimits: () => void
 beforeEach(() => void (restoreLimits = changeLimits(SMALL_PARTS)))
@@ -82,6 +83,10 @@ const membersOf = (states: Record<string, string>) => {
 }
 
 const REBUILD = { command: "rebuild" } as const
+
+/** Selects the first and last call of each kind, and every tenth call. MERIDIAN_TEST_SCALE=10 selects all calls. */
+const isCrashPoint = (calls: ReadonlyArray<string>, index: number): boolean =>
+  index % 10 < scaled(1) || [calls.indexOf(calls[index]!), calls.lastIndexOf(calls[index]!)].includes(index)
 
 describe("rebuild", () => {
   it("changes nothing in a dry run, and then adds the segments after the end of the archive", () => {
@@ -161,6 +166,7 @@ describe("rebuild", () => {
     assert.includeMembers(all, ["put", "clear", "load", "append"])
     // Both cases make the same writes until they append their first row.
     for (let writes = isClean ? all.indexOf("append") : 0; writes < all.length; writes++) {
+      if (!isCrashPoint(all, writes)) continue
       w.crash()
       w.setAll(objects)
       const [process, where] = [w.spawn(), `killed before write ${writes}, ${all[writes]}`]
