@@ -31,7 +31,7 @@ const PARTITIONS = 12
 const { put, get, list } = LIST_PRICES.s3
 const PRICE_PER_THOUSAND = { put, replace: put, get, head: get, list, deleteMany: 0 }
 
-/** Slower heartbeats make no difference to the buckets, and the simulation needs half of the CPU time. */
+/** Slower heartbeats and polls make no difference to the buckets, and save most of the CPU time. */
 const SLOW_HEARTBEATS = {
   sequencerHeartbeatMs: 2_000,
   sequencerPingAfterMs: 5_000,
@@ -48,7 +48,12 @@ const LIMITS = { ...SLOW_HEARTBEATS, orphanHorizonMs: 2.5 * MINUTE_MS, listsChec
 const makeCluster = (world: World): Cluster =>
   new Cluster(world, {
     agentsPerRegion: [1, 1, 1],
-    settings: { mergeDelayMs: 2 * MINUTE_MS, freeDelayMs: 10_000, freeIntervalMs: 2 * MINUTE_MS },
+    settings: {
+      logPollIntervalMs: SLOW_HEARTBEATS.logPollUpdatedMs,
+      mergeDelayMs: 2 * MINUTE_MS,
+      freeDelayMs: 10_000,
+      freeIntervalMs: 2 * MINUTE_MS
+    },
     // Each window ends a pack early. Windows are as frequent as if each region sent ten requests a second.
     indexFlusher: { keepEntries: 100 },
     scrub: SELDOM,

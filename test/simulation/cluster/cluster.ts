@@ -42,6 +42,9 @@ export interface ClusterPlan {
   readonly isExpected: (event: string, facts: unknown) => boolean
 }
 
+/** By default, the sequencer polls its own log every 25 ms, which causes a third of an idle cluster's events. */
+export const RARE_POLLS: Partial<Settings> = { logPollIntervalMs: 250 }
+
 export class Cluster {
   readonly world: World
   readonly links: Links

@@ -17,6 +17,7 @@ import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { INDEX_FLUSH_MAX_MS } from "../cluster/agent.ts"
+import { RARE_POLLS } from "../cluster/cluster.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { type SimClient } from "../workload/client.ts"
@@ -38,7 +39,10 @@ export class OldRecords {
 
   constructor(settings: Partial<Settings> = {}) {
     onTestFinished(changeLimits({ abortsSealedMin: 1 }))
-    this.script = new ScriptedCluster(1, [1, 1, 1], { indexFlusher: undefined, settings })
+    this.script = new ScriptedCluster(1, [1, 1, 1], {
+      indexFlusher: undefined,
+      settings: { ...RARE_POLLS, ...settings }
+    })
     this.#writer = this.script.client(REGIONS[0])
     this.#reader = this.script.client(REGIONS[2])
   }

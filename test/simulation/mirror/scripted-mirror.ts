@@ -18,7 +18,7 @@ import { CommandFailed } from "../../../bin/process/command-failed.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { type RunningAgent } from "../cluster/agent.ts"
 import { REGIONAL } from "../cluster/bucket-plan.ts"
-import { Cluster, type ClusterPlan } from "../cluster/cluster.ts"
+import { Cluster, type ClusterPlan, RARE_POLLS } from "../cluster/cluster.ts"
 import { hostName, REGIONS } from "../cluster/regions.ts"
 import { Process } from "../engine/process.ts"
 import { EPOCH_MS, World } from "../engine/world.ts"
@@ -49,7 +49,7 @@ export class ScriptedMirror {
     const { world } = this
     this.cluster = new Cluster(world, {
       agentsPerRegion: [1, 1, 1],
-      settings,
+      settings: { ...RARE_POLLS, ...settings },
       scrub: SELDOM,
       buckets: REGIONAL,
       laterBuckets: [],

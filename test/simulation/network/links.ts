@@ -33,8 +33,10 @@ const RESUME_MS_MAX = 1_000
 
 export const roundTripMs = (from: string, to: string): number => {
   if (from === to) return ROUND_TRIP_LOCAL_MS
-  const found = ROUND_TRIPS_MS.find(([a, b]) => (a === from && b === to) || (a === to && b === from))
-  return found?.[2] ?? 100
+  for (const trip of ROUND_TRIPS_MS) {
+    if ((trip[0] === from && trip[1] === to) || (trip[0] === to && trip[1] === from)) return trip[2]
+  }
+  return 100
 }
 
 interface Stalled {
@@ -53,7 +55,6 @@ export class Links {
   #extraMs = 0
   #stalled: Array<Stalled> = []
   readonly #onChange: Array<() => void> = []
-  readonly #oneWayMs = new Map<string, number>()
   /** A listener that gets the bytes of every message, every PUT and GET, and every statement's parameters. */
   onTransfer: ((from: Place, to: Place, bytes: Uint8Array) => void) | undefined = undefined
 
@@ -105,7 +106,7 @@ export class Links {
 
   /** Draws the latency of one packet. */
   oneWayMs(from: Place, to: Place): number {
-    const baseMs = this.#baseMs(from.region, to.region)
+    const baseMs = roundTripMs(from.region, to.region) / 2
     let factor = 1
     for (const [way, slower] of this.#slow) if (concerns(way, from, to)) factor *= slower
     const resentMs = this.#random.chance(this.resentChance) ? RESENT_MS : 0
@@ -121,16 +122,6 @@ export class Links {
   arrive(from: Place, to: Place, arrive: () => void): void {
     if (!this.isCut(from, to)) arrive()
     else this.#stalled.push({ from, to, resume: arrive })
-  }
-
-  #baseMs(from: string, to: string): number {
-    const key = `${from}>${to}`
-    let ms = this.#oneWayMs.get(key)
-    if (ms === undefined) {
-      ms = roundTripMs(from, to) / 2
-      this.#oneWayMs.set(key, ms)
-    }
-    return ms
   }
 
   #resumeStalled(): void {

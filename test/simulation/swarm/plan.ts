@@ -2,7 +2,7 @@
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { FREE_SETTINGS } from "../checkers/freed.ts"
 import { REGIONAL } from "../cluster/bucket-plan.ts"
-import { type ClusterPlan } from "../cluster/cluster.ts"
+import { type ClusterPlan, RARE_POLLS } from "../cluster/cluster.ts"
 import { drawRoles } from "../cluster/pools.ts"
 import { hostName, REGIONS } from "../cluster/regions.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
@@ -187,8 +187,7 @@ const drawCleanup = (random: Prng, features: ReadonlySet<Feature>): Readonly<Rec
 }
 
 const settingsOf = (features: ReadonlySet<Feature>): ClusterPlan["settings"] => ({
-  // Frequent polls of the database would take most of the CPU time.
-  logPollIntervalMs: 250,
+  ...RARE_POLLS,
   flushIntervalMs: 25,
   flushEarlyPercent: 100,
   compactionKeysMax: 1_000,
