@@ -94,7 +94,7 @@ export const compareDatabases = Effect.fnUntraced(function* (
   return result
 })
 
-/** A window is flushed until the next one ends (window.ts), so only the last window before a purge can be affected. */
+/** The entry that completes a flush ends the next window, so a purge affects only the last window that ends before it. */
 const lastBeforeEach = (purgeSeqs: ReadonlySet<number>, flushSeqs: ReadonlySet<number>): ReadonlySet<number> => {
   const seqs = Float64Array.from(new Set([...flushSeqs, ...purgeSeqs])).sort()
   return new Set(seqs.filter((_, index) => purgeSeqs.has(seqs[index + 1] ?? -1)))

@@ -74,7 +74,7 @@ export const mirrorLimits = {
   mirrorRecordsAtOnce: 512,
   /** A promotion requires that the source receives no records and no offset commits for this long. */
   mirrorQuietMs: 5_000,
-  /** How often one request of a promotion syncs the committed offsets, if the controller overtakes it each time. */
+  /** The maximum number of times that one request of a promotion syncs the committed offsets. */
   mirrorLastSyncsMax: 5,
   /**
    * A promotion reports the source topics that received records within `mirrorRecentWritesMs`. To find the producers,

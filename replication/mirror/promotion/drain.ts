@@ -145,7 +145,7 @@ export const drain = Effect.fnUntraced(function* (
   // The source may have workers of a share group whose offsets could not be read.
   if (shares.groups.some(({ state }) => state === "failed")) return withGroups(drained, shares.groups)
   yield* syncAcls(mirror)
-  const synced = yield* syncLastOffsets(mirror, topics, source, readGroups)
+  const synced = yield* syncLastOffsets(mirror, topics, { ...options, checked: source, readGroups })
   const lastShares = yield* syncShareGroups(mirror, topics, { listed: source.shareGroups, isDryRun: false })
   const groups = [...synced.groups, ...lastShares.groups]
   const warnings = [...new Set([...drained.warnings, ...lastShares.warnings])]

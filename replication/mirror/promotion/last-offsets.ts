@@ -13,15 +13,23 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { type SourceGroups } from "../source/source-groups.ts"
 import { type SyncedGroups, syncGroups } from "../sync/mirror-groups.ts"
 
+interface LastSync {
+  /** The offsets with which the promotion has checked the source. */
+  readonly checked: SourceGroups
+  readonly readGroups: Effect.Effect<SourceGroups, Failure>
+  readonly allowsActiveClients: boolean
+}
+
 export const syncLastOffsets = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>,
-  checked: SourceGroups,
-  readAgain: Effect.Effect<SourceGroups, Failure>
+  { checked, readGroups, allowsActiveClients }: LastSync
 ): Effect.fn.Return<SyncedGroups, Failure> {
   let synced = yield* syncGroups(mirror, topics, checked)
+  // If groups must be quiet, the command's next request has to see the new commit, and refuse the promotion.
+  if (!allowsActiveClients && mirror.document.reverse !== true) return synced
   for (let syncs = 1; !synced.isComplete && syncs < mirrorLimits.mirrorLastSyncsMax; syncs += 1) {
-    const source = yield* readAgain
+    const source = yield* readGroups
     // The command's next request reports the open transaction.
     if (source.pending.length > 0) break
     synced = yield* syncGroups(mirror, topics, source)

@@ -23,18 +23,28 @@ it("does not let a promotion complete without the offsets of a topic that the so
   assert.isTrue((await Effect.runPromise(sync)).isComplete)
 })
 
+it("ignores the offsets of a topic that has left the mirror since they were read", async () => {
+  const { mirror, source } = new World()
+  source.committed = { offset: 0, metadata: "" }
+  const groups = await Effect.runPromise(readSourceGroups(mirror, new Set(["orders"])))
+  assert.lengthOf(groups.groups, 1)
+  assert.isEmpty((await Effect.runPromise(syncGroups(mirror, [], groups))).outdated)
+})
+
 /** The source's offset is 1. After each of the first `overtaken` reads, another agent copies offset 2. */
-const syncOvertaken = async (overtaken: number, laterReads = {}) => {
+const syncOvertaken = async (overtaken: number, { pending = [], reverse = true, allowsActiveClients = false } = {}) => {
   const world = new World()
   world.feed([[5, 5]])
   Object.assign(world.source, { hasMembers: true, committed: { offset: 1, metadata: "" } })
-  const mirror = { ...world.mirror, document: { name: "old", reverse: true } }
+  const mirror = { ...world.mirror, document: { name: "old", reverse } }
   let reads = 0
   const read = Effect.map(readSourceGroups(mirror, new Set(["orders"])), (groups) => {
     if (++reads <= overtaken) world.commit(2, "", { readAtSeq: world.state.seq })
-    return reads === 1 ? groups : { ...groups, ...laterReads }
+    return reads === 1 ? groups : { ...groups, pending }
   })
-  const sync = Effect.flatMap(read, (groups) => syncLastOffsets(mirror, [world.partition.topic], groups, read))
+  const sync = Effect.flatMap(read, (checked) =>
+    syncLastOffsets(mirror, [world.partition.topic], { checked, readGroups: read, allowsActiveClients })
+  )
   const { isComplete } = await Effect.runPromise(sync)
   return { isComplete, reads, offset: world.committed.offset }
 }
@@ -45,6 +55,11 @@ it("reads the source once if no other agent interferes", async () => {
 
 it("copies the rewind of an active group, although another agent has overtaken the first sync", async () => {
   assert.deepEqual(await syncOvertaken(1), { isComplete: true, reads: 2, offset: 1 })
+})
+
+it("does not hide a commit from a promotion that requires quiet groups", async () => {
+  assert.deepEqual(await syncOvertaken(1, { reverse: false }), { isComplete: false, reads: 1, offset: 2 })
+  assert.isTrue((await syncOvertaken(1, { reverse: false, allowsActiveClients: true })).isComplete)
 })
 
 it("stays incomplete if every sync is overtaken", async () => {
