@@ -8,6 +8,8 @@ import { assert, it } from "vitest"
 import { movedOutIdOf, type RewriteStep } from "#core/log/features/rewrites/format.ts"
 import { PLACEMENT_CONFIG, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
+import { archiveLimits } from "#replication/archive/limits.ts"
+import { readOldRuns } from "#replication/move/old-copy-pages.ts"
 import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
 import { readRunBatches } from "#replication/recovery/later-outputs.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
@@ -25,8 +27,9 @@ const place = (w: ArchiveWorld, placement: string): void => {
   w.pass(2_000)
 }
 
-/** Rewrites the first partition into all buckets. */
-const move = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld) {
+/** Rewrites the first partition into all buckets or into one region, but does not swap the runs. */
+const sealMove = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld, region?: string) {
+  const bucketSet = region === undefined ? QUORUM_SET : `local=${region}`
   const partition = state.topicById(TOPIC).partitions[0]
   const runs = (yield* makeIndexWalker(log.store, state)(partition, 0)).map(({ run }) => run!)
   const batches = Buffer.concat(yield* Effect.forEach(runs, (run) => readRunBatches(log.buckets, run)))
@@ -38,20 +41,43 @@ const move = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld) {
   }
   const [planId, segmentId] = [idOf("segment", 1), movedOutIdOf(idOf("segment", 2))]
   const output = { segmentId, pieces: [{ topicId: TOPIC, partition: 0, generation: 1, ...range }] }
-  const plan = { kind: "move", createdAtMs: log.backup.nowMs, bucketSet: QUORUM_SET, parameters: [], outputs: [output] }
+  const plan = { kind: "move", createdAtMs: log.backup.nowMs, bucketSet, parameters: [], outputs: [output] }
   const builder = new OutputBuilder(plan, output)
   builder.add(batches)
   builder.endPiece()
   const { chunks, written } = builder.seal(plan.createdAtMs)
   const take = (step: RewriteStep) => log.submit({ kind: "rewrite", step })
   yield* take({ name: "planned", planId, plan })
-  for (const { name, store } of log.buckets) {
+  for (const { name, store } of log.buckets.filter((bucket) => region === undefined || bucket.name === region)) {
     yield* store.put(segmentKey({ ...plan, segmentId }), chunks)
     yield* take({ name: "written", planId, bucket: name, outputs: [written] })
   }
   yield* take({ name: "sealed", planId })
-  yield* writeVerifiedPages(log.store, pagesOfRewrite(state, state.rewrites.open[0]))
-  yield* take({ name: "swapped", planId })
+  return planId
+})
+
+const move = Effect.fnUntraced(function* (w: ArchiveWorld) {
+  const planId = yield* sealMove(w)
+  yield* writeVerifiedPages(w.log.store, pagesOfRewrite(w.state, w.state.rewrites.open[0]))
+  yield* w.log.submit({ kind: "rewrite", step: { name: "swapped", planId } })
+})
+
+it("a rebuild that completes a move remembers the old copies, which `region abandon` may need", () => {
+  const w = new ArchiveWorld()
+  w.start()
+  const key = w.run(w.log.write([produced("a")]))
+  place(w, "local:b2")
+  w.flushIndex()
+  w.run(sealMove(w, "b2"))
+  w.pass(2 * archiveLimits.trickleIntervalMs)
+  w.crash()
+  assert.include(w.rebuild(), STARTS)
+  const [partition] = w.stateOf().topicById(TOPIC).partitions
+  const runs = w.run(readOldRuns(w.log.store, partition, { baseOffset: 0, nextOffset: 1 }))
+  assert.deepEqual(
+    runs.map(({ segment }) => segmentKey(segment)),
+    [key]
+  )
 })
 
 it.each(["before", "after"])("a rebuild restores all moved records if the archive ends %s the move", (end) => {
