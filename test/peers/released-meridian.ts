@@ -73,10 +73,7 @@ export async function releasedMeridian(
   return bundle
 }
 
-/**
- * Bundles a copy of the current sources with other limits. A bundle starts several times as fast as the sources do,
- * which matters in a test with many restarts.
- */
+/** Copies the bundle that `bin/run.mjs` has built, and changes limits in the copy. Another build would take much longer. */
 export async function presentMeridian(
   limits: Readonly<Record<string, number>>,
   onEnd: (end: () => Promise<void>) => void
@@ -84,11 +81,25 @@ export async function presentMeridian(
   mkdirSync(cache, { recursive: true })
   const place = mkdtempSync(join(cache, ".meridian-"))
   onEnd(async () => await rm(place, { recursive: true, force: true }))
-  for (const name of ["bin", "core", "backends", "regions", "replication", "package.json", "package-lock.json"]) {
+  for (const name of ["dist", "package.json"]) {
     cpSync(join(repository, name), join(place, name), { recursive: true })
   }
-  await buildBundle(place, limits)
+  changeBundledLimits(join(place, "dist"), limits)
   return join(place, "dist", "meridian.mjs")
+}
+
+/** In a bundle, the code of each source file follows a comment with its path. */
+function changeBundledLimits(dist: string, limits: Readonly<Record<string, number>>): void {
+  const missing = new Set(Object.keys(limits))
+  const change = (code: string): string =>
+    code.replaceAll(/^ {2}(\w+): .*$/gm, (line, name: string) => {
+      missing.delete(name)
+      return name in limits ? `  ${name}: ${limits[name]},` : line
+    })
+  for (const file of globSync("*.mjs", { cwd: dist }).map((name) => join(dist, name))) {
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll(/^\/\/ \S+\/limits\.ts\n(?:(?!\/\/ ).*\n)*/gm, change))
+  }
+  if (missing.size > 0) throw new Error(`this version has no limit ${[...missing].join(", ")}`)
 }
 
 async function buildBundle(sources: string, limits: Readonly<Record<string, number>>): Promise<void> {
