@@ -10,7 +10,7 @@ import { commitText } from "./runner/commit.ts"
 import { runPool } from "./runner/pool.ts"
 import { failureText, Totals } from "./runner/report.ts"
 
-/** A run at scale 1 omits these scenarios. Each comment lists the scenarios that have their features and checkers. */
+/** A run at scale 1 omits these scenarios. Each comment lists what covers their features and checkers. */
 const VARIANTS: ReadonlyArray<ScenarioName> = [
   "calm", // default
   "kills", // default
@@ -23,9 +23,7 @@ const VARIANTS: ReadonlyArray<ScenarioName> = [
   "deletions", // storage-parallel
   "storage", // storage-parallel
   "storage-zones", // storage-parallel, zones
-  "group-outages", // groups
-  "mirror-deaths", // mirror
-  "restore", // placements-restore
+  "group-outages", // groups, database-outage/groups.slow.test.ts
   "transactions-storage", // snapshots
   "placements-storage", // placements, placements-restore
   "migration" // migration-switches

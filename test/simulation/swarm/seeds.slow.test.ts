@@ -16,7 +16,7 @@ const FURTHER_SEEDS = [1005, 2058, 2100, 3005, 4126, 4149, 5086, 445463798]
 const RUNS = [...SEEDS, ...(scaled(1) > 1 ? FURTHER_SEEDS : [])].map((seed) => ({ seed, scenario: "swarm" as const }))
 const PAIRS = ["forward + promote", "mirror + region-loss", "local + transactions", "transactions + move"]
 
-it("the seeds of every run draw all features", () => {
+it("the default seeds together draw every feature", () => {
   const drawn = SEEDS.flatMap((seed) => [...drawFeatures(seed)])
   assert.includeMembers(drawn, [...FEATURE_NAMES])
 })

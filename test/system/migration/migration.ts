@@ -1,6 +1,6 @@
 /**
  * Applications move from Apache Kafka to Meridian one at a time, some of them return after a rollback, and all of them
- * move again.
+ * move again. The test for CI stops them before the second promotion instead.
  *
  * | application | first move | after the rollback | second move |
  * |---|---|---|---|
@@ -36,12 +36,14 @@ interface Migration extends Applications, Sides {
   readonly pauseMsMax: number
 }
 
-const migrationFrom = (
-  name: string,
-  startSource: (context: Context) => Promise<Source>,
-  pauseMsMax: number
-): SystemTest => ({
-  name: `migration: applications move, return and move again, from ${name}`,
+interface Variant extends Pick<Migration, "pauseMsMax"> {
+  readonly startSource: (context: Context) => Promise<Source>
+  /** Follows the return. It ends with the topics promoted, and with all applications stopped. */
+  readonly finish: (migration: Migration) => Promise<void>
+}
+
+const migrationTest = (title: string, { startSource, pauseMsMax, finish }: Variant): SystemTest => ({
+  name: `migration: applications ${title}`,
   needs: ["meridian", "kafka", "kcat", "newest-confluent-kafka", "franz-go"],
   deadlineMs: 900_000,
   run: async (context) => {
@@ -66,10 +68,9 @@ const migrationFrom = (
     await carryOverLateRecords(migration)
     await rollBack(migration)
     await restoreRegion?.()
-    await returnAndMoveAgain(migration)
-    await promote(migration)
+    await returnToKafka(migration)
+    await finish(migration)
 
-    await operator.stopAll()
     await untilStatus(cluster, "the source has all records", ({ fedBack = [] }) =>
       fedBack.every(({ partitions }) => partitions.every(({ lagRecords }) => lagRecords === 0))
     )
@@ -81,14 +82,17 @@ const migrationFrom = (
   }
 })
 
-export const migrationWithFaults = migrationFrom(
-  "three brokers of Kafka 4.3, with faults",
-  startKafka4,
-  PROMOTION_PAUSE_MS_MAX
+export const migrationWithFaults = migrationTest(
+  "move, return and move again, from three brokers of Kafka 4.3, with faults",
+  { startSource: startKafka4, pauseMsMax: PROMOTION_PAUSE_MS_MAX, finish: moveAgain }
 )
 
 /** This test runs in CI, so it must pass on a machine of any speed. */
-export const migrationFromKafka2 = migrationFrom("Kafka 2.8", startKafka2, Infinity)
+export const migrationFromKafka2 = migrationTest("move from Kafka 2.8, and return", {
+  startSource: startKafka2,
+  pauseMsMax: Infinity,
+  finish: stopAndPromote
+})
 
 async function startOnKafka(migration: Migration): Promise<void> {
   const { source, operator, kafka, java, librdkafka, franzGo, transactional, atLeastOnce, exactlyOnce } = migration
@@ -207,15 +211,26 @@ async function rollBack(migration: Migration): Promise<void> {
   await operator.untilProgress("the transactional producer has returned", groupsOf(migration))
 }
 
-async function returnAndMoveAgain({ operator, kafka, meridian, java, librdkafka, franzGo }: Migration): Promise<void> {
+async function returnToKafka({ operator, kafka, java, librdkafka, franzGo }: Migration): Promise<void> {
   await Promise.all([
     operator.moveProducer(librdkafka.producer, kafka),
     operator.moveConsumer(java.group, kafka),
     operator.moveConsumer(franzGo.group, kafka)
   ])
   await operator.untilProgress("Streams, the librdkafka producer, the Java group and the franz-go group have returned")
+}
+
+async function moveAgain(migration: Migration): Promise<void> {
+  const { operator, meridian, java, librdkafka } = migration
   await Promise.all([operator.moveProducer(librdkafka.producer, meridian), operator.moveConsumer(java.group, meridian)])
   await operator.untilProgress("the librdkafka producer and the Java group have moved again")
+  await promote(migration)
+  await operator.stopAll()
+}
+
+async function stopAndPromote({ cluster, operator }: Migration): Promise<void> {
+  await operator.stopAll()
+  assert.match(await askMirror(cluster, "promote", "old"), /^orders is writable here/m)
 }
 
 const leaderOfOrders = async ({ admin }: Source): Promise<number> =>

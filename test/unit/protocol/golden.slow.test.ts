@@ -83,7 +83,7 @@ describe("goldens of Kafka's Java classes", () => {
       }
     })
 
-    it(`${api.name}: every cut of a body is refused, and only with ProtocolError`, () => {
+    it(`${api.name}: a truncated body is refused, and only with ProtocolError`, () => {
       for (const { message, version, body, title, mode } of own) {
         for (let length = 0; length < body.length; length += cutStepOf(mode)) {
           const error = thrownBy(() => decodeBody(message, version, body.subarray(0, length)))
@@ -93,7 +93,7 @@ describe("goldens of Kafka's Java classes", () => {
       }
     })
 
-    it(`${api.name}: every cut of a request's frame is refused`, () => {
+    it(`${api.name}: a truncated request frame is refused`, () => {
       for (const { version, header, body, title, mode } of own.filter(({ direction }) => direction === "request")) {
         if (!isServed(api, version)) continue
         const frame = Buffer.concat([header, body])
