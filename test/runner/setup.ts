@@ -2,6 +2,7 @@
 import { Effect, Random } from "effect"
 import { beforeEach } from "vitest"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import "../peers/idle-kafkajs.ts"
 import { seededRandom } from "../support/seeded-random.ts"
 import { testSeed } from "../support/random-runs.ts"
 

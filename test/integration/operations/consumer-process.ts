@@ -6,6 +6,7 @@
  * can retry forever, and starve everything else in its process.
  */
 import { Kafka, logLevel } from "kafkajs"
+import "../../peers/idle-kafkajs.ts"
 
 export type ConsumerEvent =
   | { readonly kind: "started" }

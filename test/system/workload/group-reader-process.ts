@@ -1,5 +1,6 @@
 /** The consumers of group-readers.ts. They report their records to the parent, and leave the group on its "stop". */
 import { type Consumer } from "kafkajs"
+import "../../peers/idle-kafkajs.ts"
 import { kafkaAt, type ReaderEvent } from "./group-readers.ts"
 
 const { bootstrap, topics } = JSON.parse(process.argv[2] ?? "") as { bootstrap: string[]; topics: string[] }
