@@ -43,7 +43,7 @@ import { disastersPage } from "./manual/disasters-page.ts"
 import { disastersRegions } from "./manual/disasters-regions.ts"
 import { securityPage } from "./manual/security-page.ts"
 import { tutorialPage } from "./manual/tutorial-page.ts"
-import { migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
+import { briefMigration, migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
 import { shareGroupMigration } from "./migration/share-group.ts"
 import { throughputForecast } from "./migration/throughput-forecast.ts"
 import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
@@ -90,7 +90,7 @@ import { logState } from "./upgrade/log-state.ts"
 import { rebuildsOfReleases } from "./upgrade/upgrade-and-rebuild.ts"
 import { upgradeToTransactions } from "./upgrade/upgrade-to-transactions.ts"
 import { upgradeUnderLoad } from "./upgrade/upgrade-under-load.ts"
-import { upgradeFromFirstRelease, upgradeFromLastRelease } from "./upgrade/upgrade.ts"
+import { briefUpgrade, upgradeFromFirstRelease, upgradeFromLastRelease } from "./upgrade/upgrade.ts"
 import { lostThreads } from "./worker-threads/lost-threads.ts"
 import { zones } from "./zones/zones.ts"
 
@@ -119,6 +119,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   sourceOutage,
   mirrorOfKafka,
   ...mirrorsOfOld,
+  briefMigration,
   migrationWithFaults,
   migrationFromKafka2,
   shareGroupMigration,
@@ -202,6 +203,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   shareConsumers,
   briefOutages,
   ...outages,
+  briefUpgrade,
   upgradeFromFirstRelease,
   upgradeFromLastRelease,
   upgradeToTransactions,
@@ -240,8 +242,8 @@ export const CI_QUEUES: readonly BackgroundQueue[] = [
 export const CI_TESTS: readonly SystemTest[] = [
   slowTests,
   differential,
-  migrationFromKafka2,
-  upgradeFromLastRelease,
+  briefMigration,
+  briefUpgrade,
   briefPlacements,
   briefExactlyOnce,
   lostThreads,

@@ -2,7 +2,8 @@
 
 client.py produce  BOOTSTRAP TOPIC [KEY=VALUE ...]             records as frames on standard input, all acknowledged
 client.py consume  BOOTSTRAP TOPIC                             every record up to the present end, by assign()
-client.py numbered BOOTSTRAP TOPIC PARTITIONS FIRST RATE       numbered records until standard input ends
+client.py numbered BOOTSTRAP TOPIC PARTITIONS FIRST RATE [KEY=VALUE ...]
+                                                               numbered records until standard input ends
 client.py admin    BOOTSTRAP TOPIC                             creates, lists, asks offsets by time, deletes; says "OK"
 
 The frames are those of record-frames.ts; the lines of `numbered` are those of NumberedProducer.java. No group is used.
@@ -101,7 +102,7 @@ def say(line):
     sys.stdout.flush()
 
 
-def numbered(bootstrap, topic, partitions, first, rate):
+def numbered(bootstrap, topic, partitions, first, rate, *settings):
     partitions, first, rate = int(partitions), int(first), int(rate)
     producer = Producer(
         {
@@ -113,6 +114,7 @@ def numbered(bootstrap, topic, partitions, first, rate):
             "socket.timeout.ms": 5_000,
             "topic.metadata.refresh.interval.ms": 5_000,
             "reconnect.backoff.max.ms": 1_000,
+            **dict(setting.split("=", 1) for setting in settings),
         }
     )
     metadata = producer.list_topics(topic, timeout=60)

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
-const numberedPause = 40 * time.Millisecond
+const defaultPauseMs = 40
 
 func numbered(role string, seeds []string, topic, partitionsOrGroup string) error {
 	input, endInput := context.WithCancel(context.Background())
@@ -44,6 +44,10 @@ func writeNumbers(input context.Context, options []kgo.Opt, partitions int) erro
 	defer client.Close()
 	// The first number is 0 if the variable is not set.
 	first, _ := strconv.Atoi(os.Getenv("NUMBERED_FIRST"))
+	pauseMs, err := strconv.Atoi(os.Getenv("NUMBERED_PAUSE_MS"))
+	if err != nil {
+		pauseMs = defaultPauseMs
+	}
 	sent := 0
 	for ; input.Err() == nil; sent++ {
 		number := first + sent
@@ -56,7 +60,7 @@ func writeNumbers(input context.Context, options []kgo.Opt, partitions int) erro
 				fmt.Println("ACK", number, record.Partition, record.Offset, time.Now().UnixMilli())
 			}
 		})
-		time.Sleep(numberedPause)
+		time.Sleep(time.Duration(pauseMs) * time.Millisecond)
 	}
 	if err := client.Flush(context.Background()); err != nil {
 		return err

@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * exits after the first record that fails.
  */
 public final class NumberedClient {
-  private static final int PAUSE_MS = 40;
+  private static final int PAUSE_MS = Integer.parseInt(System.getenv().getOrDefault("NUMBERED_PAUSE_MS", "40"));
   private static final int ABORT_EVERY = 3;
   private static final long FIRST = Long.parseLong(System.getenv().getOrDefault("NUMBERED_FIRST", "0"));
   /** This thread runs until standard input ends. */

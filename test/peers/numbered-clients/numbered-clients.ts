@@ -12,7 +12,7 @@
  *
  * The programs for Java, confluent-kafka and franz-go (../franz-go/numbered.go) can also move between clusters:
  * - They authenticate with SASL PLAIN if NUMBERED_USER and NUMBERED_PASSWORD are set.
- * - A writer starts at NUMBERED_FIRST, and uses the partition as the key.
+ * - A writer starts at NUMBERED_FIRST, and uses the partition as the key. NUMBERED_PAUSE_MS changes its pace.
  * - A reader uses `read_committed`. When its standard input ends, it commits its offsets and leaves its group.
  */
 import { basename, delimiter, dirname, join } from "node:path"

@@ -5,7 +5,7 @@ import sys
 import threading
 import time
 
-PAUSE_SECONDS = 0.04
+PAUSE_SECONDS = int(os.environ.get("NUMBERED_PAUSE_MS", 40)) / 1000
 
 
 def say(*words):

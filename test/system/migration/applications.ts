@@ -186,10 +186,14 @@ const logFileOf = (dir: string, name: string, run: number, side: Side): string =
 
 export type Applications = Awaited<ReturnType<typeof installApplications>>
 
-export async function installApplications(dir: string) {
-  const java = await javaNewest.command()
-  const librdkafka = await confluentNewest.command()
-  const franzGo = { program: await installFranzGo(), args: [] }
+export async function installApplications(dir: string, recordIntervalMs = 40) {
+  const paced = (client: Command): Command => ({
+    ...client,
+    env: { ...client.env, NUMBERED_PAUSE_MS: String(recordIntervalMs) }
+  })
+  const java = paced(await javaNewest.command())
+  const librdkafka = paced(await confluentNewest.command())
+  const franzGo = paced({ program: await installFranzGo(), args: [] })
   const classPath = await installProgram("StreamsApp")
   const pairOf = (name: string, client: Command) => ({
     producer: new Producer(name, dir, client),

@@ -38,16 +38,17 @@ interface Migration extends Applications, Sides {
 
 interface Variant extends Pick<Migration, "pauseMsMax"> {
   readonly startSource: (context: Context) => Promise<Source>
+  readonly recordIntervalMs?: number
   /** Follows the return. It ends with the topics promoted, and with all applications stopped. */
   readonly finish: (migration: Migration) => Promise<void>
 }
 
-const migrationTest = (title: string, { startSource, pauseMsMax, finish }: Variant): SystemTest => ({
+const migrationTest = (title: string, { startSource, pauseMsMax, recordIntervalMs, finish }: Variant): SystemTest => ({
   name: `migration: applications ${title}`,
   needs: ["meridian", "kafka", "kcat", "newest-confluent-kafka", "franz-go"],
   deadlineMs: 900_000,
   run: async (context) => {
-    const applications = await installApplications(context.dir)
+    const applications = await installApplications(context.dir, recordIntervalMs)
     const [source, cluster] = await Promise.all([
       startSource(context),
       context.startCluster({ settings: SOON_READY, env: { MIRROR_PASSWORD: MIRROR.password } })
@@ -87,10 +88,17 @@ export const migrationWithFaults = migrationTest(
   { startSource: startKafka4, pauseMsMax: PROMOTION_PAUSE_MS_MAX, finish: moveAgain }
 )
 
-/** This test runs in CI, so it must pass on a machine of any speed. */
-export const migrationFromKafka2 = migrationTest("move from Kafka 2.8, and return", {
+export const migrationFromKafka2 = migrationTest("move, return and move again, from Kafka 2.8", {
   startSource: startKafka2,
   pauseMsMax: Infinity,
+  finish: moveAgain
+})
+
+/** This test runs in CI, so it must pass on a machine of any speed. */
+export const briefMigration = migrationTest("move from Kafka 2.8, and return", {
+  startSource: startKafka2,
+  pauseMsMax: Infinity,
+  recordIntervalMs: 150,
   finish: stopAndPromote
 })
 

@@ -21,7 +21,7 @@ import {
 
 type Consumer = Group | StreamsApplication
 
-/** A producer sends about this many records in half a second. */
+/** At its default pace, a producer sends about this many records in half a second. */
 const SOME_RECORDS = 4 * PARTITIONS
 
 export class Operator {

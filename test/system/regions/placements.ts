@@ -47,6 +47,7 @@ interface StreamPlan {
   readonly startsIn: number
   /** The region to which the topic is pinned. */
   readonly pinnedTo?: number
+  readonly lingerMs?: number | undefined
 }
 
 interface Stream extends StreamPlan {
@@ -75,7 +76,7 @@ const plans: readonly StreamPlan[] = [
   })
 ]
 
-const placementsThrough = (name: string, outages: readonly number[]): SystemTest => ({
+const placementsThrough = (name: string, outages: readonly number[], lingerMs?: number): SystemTest => ({
   name: `placements: ${name}`,
   needs: ["kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 400_000,
@@ -89,7 +90,9 @@ const placementsThrough = (name: string, outages: readonly number[]): SystemTest
     const cluster = await context.startCluster({ settings })
     const admin = await adminOf(cluster.bootstrap[0]!, context)
     for (const { topic, configs } of plans) await createTopic(admin, topic, configs, partitions)
-    const streams = await Promise.all(plans.map((plan, index) => startStream(context, cluster, plan, index)))
+    const streams = await Promise.all(
+      plans.map((plan, index) => startStream(context, cluster, { ...plan, lingerMs }, index))
+    )
     for (const region of regions) await createTopic(admin, keyedTopicOf(region), { ...EAGER, ...localTo(region) })
     await flowing(streams)
 
@@ -112,14 +115,23 @@ const placementsThrough = (name: string, outages: readonly number[]): SystemTest
 })
 
 export const placements = placementsThrough("each region is lost in turn, and one for good", regions)
-export const briefPlacements = placementsThrough("the home region is lost for a while, and another for good", [0])
+export const briefPlacements = placementsThrough("the home region is lost for a while, and another for good", [0], 300)
 
 async function startStream({ dir }: Context, cluster: Cluster, plan: StreamPlan, index: number): Promise<Stream> {
-  const { topic, kind, startsIn } = plan
+  const { topic, kind, startsIn, lingerMs } = plan
   const marker = `73182736${index}`
   const first = Number(`${marker}000000`)
   const bootstrap = cluster.bootstrap[startsIn]!
-  const producer = await NumberedProducer.start({ kind, bootstrap, topic, partitions, first, recordsPerSecond, dir })
+  const producer = await NumberedProducer.start({
+    kind,
+    bootstrap,
+    topic,
+    partitions,
+    first,
+    recordsPerSecond,
+    lingerMs,
+    dir
+  })
   return { ...plan, marker, producer }
 }
 

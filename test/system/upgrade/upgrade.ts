@@ -33,13 +33,13 @@ const raisedDeadlineMs = 60_000
 /** Released agents log no event name, so the first alternative matches their text. */
 const raised = /(the log's format level is raised|eventName=log\.format_raised).*/
 
-const upgradeFrom = (releasedCommit: string): SystemTest => ({
-  name: `upgrade: agents of ${releasedCommit.slice(0, 7)} and of this version are one cluster`,
+const upgradeFrom = (releasedCommit: string, lingerMs?: number): SystemTest => ({
+  name: `upgrade: agents of ${releasedCommit.slice(0, 7)} and of this version are one cluster${lingerMs === undefined ? "" : ", under light load"}`,
   needs: ["released-meridian", "kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 600_000,
   run: async (context) => {
     const cluster = await startVersionCluster(context, "released", { releasedCommit, settings })
-    const streams = await startStreams(context, cluster, { plans: oneInEachRegion, recordsPerSecond, enough })
+    const streams = await startStreams(context, cluster, { plans: oneInEachRegion, recordsPerSecond, enough, lingerMs })
     const topics = streams.map(({ topic }) => topic)
     const readers = await startReaders(cluster.bootstrap, topics, context.onEnd)
     const members = await joinGroups(context, cluster, topics[0]!)
@@ -74,6 +74,7 @@ const upgradeFrom = (releasedCommit: string): SystemTest => ({
 
 export const upgradeFromFirstRelease = upgradeFrom(RELEASED_COMMIT)
 export const upgradeFromLastRelease = upgradeFrom(FORMAT_5_COMMIT)
+export const briefUpgrade = upgradeFrom(FORMAT_5_COMMIT, 700)
 
 /**
  * Restarts every agent. A non-sequencer goes first, so that each version is the sequencer for agents of the other, and

@@ -30,6 +30,8 @@ export interface NumberedProducerOptions {
   /** The first number, so that several producers may share a topic. */
   readonly first: number
   readonly recordsPerSecond: number
+  /** The agents' CPU time grows with the number of requests. With the default of 5 ms, most records are sent alone. */
+  readonly lingerMs?: number | undefined
   readonly dir: string
 }
 
@@ -57,6 +59,7 @@ export class NumberedProducer {
   static async start(options: NumberedProducerOptions): Promise<NumberedProducer> {
     const { bootstrap, topic, partitions, first, recordsPerSecond } = options
     const args = [bootstrap, topic, String(partitions), String(first), String(recordsPerSecond)]
+    if (options.lingerMs !== undefined) args.push(`linger.ms=${options.lingerMs}`)
     const logFile = join(options.dir, `producer-${options.kind}-${topic}-${first}.log`)
     if (options.kind === "confluent-kafka") {
       return new NumberedProducer({ program: systemPython, args: [confluentClient, "numbered", ...args] }, logFile)

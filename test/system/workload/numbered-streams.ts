@@ -27,6 +27,7 @@ export interface StreamPlan {
 export interface StreamOptions {
   readonly plans?: readonly StreamPlan[]
   readonly recordsPerSecond?: number
+  readonly lingerMs?: number | undefined
   /** How many acknowledgements each producer must get before `startStreams` returns. */
   readonly enough?: number
 }
@@ -51,7 +52,7 @@ export async function startStreams(
   cluster: ClientCluster,
   options: StreamOptions = {}
 ): Promise<Stream[]> {
-  const { plans = oneOfEachKind, recordsPerSecond = 2_000 } = options
+  const { plans = oneOfEachKind, recordsPerSecond = 2_000, lingerMs } = options
   const streams = await Promise.all(
     plans.map(async ({ kind, region }, index): Promise<Stream> => {
       const topic = region === undefined ? `numbers-${kind}` : `numbers-${kind}-of-region-${region + 1}`
@@ -63,6 +64,7 @@ export async function startStreams(
         partitions,
         first: index * numbersPerProducer,
         recordsPerSecond,
+        lingerMs,
         dir: context.dir
       })
       return { topic, region, producer }
