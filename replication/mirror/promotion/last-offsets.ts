@@ -29,6 +29,8 @@ export const syncLastOffsets = Effect.fnUntraced(function* (
   // If groups must be quiet, the command's next request has to see the new commit, and refuse the promotion.
   if (!allowsActiveClients && mirror.document.reverse !== true) return synced
   for (let syncs = 1; !synced.isComplete && syncs < mirrorLimits.mirrorLastSyncsMax; syncs += 1) {
+    // The source deletes a topic's offsets with the topic, so another sync would succeed and hide the recreation.
+    if (synced.hasRecreated) break
     const source = yield* readGroups
     // The command's next request reports the open transaction.
     if (source.pending.length > 0) break

@@ -32,6 +32,8 @@ export interface SyncedGroups {
   readonly groups: ReadonlyArray<GroupSync>
   /** The ids of the groups for which the source had an offset that this cluster lacked. */
   readonly outdated: ReadonlySet<string>
+  /** True if a topic may have been recreated at the source, so that its offsets were not copied. */
+  readonly hasRecreated: boolean
   /** False if an offset still has to be committed, for example because another agent committed at the same time. */
   readonly isComplete: boolean
 }
@@ -80,6 +82,7 @@ export const syncGroups = Effect.fnUntraced(function* (
         : { group, ...stateOf(mirror, plans[index]!, codeOf(index), readAtMs) }
     ),
     outdated,
+    hasRecreated: recreated.size > 0,
     isComplete:
       recreated.size === 0 && plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
   }

@@ -23,6 +23,16 @@ it("does not let a promotion complete without the offsets of a topic that the so
   assert.isTrue((await Effect.runPromise(sync)).isComplete)
 })
 
+it("stays incomplete if a topic may have been recreated, although its offsets then disappear", async () => {
+  const { mirror, partition, source } = new World()
+  source.committed = { offset: 0, metadata: "" }
+  const checked = await Effect.runPromise(readSourceGroups(mirror, new Set(["orders"])))
+  source.topicError = errorCodes.UNKNOWN_TOPIC_OR_PARTITION
+  const readGroups = Effect.succeed({ ...checked, groups: [] })
+  const sync = syncLastOffsets(mirror, [partition.topic], { checked, readGroups, allowsActiveClients: true })
+  assert.isFalse((await Effect.runPromise(sync)).isComplete)
+})
+
 it("ignores the offsets of a topic that has left the mirror since they were read", async () => {
   const { mirror, source } = new World()
   source.committed = { offset: 0, metadata: "" }
