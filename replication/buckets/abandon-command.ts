@@ -335,6 +335,7 @@ const lossOf = (state: LogState, { abandonedAtMs, isJoined, topics }: Abandonmen
     .map(({ topicId, name, ranges }) => ({
       name: state.storedTopicById(topicId)?.name ?? (name || topicId),
       topicId,
+      ...(state.topicById(topicId) === undefined && { isDeleted: true }),
       ranges: ranges.map(({ partition, baseOffset, nextOffset, offsetCount }) => {
         return { partition, firstOffset: baseOffset, lastOffset: nextOffset - 1, offsetCount }
       })

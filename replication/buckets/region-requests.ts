@@ -45,7 +45,14 @@ const ReportedLoss = Schema.Struct({
   abandonedAtMs: Schema.NullOr(Schema.Finite),
   /** False if there were too many ranges to record. Each partition then has one range, which may span intact records. */
   isExact: Schema.Boolean,
-  topics: Schema.Array(Schema.Struct({ name: Schema.String, topicId: Schema.String, ranges: Schema.Array(LostRange) }))
+  topics: Schema.Array(
+    Schema.Struct({
+      name: Schema.String,
+      topicId: Schema.String,
+      isDeleted: Schema.optionalKey(Schema.Boolean),
+      ranges: Schema.Array(LostRange)
+    })
+  )
 })
 export type ReportedLoss = typeof ReportedLoss.Type
 

@@ -83,8 +83,12 @@ const nextSteps = (region: string, pinnedTopics: Lines, mirrorTopics: Lines): Re
   [`to remove ${region} from the cluster, run \`meridian region evacuate ${region}\``]
 ]
 
+/** Another topic may have the name of a deleted one. */
+const labelOf = ({ name, topicId, isDeleted = false }: ReportedLoss["topics"][number]): string =>
+  isDeleted ? `${name} (deleted, id ${topicId})` : name
+
 const lossLines = (region: string, { abandonedAtMs, isExact, topics }: ReportedLoss): Lines => {
-  const ranges = topics.flatMap(({ name, ranges: ofTopic }) => ofTopic.map((range) => ({ name, ...range })))
+  const ranges = topics.flatMap((topic) => topic.ranges.map((range) => ({ name: labelOf(topic), ...range })))
   const total = ranges.reduce((sum, { offsetCount }) => sum + offsetCount, 0)
   const offsets = plural(total, "offset")
   const heading =

@@ -431,7 +431,9 @@ it.effect("the records of a deleted topic are not given up while old copies can 
 
 it.effect("a deleted topic whose grace period has ended does not block the command", () =>
   Effect.gen(function* () {
-    const { abandon } = yield* startWithDeletedTopic(0)
-    assert.deepEqual(rangesOf(yield* abandon()), [["eu/0 0-1 (2)"]])
+    const { abandon, topicId } = yield* startWithDeletedTopic(0)
+    const response = yield* abandon()
+    assert.deepEqual(rangesOf(response), [["eu/0 0-1 (2)"]])
+    assert.include(abandonText(response), `eu (deleted, id ${topicId})`)
   })
 )
