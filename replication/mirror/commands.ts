@@ -27,7 +27,7 @@ import { PeerLinks } from "#core/peer/peer-links.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
-import { foreignReadProblem } from "#core/model/topic-placement.ts"
+import { foreignReadProblem, isForeignTopic } from "#core/model/topic-placement.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./status/collected-reports.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
@@ -297,7 +297,8 @@ const topics: Act<"topics"> = Effect.fnUntraced(function* (cluster, args) {
   }
   return chosen.map((topic) => {
     const { name, topicId, partitions } = topic
-    return { name, topicId, partitions: partitions.length, isUnverified: isUnverified(topic) }
+    const isPinnedElsewhere = isForeignTopic(topic, cluster.directory.self.region)
+    return { name, topicId, partitions: partitions.length, isUnverified: isUnverified(topic), isPinnedElsewhere }
   })
 })
 

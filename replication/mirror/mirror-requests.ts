@@ -109,7 +109,8 @@ export const MirrorCommand = declareCommand("mirror", {
         name: Schema.String,
         topicId: Schema.String,
         partitions: Schema.Int,
-        isUnverified: Schema.optionalKey(Schema.Boolean)
+        isUnverified: Schema.optionalKey(Schema.Boolean),
+        isPinnedElsewhere: Schema.optionalKey(Schema.Boolean)
       })
     )
   },

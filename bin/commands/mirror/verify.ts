@@ -11,9 +11,11 @@ const CONCURRENT_PARTITIONS = 4
 
 /**
  * The command stops after this many consecutive topics have failed. Each failure costs a timeout, and so many failures
- * mean that the source is down.
+ * mean that the source is down. A topic that is pinned to another region does not count, because the agent refuses it.
  */
 const FAILED_TOPICS_IN_A_ROW_MAX = 3
+
+const PINNED_ADVICE = ", and verify each pinned topic through an agent in its region"
 
 export const verify = (flags: TopicFlags) =>
   withCluster(flags, (send) => verifyTopics(send, flags.name, patternsOf(flags)))
@@ -27,6 +29,7 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
   const incomplete = new Set(uncopied.map(({ topic }) => topic))
   const compared: Array<{ topic: string; verdict: string; partitions: ReadonlyArray<CheckedPartition> }> = []
   let failedInARow = 0
+  let hasPinnedFailure = false
   for (const topic of chosen) {
     const partitions = Array.from({ length: topic.partitions }, (_, partition) => partition)
     const found = yield* Effect.result(
@@ -37,7 +40,8 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
     if (found._tag === "Failure") {
       if (found.failure._tag === "CommandFailed" && found.failure.exitCode === 2) return yield* found.failure
       yield* print(`${printable(`${topic.name}: not compared (${found.failure.message})`)}\n`)
-      if (++failedInARow === FAILED_TOPICS_IN_A_ROW_MAX) break
+      if (topic.isPinnedElsewhere === true) hasPinnedFailure = true
+      else if (++failedInARow === FAILED_TOPICS_IN_A_ROW_MAX) break
       continue
     }
     failedInARow = 0
@@ -46,10 +50,11 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
     compared.push({ topic: topic.name, verdict, partitions: found.success })
   }
   const uncompared = chosen.length - compared.length
+  const advice = `see \`meridian mirror status ${name}\`${hasPinnedFailure ? PINNED_ADVICE : ""}`
   const checked = compared.flatMap(({ partitions }) => partitions)
   const problems = [
     ...differenceTexts(name, checked),
-    uncompared > 0 && `${plural(uncompared, "topic")} not compared: see \`meridian mirror status ${name}\``,
+    uncompared > 0 && `${plural(uncompared, "topic")} not compared: ${advice}`,
     incomplete.size > 0 && `${plural(incomplete.size, "matched topic")} not copied`,
     surveyed._tag === "Failure" && `it is unknown whether all matched topics are copied: ${surveyed.failure.message}`
   ].filter((problem) => problem !== false)
@@ -76,6 +81,10 @@ const differenceTexts = (name: string, checked: ReadonlyArray<CheckedPartition>)
       ({ label, staleRecords = 0 }) => staleRecords > 0 && `${plural(staleRecords, "record")} in ${label}`,
       (list) =>
         `the source has stale writes that the mirror has omitted: ${list}: see \`meridian mirror status ${name}\``
+    ),
+    ...texts(
+      ({ label, lateOffsets = 0 }) => lateOffsets > 0 && `${plural(lateOffsets, "offset")} in ${label}`,
+      (list) => `the source was written after the promotion: ${list}: run \`meridian mirror carry-over ${name}\``
     ),
     ...texts(
       ({ label, isUnverified }) => isUnverified && label,

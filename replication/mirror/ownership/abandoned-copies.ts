@@ -136,7 +136,7 @@ export const abandonedCopyText = (
     `run ${command("restart")}`
   ]
   const recovery = isReplaceable
-    ? `to replace the topic with the source's records, ${steps.join(" and then ")}, which also deletes its committed offsets in this cluster`
+    ? `to replace the topic with the source's records, ${steps.join(" and then ")}, which also deletes its committed offsets in this cluster. A group whose offset at the source has passed the gap reads these records only if you reset that offset`
     : `a restart may delete the last copy of other records, so ${COPY_ADVICE}`
   const proceed = command(fix === "restart" ? "promote" : "end-feed", " --allow-abandoned")
   return `${LACKS_ABANDONED}: ${recovery}. To leave the gap in this topic, run ${proceed}`

@@ -66,17 +66,15 @@ const compareAllRanges = Effect.fnUntraced(function* <E>(
   return sum
 })
 
+const hasDifference = ({ differsAt, deletedKeys, staleRecords = 0, lateOffsets = 0 }: CheckedPartition): boolean =>
+  differsAt !== undefined || deletedKeys.count + staleRecords + lateOffsets > 0
+
 /** Returns the verdict for a topic. `isIncomplete` means that the mirror does not copy the whole topic. */
 export const verdictOf = (
   partitions: ReadonlyArray<CheckedPartition>,
   { isIncomplete }: { readonly isIncomplete: boolean }
 ): "differs" | "incomplete" | "partly compared" | "equal" => {
-  if (
-    partitions.some(
-      ({ differsAt, deletedKeys, staleRecords = 0 }) => differsAt !== undefined || deletedKeys.count + staleRecords > 0
-    )
-  )
-    return "differs"
+  if (partitions.some(hasDifference)) return "differs"
   if (isIncomplete || partitions.some(({ isUnverified }) => isUnverified)) return "incomplete"
   return partitions.some(({ deletedAtSource = 0 }) => deletedAtSource > 0) ? "partly compared" : "equal"
 }

@@ -29,6 +29,7 @@ import { type MissedRange } from "../copy/missed-offsets.ts"
 import { toLocalOffset } from "../offsets/translation.ts"
 import { recordedIdOf, sourceTopicOf } from "../offsets/two-way-topics.ts"
 import { compareTranslated, type IsCommitted, readTranslated, type SourceRead } from "../ownership/translated-ranges.ts"
+import { foreignCountOf, uncarriedOf } from "../reverse/stored-progress.ts"
 import { shiftBatches } from "../copy/shifted-source.ts"
 
 export interface Verified extends Comparison {
@@ -46,6 +47,8 @@ export interface VerifiedPartition extends Verified {
   readonly uncopied?: number
   /** The number of records that only the source has, because they are stale writes (forward/stale-notes.ts). */
   readonly staleRecords?: number
+  /** The number of late offsets that the reverse feed has found at the source, and that are not carried over yet. */
+  readonly lateOffsets?: number
   /** The number of offsets that the source has deleted, and that this cluster keeps because it has owned them. */
   readonly deletedAtSource?: number
 }
@@ -78,7 +81,9 @@ export const verifyPartition = Effect.fnUntraced(function* (
   const deletedAtSource = Math.max(0, Math.min(sourceStart, translatedEndOf(mirror, state)) - mirrorStartOf(state))
   const stale = staleRangesOf(mirror, state)
   const staleRecords = stale.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
-  const uncompared = { uncopied, deletedAtSource, staleRecords }
+  const { carriedOffset } = mirror.log.state.offsetMaps.get(state.topic.topicId, state.partition)
+  const lateOffsets = foreignCountOf(uncarriedOf(fed?.foreign ?? [], carriedOffset))
+  const uncompared = { uncopied, deletedAtSource, staleRecords, lateOffsets }
   const offset = Math.max(range.offset, mirrorStartOf(state), sourceStart)
   if (offset >= endOffset) return { ...nothing, ...uncompared }
   const bytesMax = mirrorLimits.mirrorVerifyBytes

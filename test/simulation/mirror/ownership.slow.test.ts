@@ -153,6 +153,17 @@ describe("a promotion with forward", () => {
 })
 
 describe("a carry-over", () => {
+  it("is needed before `verify` reports a topic with late records as equal", () => {
+    const { m, orders } = setUpPromoted()
+    m.write(orders, 2)
+    m.untilStatus(/carry-over old/)
+    const { exitCode, output } = verify(m)
+    assert.strictEqual(exitCode, 1)
+    assert.match(output, /orders: differs[^]*2 offsets in orders\/0: run `meridian mirror carry-over old`/)
+    m.ask("carry-over", { topic: "orders", partition: 0, fromOffset: 0, endOffset: 5, isDryRun: false })
+    assert.strictEqual(verify(m).exitCode, 0)
+  })
+
   it.for([
     ["its promotion record", {}, true],
     ["its note", { forward: false, reverse: false }, true],

@@ -5,11 +5,13 @@ import { type Send } from "../../../../../bin/commands/mirror/mirror.ts"
 import { verifyTopics } from "../../../../../bin/commands/mirror/verify.ts"
 import { failed } from "../../../../../bin/process/command-failed.ts"
 
-const failureOf = (...topics: ReadonlyArray<"deleted" | "equal" | "changed">) => {
+const failureOf = (...topics: ReadonlyArray<"deleted" | "pinned" | "equal" | "changed">) => {
   const ask = (action: string, { topic }: { readonly topic?: string }) => {
-    if (action === "topics") return Effect.succeed(topics.map((name) => ({ name, partitions: 1 })))
+    if (action === "topics")
+      return Effect.succeed(topics.map((name) => ({ name, partitions: 1, isPinnedElsewhere: name === "pinned" })))
     if (action === "uncopied") return Effect.succeed([])
     if (topic === "deleted") return failed("UNKNOWN_TOPIC_OR_PARTITION")
+    if (topic === "pinned") return failed("the topic is pinned to another region")
     const differsAt = topic === "changed" ? 0 : undefined
     return Effect.succeed({ records: 1, bytes: 70, goneAtSource: 0, nextOffset: 1, endOffset: 1, differsAt })
   }
@@ -23,5 +25,14 @@ it.live("goes on after a topic that cannot be read, but not after three in a row
       /changed\/0 from offset 0 on; 3 topics not compared/
     )
     assert.match(yield* failureOf("deleted", "deleted", "deleted", "changed"), /^4 topics not compared/)
+  })
+)
+
+it.live("continues after any number of topics that are pinned to another region", () =>
+  Effect.gen(function* () {
+    assert.match(
+      yield* failureOf("pinned", "pinned", "pinned", "changed"),
+      /changed\/0 from offset 0 on; 3 topics not compared: .* through an agent in its region/
+    )
   })
 )
