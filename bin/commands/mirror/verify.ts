@@ -11,7 +11,7 @@ const CONCURRENT_PARTITIONS = 4
 
 /**
  * The command stops after this many consecutive topics have failed. Each failure costs a timeout, and so many failures
- * mean that the source is down. A topic that is pinned to another region does not count, because the agent refuses it.
+ * mean that the source is down. A topic that is pinned to another region does not count if the source has responded.
  */
 const FAILED_TOPICS_IN_A_ROW_MAX = 3
 
@@ -40,7 +40,7 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
     if (found._tag === "Failure") {
       if (found.failure._tag === "CommandFailed" && found.failure.exitCode === 2) return yield* found.failure
       yield* print(`${printable(`${topic.name}: not compared (${found.failure.message})`)}\n`)
-      if (topic.isPinnedElsewhere === true) hasPinnedFailure = true
+      if (topic.isPinnedElsewhere === true && surveyed._tag === "Success") hasPinnedFailure = true
       else if (++failedInARow === FAILED_TOPICS_IN_A_ROW_MAX) break
       continue
     }
