@@ -29,6 +29,7 @@ func newFranzClient(bootstrap []string, options ...kgo.Opt) (*kgo.Client, error)
 		kgo.ProduceRequestTimeout(requestTimeout/2),
 		kgo.FetchMaxWait(time.Second),
 		kgo.MetadataMinAge(time.Second),
+		kgo.MetadataMaxAge(2*time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return franzBackoff }),
 		kgo.RequestRetries(200),
 		kgo.RetryTimeout(time.Minute),

@@ -26,8 +26,13 @@ func (a *kafkaGoActor) open(bootstrap []string, _ string) error {
 		BatchTimeout: 10 * time.Millisecond,
 		MaxAttempts:  100,
 		WriteTimeout: requestTimeout,
-		Transport:    &kafka.Transport{Dial: (&net.Dialer{Timeout: dialTimeout}).DialContext, MetadataTTL: 2 * time.Second},
 		ErrorLogger:  log.Default(),
+		Transport: &kafka.Transport{
+			Dial: (&net.Dialer{Timeout: dialTimeout}).DialContext,
+			// This timeout also covers ApiVersions, to which a frozen agent never responds.
+			DialTimeout: 1500 * time.Millisecond,
+			MetadataTTL: 2 * time.Second,
+		},
 	}
 	return nil
 }
