@@ -21,8 +21,7 @@ const open = (prefix: string, name = bucket) =>
 
 objectStoreContract({
   name: "gcs on fake-gcs-server",
-  // Its files are in directories.
-  nestedKeys: "unspecified",
+  nestedKeys: "allowed",
   make: Effect.suspend(() => open(`${randomUUID()}/`))
 })
 

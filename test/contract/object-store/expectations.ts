@@ -12,10 +12,9 @@ export interface ObjectStoreContract {
    * permits either behavior, and callers never use such keys.
    *
    * A `failing` store returns an arbitrary error for such a put. It may also fail a read or delete of a key below an
-   * object, and a put that races with a delete that empties its directory. With `unspecified`, the suite skips only the
-   * puts of nested keys.
+   * object, and a put that races with a delete that empties its directory.
    */
-  readonly nestedKeys?: "refused" | "allowed" | "failing" | "unspecified"
+  readonly nestedKeys?: "refused" | "allowed" | "failing"
   /**
    * Whether a put that races with another put of its key may fail with Unavailable (definite) instead of AlreadyExists.
    */

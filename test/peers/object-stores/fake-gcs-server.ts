@@ -2,8 +2,8 @@
  * Runs fake-gcs-server, a Google Cloud Storage emulator in Go (github.com/fsouza/fake-gcs-server, BSD license). It is
  * built once into the peer cache, which takes one to two minutes. Each server has its own port and folder.
  *
- * It uses the file system backend, so its data survives a SIGKILL. Like a file system, that backend rejects keys below
- * other keys, and path segments of more than 255 bytes.
+ * Only the `filesystem` backend keeps its data after a SIGKILL. That backend rejects keys below other keys, and path
+ * segments of more than 255 bytes. While an object is replaced, it can also send the new body with the old length.
  */
 import { existsSync, mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -30,19 +30,21 @@ export interface GcsEmulator {
   readonly stop: () => Promise<void>
 }
 
-/** Starts a server with one bucket. The bucket keeps the objects of an earlier server in the same folder. */
+/** Starts a server with one bucket. With `filesystem`, it has the objects of an earlier server in the same folder. */
 export async function startFakeGcsServer(options: {
   readonly folder: string
   readonly bucket: string
+  readonly backend: "filesystem" | "memory"
   readonly port?: number
 }): Promise<GcsEmulator> {
-  const { folder, bucket } = options
+  const { folder, bucket, backend } = options
   await install()
   const data = join(folder, "gcs-data")
   mkdirSync(join(data, bucket), { recursive: true })
   const port = options.port ?? (await freePort())
   const host = `127.0.0.1:${port}`
-  const args = ["-backend", "filesystem", "-filesystem-root", data, "-scheme", "http", "-host", "127.0.0.1"]
+  const dataFlag = backend === "memory" ? "-data" : "-filesystem-root"
+  const args = ["-backend", backend, dataFlag, data, "-scheme", "http", "-host", "127.0.0.1"]
   args.push("-port", String(port), "-public-host", host, "-external-url", `http://${host}`, "-log-level", "warn")
   const running = start(program(), args, { logFile: join(folder, "fake-gcs-server.log") })
   const endpoint = `http://${host}`

@@ -17,7 +17,7 @@ export const gcsStore: SystemTest = {
   runsTestFiles: true,
   deadlineMs: testsDeadlineMs + installDeadlineMs,
   run: async (context) => {
-    const server = await startFakeGcsServer({ folder: context.dir, bucket })
+    const server = await startFakeGcsServer({ folder: context.dir, bucket, backend: "memory" })
     context.onEnd(server.stop)
     const env = { MERIDIAN_TEST_GCS_URL: server.endpoint, MERIDIAN_TEST_GCS_BUCKET: bucket }
     await runVitest(context, {

@@ -61,7 +61,7 @@ export async function startGcs(context: Context, name: string): Promise<StoreSer
   mkdirSync(folder)
   const port = await freePort()
   const { served, server } = await kept(context, async () => {
-    const { endpoint, running, stop } = await startFakeGcsServer({ folder, bucket, port })
+    const { endpoint, running, stop } = await startFakeGcsServer({ folder, bucket, port, backend: "filesystem" })
     return { endpoint, kill: running.kill, stop }
   })
   return { ...server, url: `gs://${bucket}/${prefix}?endpoint=${served().endpoint}`, env: {} }
