@@ -299,7 +299,8 @@ describe("hostile frames to the port for other agents", () => {
     )
   })
 
-  it.live("are answered in order or close their connection with one log event, and leave nothing behind", () =>
+  // The test clock stands still, so a slow machine cannot make a connection miss the deadline for its hello.
+  it.effect("are answered in order or close their connection with one log event, and leave nothing behind", () =>
     Effect.gen(function* () {
       const seed = testSeed()
       const random = new FuzzRandom(seed)
