@@ -18,6 +18,8 @@ export const repairLimits = {
   repairRowsPaused: 10_000,
   /** A bucket's repair backlog has ended when repair has seen no missing-copy row of that bucket for this time. */
   repairQuietMs: 30_000,
+  /** How long repair searches the index for a segment without a copy, before it assumes that the segment is live. */
+  repairIndexSearchMs: 10_000,
   /** The pause between two checks of the segments at risk, and the longest pause for a segment or bucket that fails. */
   atRiskCheckMs: 500,
   atRiskPauseMaxMs: 5_000,

@@ -8,7 +8,10 @@ import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SummaryParts } from "#replication/garbage-collection/summaries.ts"
+import { scheduleIfUnswept } from "#replication/garbage-collection/unswept.ts"
 import { isProvenOrphan, type ScrubSource } from "#replication/scrub/expectations.ts"
+import { repairLimits } from "./limits.ts"
 import { isOrphan } from "./repair-plan.ts"
 
 /**
@@ -34,6 +37,13 @@ export const judgeAbsence = (
     ),
     Effect.map((isProven) => (isProven ? "orphan" : isUncommitted(state, address) ? "uncommitted" : "lost")),
     Effect.orElseSucceed(() => undefined)
+  )
+
+/** Returns true if the segment is listed, but is garbage. A failed or slow search must not hide the loss of a segment. */
+export const checkUnswept = (parts: SummaryParts, address: SegmentAddress): Effect.Effect<boolean> =>
+  scheduleIfUnswept(parts, address).pipe(
+    Effect.timeout(repairLimits.repairIndexSearchMs),
+    Effect.orElseSucceed(() => false)
   )
 
 /** Packs and the outputs of rewrites are excluded, because the log can depend on them before they are settled. */

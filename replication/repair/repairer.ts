@@ -44,7 +44,7 @@ import { type ScrubSource, lookUpSegment } from "../scrub/expectations.ts"
 import { MoveStatus } from "../tiering/tiering.ts"
 import { Backlog } from "./backlog.ts"
 import { repairLimits } from "./limits.ts"
-import { type Absence, judgeAbsence } from "./orphans.ts"
+import { type Absence, checkUnswept, judgeAbsence } from "./orphans.ts"
 import { addressOf, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
 import { startAtRiskRepair } from "./at-risk-repair.ts"
 
@@ -53,6 +53,8 @@ export interface RepairOptions extends CopyPlace, CopyBudget {
   readonly getTimeoutMs: number
   /** Judges a segment that no bucket has. The result is undefined if the log could not be queried. */
   readonly judgeAbsence: (address: SegmentAddress) => Effect.Effect<Absence | undefined>
+  /** Searches the index, and returns true if a listed segment is garbage. */
+  readonly checkUnswept: (address: SegmentAddress) => Effect.Effect<boolean>
   /** Returns whether an operator has given the segment up. */
   readonly isAbandoned: (address: SegmentAddress) => boolean
   /** Provides the expected size of a damaged copy. */
@@ -88,7 +90,9 @@ export class RepairStatus extends Context.Service<
 
 /** Runs repair in an agent. The agent's log state determines which segments should exist. */
 export const layer = (
-  options: Omit<RepairOptions, "judgeAbsence" | "isAbandoned" | "source" | "stayIn"> & { readonly shard: number }
+  options: Omit<RepairOptions, "judgeAbsence" | "checkUnswept" | "isAbandoned" | "source" | "stayIn"> & {
+    readonly shard: number
+  }
 ) =>
   Layer.effect(
     RepairStatus,
@@ -103,6 +107,7 @@ export const layer = (
         stayIn,
         source,
         isAbandoned: (address) => log.state.abandoned.has(address),
+        checkUnswept: (address) => checkUnswept({ store, shard: options.shard, log }, address),
         judgeAbsence: (address) => judgeAbsence(log, source, address)
       })
     }).pipe(inBackground)
@@ -295,16 +300,31 @@ const replaceDamaged = (
   return Effect.orElseSucceed(replaced, (): CopyResult => ({ kind: "closed" }))
 }
 
+/**
+ * The search of the index is expensive, and one loss can affect millions of segments. A worker therefore stops
+ * searching while it knows of a lost segment. The search comes first, because a sweep may unlist the segment meanwhile.
+ */
+const explainAbsence = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  lost: Worker["lost"],
+  address: SegmentAddress
+): Effect.fn.Return<Absence | undefined> {
+  const hasLoss = lost.values().some((segment) => segment !== "uncommitted")
+  if (!hasLoss && (yield* repairer.checkUnswept(address))) return "orphan"
+  return yield* repairer.judgeAbsence(address)
+})
+
 const settle = Effect.fnUntraced(function* (
-  { engine, judgeAbsence }: Repairer,
+  repairer: Repairer,
   { target, backlog, rowPauses, replaced, lost }: Worker,
   work: { readonly row: MissingCopy; readonly address: SegmentAddress; readonly isDamaged: boolean },
   result: CopyResult
 ): Effect.fn.Return<boolean> {
+  const { engine } = repairer
   const { row, isDamaged } = work
   const rowKey = rowKeyOf(row)
   if (result.kind === "closed") return false
-  const absence = result.kind === "no-copy" ? yield* judgeAbsence(work.address) : undefined
+  const absence = result.kind === "no-copy" ? yield* explainAbsence(repairer, lost, work.address) : undefined
   if (absence === "orphan") {
     engine.counters[target.name]!.orphans++
     rowPauses.ended(rowKey)

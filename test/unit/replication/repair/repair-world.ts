@@ -61,6 +61,7 @@ interface Options extends WorldOptions {
   readonly others?: ReadonlyArray<AgentRecord>
   readonly peers?: PeerDirectory["Service"]
   readonly absence?: Absence
+  readonly checkUnswept?: Repairer.RepairOptions["checkUnswept"]
   readonly isAbandoned?: boolean
   readonly stay?: Stay
   /** The segments that the log refers to. */
@@ -108,6 +109,7 @@ export const start = Effect.fnUntraced(function* (options: Options = {}) {
     readPreference: ["r1", "r2"],
     getTimeoutMs: limits.getTimeoutMs,
     isAbandoned: () => options.isAbandoned ?? false,
+    checkUnswept: options.checkUnswept ?? (() => Effect.succeed(false)),
     judgeAbsence: () => Effect.succeed(options.absence ?? "lost"),
     source: sourceOf(world, options),
     isOurs: () => Effect.succeed(options.isOurs ?? true),
