@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { decodeList, listReader } from "./garbage-lists.ts"
@@ -14,16 +15,18 @@ import { tasksFor, writeTasks } from "./tasks.ts"
 import { rangeOfPeriod } from "./time-range.ts"
 
 /**
- * If a sweep would move the segment to a garbage list, schedules that sweep and returns true. For a listed segment, the
- * call reads all summaries, and the index pages of one period.
+ * Schedules a sweep of a listed segment's period, and returns true if that sweep will find the segment to be garbage.
+ * The call reads all summaries, and the period's index pages. It writes the task first, in case those reads fail.
  */
-export const scheduleIfUnswept = Effect.fnUntraced(function* (
+export const previewSweep = Effect.fnUntraced(function* (
   parts: SummaryParts,
   address: SegmentAddress
 ): Effect.fn.Return<boolean, WalkError | CommitLogError> {
   const { store, log } = parts
+  if (!hasFeature(log.state, "indexSummaries")) return false
   const listed = yield* findListed(parts, address)
   if (listed === undefined) return false
+  yield* writeTasks(parts, tasksFor(log.state, [listed.range], { kind: "changed", atMs: Math.ceil(log.databaseMs()) }))
   yield* log.ownBarrier
   const summaries = (yield* readGroups(parts)).map(({ summary }) => summary)
   if (!summaries.every((summary) => summary !== undefined)) return false
@@ -32,9 +35,8 @@ export const scheduleIfUnswept = Effect.fnUntraced(function* (
   if (listed.throughSeq > marker.indexedSeq || address.createdAtMs >= marker.pendingFromMs) return false
   const unreferenced = new Map([[address.segmentId, listed.segment]])
   yield* marker.removeLive(unreferenced)
-  if (unreferenced.size === 0) return false
-  yield* writeTasks(parts, tasksFor(log.state, [listed.range], { kind: "changed", atMs: Math.ceil(log.databaseMs()) }))
-  return true
+  yield* log.ownBarrier
+  return unreferenced.size > 0
 })
 
 const findListed = Effect.fnUntraced(function* ({ store, shard }: SummaryParts, address: SegmentAddress) {

@@ -1,6 +1,6 @@
 /**
- * Decides whether a segment that no bucket has is an orphan, which was never committed and never will be. Repair stops
- * trying to copy an orphan.
+ * Decides whether a segment that no bucket has is an orphan, which was never committed and never will be, or is
+ * garbage. Repair counts both as orphans, and stops trying to copy them.
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
@@ -9,7 +9,7 @@ import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type SummaryParts } from "#replication/garbage-collection/summaries.ts"
-import { scheduleIfUnswept } from "#replication/garbage-collection/unswept.ts"
+import { previewSweep } from "#replication/garbage-collection/unswept.ts"
 import { isProvenOrphan, type ScrubSource } from "#replication/scrub/expectations.ts"
 import { repairLimits } from "./limits.ts"
 import { isOrphan } from "./repair-plan.ts"
@@ -39,9 +39,9 @@ export const judgeAbsence = (
     Effect.orElseSucceed(() => undefined)
   )
 
-/** Returns true if the segment is listed, but is garbage. A failed or slow search must not hide the loss of a segment. */
+/** Returns false if `previewSweep` fails or is slow, so that it cannot hide the loss of a segment. */
 export const checkUnswept = (parts: SummaryParts, address: SegmentAddress): Effect.Effect<boolean> =>
-  scheduleIfUnswept(parts, address).pipe(
+  previewSweep(parts, address).pipe(
     Effect.timeout(repairLimits.repairIndexSearchMs),
     Effect.orElseSucceed(() => false)
   )

@@ -53,7 +53,7 @@ export interface RepairOptions extends CopyPlace, CopyBudget {
   readonly getTimeoutMs: number
   /** Judges a segment that no bucket has. The result is undefined if the log could not be queried. */
   readonly judgeAbsence: (address: SegmentAddress) => Effect.Effect<Absence | undefined>
-  /** Searches the index, and returns true if a listed segment is garbage. */
+  /** Schedules a sweep of a listed segment, searches the index, and returns true if the segment is garbage. */
   readonly checkUnswept: (address: SegmentAddress) => Effect.Effect<boolean>
   /** Returns whether an operator has given the segment up. */
   readonly isAbandoned: (address: SegmentAddress) => boolean

@@ -5,6 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { listReader, readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
+import { readTasks } from "#replication/garbage-collection/tasks.ts"
 import { repairLimits } from "#replication/repair/limits.ts"
 import { checkUnswept } from "#replication/repair/orphans.ts"
 import { TOPIC } from "../../log/log-builders.ts"
@@ -52,12 +53,14 @@ it.effect("a segment is not garbage if its index pages are missing", () =>
   })
 )
 
-it.effect("a segment is not garbage if the search hangs", () =>
+it.effect("a segment is not garbage if the search hangs, but its sweep is scheduled", () =>
   Effect.gen(function* () {
     const { store, parts, segments, pass } = yield* start()
-    const hanging = { ...parts, store: { ...store, segmentLists: () => Effect.never } }
+    const tasksBefore = yield* readTasks(parts)
+    const hanging = { ...parts, store: { ...store, readIndexPages: () => Effect.never } }
     const search = yield* Effect.forkChild(checkUnswept(hanging, segments[0]!.address), { startImmediately: true })
     yield* pass(repairLimits.repairIndexSearchMs)
     assert.isFalse(yield* Fiber.join(search))
+    assert.strictEqual((yield* readTasks(parts)).length, tasksBefore.length + 1)
   })
 )
