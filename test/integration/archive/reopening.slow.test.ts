@@ -9,6 +9,7 @@ import { changeConfigs } from "#core/log/change-configs.ts"
 import { WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
+import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { ARCHIVE_PREFIX, claimKeyOf } from "#replication/archive/layout.ts"
@@ -28,7 +29,7 @@ const produce = ({ agent }) =>
     Effect.promise(async () => (await client.produce("orders", BATCH)).errorCode)
   )
 
-/** Returns the error code of an offset commit, and the error message of a topic's creation. */
+/** Returns the error code of an offset commit, and the error messages of a topic's creation and a share group's reset. */
 const change = ({ agent }) =>
   Effect.flatMap(connected(agent.port), (client) =>
     Effect.promise(async () => {
@@ -40,7 +41,11 @@ const change = ({ agent }) =>
       })
       const topics = [{ name: "new", numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }]
       const created = await client.request(CreateTopics, 7, { topics, timeoutMs: 5_000 })
-      return [committed.topics[0]!.partitions[0]!.errorCode, created.topics[0]!.errorMessage]
+      const reset = await client.request(AlterShareGroupOffsets, 0, {
+        groupId: "workers",
+        topics: [{ topicName: "orders", partitions: [{ partitionIndex: 0, startOffset: 0 }] }]
+      })
+      return [committed.topics[0]!.partitions[0]!.errorCode, created.topics[0]!.errorMessage, reset.errorMessage]
     })
   )
 
@@ -81,10 +86,10 @@ it.effect("offset commits and administrative changes wait too", () =>
     const { start, hideArchive } = yield* stopCleanly
     const showArchive = hideArchive()
     const started = yield* start(REGIONS[0])
-    assert.deepEqual(yield* change(started), [errorCodes.COORDINATOR_NOT_AVAILABLE, WRITES_ARE_HELD])
+    assert.deepEqual(yield* change(started), [errorCodes.COORDINATOR_NOT_AVAILABLE, WRITES_ARE_HELD, WRITES_ARE_HELD])
     showArchive()
     yield* untilAccepted(started)
-    assert.deepEqual(yield* change(started), [errorCodes.NONE, null])
+    assert.deepEqual(yield* change(started), [errorCodes.NONE, null, null])
   })
 )
 

@@ -130,6 +130,11 @@ describe("a pinned mirror topic", () => {
     const { m, orders } = setUp(pinnedTo(REGIONS[1]))
     assert.deepEqual([m.produce("orders").error, orders.nextOffset], ["NOT_LEADER_OR_FOLLOWER", 3])
   })
+
+  it("is reported as pinned elsewhere only by an agent of another region", () => {
+    const isPinnedElsewhere = (region: string) => setUp(pinnedTo(region)).m.ask("topics")[0].isPinnedElsewhere
+    assert.deepEqual([REGIONS[0], REGIONS[1]].map(isPinnedElsewhere), [false, true])
+  })
 })
 
 describe("an agent group", () => {

@@ -5,10 +5,14 @@ import { type Send } from "../../../../../bin/commands/mirror/mirror.ts"
 import { verifyTopics } from "../../../../../bin/commands/mirror/verify.ts"
 import { failed } from "../../../../../bin/process/command-failed.ts"
 
-const failureOf = (...topics: ReadonlyArray<"deleted" | "pinned" | "equal" | "changed">) => {
+const failureOf = (
+  topics: ReadonlyArray<"deleted" | "pinned" | "equal" | "changed">,
+  { isSourceDown = false } = {}
+) => {
   const ask = (action: string, { topic }: { readonly topic?: string }) => {
     if (action === "topics")
       return Effect.succeed(topics.map((name) => ({ name, partitions: 1, isPinnedElsewhere: name === "pinned" })))
+    if (isSourceDown) return failed("the source is down")
     if (action === "uncopied") return Effect.succeed([])
     if (topic === "deleted") return failed("UNKNOWN_TOPIC_OR_PARTITION")
     if (topic === "pinned") return failed("the topic is pinned to another region")
@@ -21,18 +25,26 @@ const failureOf = (...topics: ReadonlyArray<"deleted" | "pinned" | "equal" | "ch
 it.live("goes on after a topic that cannot be read, but not after three in a row", () =>
   Effect.gen(function* () {
     assert.match(
-      yield* failureOf("deleted", "deleted", "equal", "deleted", "changed"),
+      yield* failureOf(["deleted", "deleted", "equal", "deleted", "changed"]),
       /changed\/0 from offset 0 on; 3 topics not compared/
     )
-    assert.match(yield* failureOf("deleted", "deleted", "deleted", "changed"), /^4 topics not compared/)
+    assert.match(yield* failureOf(["deleted", "deleted", "deleted", "changed"]), /^4 topics not compared/)
   })
 )
 
 it.live("continues after any number of topics that are pinned to another region", () =>
   Effect.gen(function* () {
     assert.match(
-      yield* failureOf("pinned", "pinned", "pinned", "changed"),
+      yield* failureOf(["pinned", "pinned", "pinned", "changed"]),
       /changed\/0 from offset 0 on; 3 topics not compared: .* through an agent in its region/
     )
+  })
+)
+
+it.live("stops after three pinned topics if the source is down", () =>
+  Effect.gen(function* () {
+    const message = yield* failureOf(["pinned", "pinned", "pinned", "changed"], { isSourceDown: true })
+    assert.match(message, /^4 topics not compared: .* the source is down$/)
+    assert.notInclude(message, "through an agent in its region")
   })
 )
