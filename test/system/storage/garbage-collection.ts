@@ -9,6 +9,7 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { pageKeyOf } from "#core/log/state/generations.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type StorageStatus } from "#replication/garbage-collection/storage-requests.ts"
 import { run } from "../../peers/child-process.ts"
 import { kcatConsume, kcatProduce } from "../../peers/kcat.ts"
 import { sql } from "../../peers/postgres/postgres.ts"
@@ -40,17 +41,15 @@ export const garbageCollectionOnPostgres: SystemTest = {
   deadlineMs: 400_000,
   run: async (context) => {
     const metadata = (await startDatabase(context)).url()
-    await collectGarbage(
-      context,
-      { metadata, settings: { "merge.delay.ms": "1000" }, limits: { indexFlushKeepMs: 500, hiddenPagesKeptMs: 1_000 } },
-      async () => {
-        const query = "SELECT count(DISTINCT topic_id) AS topics, min(partition_index) AS lowest FROM index_pages"
-        await until("the only pages are merged ones of the topic that stays", deadlineMs, async () => {
-          const [row] = await sql(metadata, query)
-          return Number(row!["topics"]) === 1 && Number(row!["lowest"]) >= pageKeyOf(UUID_ZERO, 0, 1).partition
-        })
-      }
-    )
+    // The long period prevents a second merge, which a deletion could interrupt.
+    const limits = { indexFlushKeepMs: 500, hiddenPagesKeptMs: 1_000, mergePeriodDelays: 1e9 }
+    await collectGarbage(context, { metadata, settings: { "merge.delay.ms": "1000" }, limits }, async () => {
+      const query = "SELECT count(DISTINCT topic_id) AS topics, min(partition_index) AS lowest FROM index_pages"
+      await until("the only pages are merged ones of the topic that stays", deadlineMs, async () => {
+        const [row] = await sql(metadata, query)
+        return Number(row!["topics"]) === 1 && Number(row!["lowest"]) >= pageKeyOf(UUID_ZERO, 0, 1).partition
+      })
+    })
   }
 }
 
@@ -81,16 +80,20 @@ async function collectGarbage(
   const sample = packageRecordSample(3_000)
   for (const [topic, records] of Object.entries({ stays: sample, mistake: sample, short: packageRecords() })) {
     await cluster.createTopic(topic, 4)
-    // Small topics with the same retention are merged into one segment, which would keep the deleted topic's bytes.
-    if (topic === "stays") await configure(topic, "retention.ms", "-1")
+    // A topic with `retention.bytes` is merged into its own segments, so it keeps no bytes of a deleted topic.
+    await configure(topic, "retention.bytes", "1000000000")
     await kcatProduce({ bootstrap, topic, records, compression: "none", deadlineMs })
   }
   const writtenBytes = largestBucket(cluster.dir)
+  const readTopics = async () => (JSON.parse(await storage("status", "--json")) as StorageStatus).topics
+  // A deletion would interrupt a merge, whose outputs would then stay in the buckets as orphans.
+  if (options.settings?.["merge.delay.ms"] !== undefined) {
+    await until("all topics are merged", deadlineMs, async () =>
+      (await readTopics()).every(({ unmergedBytes }) => unmergedBytes === 0)
+    )
+  }
   const fallen = async (): Promise<void> => {
-    const { topics } = JSON.parse(await storage("status", "--json")) as {
-      topics: Array<{ name: string; bytes: number }>
-    }
-    const liveBytes = topics.reduce(
+    const liveBytes = (await readTopics()).reduce(
       (sum, { name, bytes }) => (name === "stays" || name === "mistake" ? sum + bytes : sum),
       0
     )
