@@ -35,7 +35,7 @@ export class DeliverySteps {
 
   /** Queues the step at once, and returns an effect that waits for its result. Interrupting that cancels nothing. */
   add(step: Step): Effect.Effect<StepResult> {
-    if (this.#queued.length >= shareLimits.shareStepsQueued) return Effect.succeed("full")
+    if (this.#queued.length >= shareLimits.shareStepsQueued) return Effect.succeed("unknown")
     const result = Deferred.makeUnsafe<StepResult>()
     this.#queued.push({ step, result })
     return Deferred.await(result)

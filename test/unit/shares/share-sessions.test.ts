@@ -9,6 +9,7 @@ import { createLogState } from "#core/log/state/log-state.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { shareLimits } from "#core/shares/limits.ts"
 import { makeShareSessions } from "#core/shares/share-sessions.ts"
+import { withLimits } from "../../support/limits.ts"
 
 const PLACE = { topicId: "0a".repeat(16), partition: 0 }
 const HELD = { baseOffset: 0, nextOffset: 5, lockId: 1, deliveryCount: 0, untilMs: Infinity }
@@ -61,6 +62,31 @@ it.effect("too many sessions or partitions are refused, and a closed connection 
     sessions.at(-1).connection.isClosed = true
     yield* TestClock.adjust(shareLimits.shareSweepMs)
     assert.isObject(admit({}))
+  })
+)
+
+it.effect("the sessions of an agent share a limit on partitions, and a refused session uses none of it", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ shareSessionsPartitionsMax: 1 })
+    const { shares, admit } = yield* start
+    const first = admit({})
+    assert.equal(admit({ memberId: "other" }), "SHARE_SESSION_LIMIT_REACHED")
+    shares.close(first)
+    assert.isObject(admit({ memberId: "other" }))
+  })
+)
+
+it.effect("a full queue refuses a settlement at once, and does not report the limit on ranges", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ shareStepsQueued: 1 })
+    const { shares, admit, commands } = yield* start
+    const session = admit({})
+    const [, refused] = [1, 2].map((lockId) =>
+      shares.settle(session, PLACE, [{ ...HELD, lockId, outcome: "finished" }])
+    )
+    shares.steps.flush()
+    assert.lengthOf(commands[0].settlements, 1)
+    assert.equal(yield* refused, "unknown")
   })
 )
 
