@@ -89,6 +89,22 @@ describe("a share group", () => {
     assert.equal(idle.fetch(), "0-0#1 3-3#1")
   })
 
+  it("refuses a member whose group id or subscription is too long, and stores nothing", () => {
+    const queue = new JobQueue()
+    const worker = queue.join(0)
+    const before = { ...queue.state.shares.usage }
+    const names = Array.from({ length: 5_000 }, (_, number) => String(number).padEnd(249, "x"))
+    for (const [field, fields] of Object.entries({
+      GroupId: { groupId: "g".repeat(1_025), subscribedTopicNames: [TOPIC] },
+      SubscribedTopicNames: { subscribedTopicNames: names }
+    })) {
+      const { errorCode, errorMessage } = worker.heartbeat({ memberId: "other", memberEpoch: 0, ...fields })
+      assert.equal(errorName(errorCode), "INVALID_REQUEST")
+      assert.include(errorMessage, field)
+    }
+    assert.deepEqual(queue.state.shares.usage, before)
+  })
+
   it("confirms no acknowledgement without its commit, and accepts the retry", () => {
     const queue = new JobQueue()
     const worker = queue.join(1)

@@ -190,10 +190,38 @@ it("refuses a reset that a member has overtaken, and any group below format leve
   ])
 })
 
-it("refuses growth at its limits, and still finishes records", () => {
-  const [state, before] = [buildState(), { ...shareLogLimits }]
+const lowerLimits = (changes) => {
+  const before = { ...shareLogLimits }
   onTestFinished(() => void Object.assign(shareLogLimits, before))
-  Object.assign(shareLogLimits, { groupsMax: 1, membersMax: 1, partitionsMax: 1, rangesMax: 1 })
+  Object.assign(shareLogLimits, changes)
+}
+
+it("refuses new members and groups at the limit on bytes, until a member leaves", () => {
+  const state = buildState()
+  settle(state, [joinOf("a")])
+  lowerLimits({ groupsBytesMax: state.shares.usage.groupBytes })
+  const leave = { ...joinOf("a"), member: undefined }
+  const results = settle(state, [joinOf("b"), resetOf({ groupId: "other" }), leave, joinOf("b")])
+  assert.deepEqual(
+    results.map(({ result }) => result),
+    ["full", "full", "done", "done"]
+  )
+})
+
+it("limits the ranges of one lock, and leaves the other ranges to the next lock", () => {
+  const state = buildState()
+  lowerLimits({ lockRangesMax: 2 })
+  const scattered = settleOf(...[1, 3, 5].map((offset) => rangeOf(offset, offset + 1, "released")))
+  settle(state, [acquireOf(1, 10), scattered, acquireOf(2, 10, 10), acquireOf(3, 10, 10)])
+  assert.deepEqual(
+    [2, 3].map((lockId) => lockedBy(state.shares.partition(PLACE), lockId).flatMap(offsetsOf)),
+    [[1, 3], [5]]
+  )
+})
+
+it("refuses growth at its limits, and still finishes records", () => {
+  const state = buildState()
+  lowerLimits({ groupsMax: 1, membersMax: 1, partitionsMax: 1, rangesMax: 1 })
   const second = resetOf({ offsets: [{ topicId: TOPIC, partition: 1, offset: 0 }] })
   const results = settle(state, [resetOf({ groupId: "other", offsets: [] }), second, joinOf("a"), joinOf("b")])
   assert.deepEqual(
