@@ -28,8 +28,14 @@ const PORTS = { kafka: 9092, guests: 9192, http: 8080, bucket: 9000 }
 const DEADLINE_MS = 180_000
 const HTTP_DEADLINE_MS = 10_000
 const POLL_MS = 500
+const READY_POLL_MS = 100
 /** docs/reference/versions.md recommends this pause between two agents. */
 const UPGRADE_PAUSE_MS = 5_000
+/**
+ * In a deployment, a starting agent does not share its CPU with three regions. Here, the CPU goes first to the agents for
+ * which clients wait: the restarting agent in an upgrade, and the surviving agents while a region returns.
+ */
+const START_NICENESS = { upgrade: -10, returningRegion: 5 }
 
 const guestPortOf = (region: Region): number => PORTS.guests + REGIONS.indexOf(region)
 
@@ -95,7 +101,7 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
       await Promise.all([
         database.machineOf(hostOf(region)).powerOn(),
         startBucket(dir, region),
-        ...agentsOf(region).map((agent) => agent.start())
+        ...agentsOf(region).map((agent) => agent.start(START_NICENESS.returningRegion))
       ])
     },
     destroyDatabaseMachine: async () => {
@@ -126,11 +132,7 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
       for (const agent of agents.toSorted((one, other) => one.number - other.number)) {
         await stop(agent.process)
         agent.bundle = bundles.present
-        // Some clients wait for this restart. In a deployment, the agent does not share its CPU with three regions.
-        const starting = agent.start()
-        setNiceness(agent.process.child, -10)
-        await starting
-        setNiceness(agent.process.child, 0)
+        await agent.start(START_NICENESS.upgrade)
         await sleep(UPGRADE_PAUSE_MS)
       }
       await until("the format level is raised", DEADLINE_MS, () => countRaises() > raisesBefore)
@@ -164,13 +166,15 @@ class Agent {
     this.bundle = bundle
   }
 
-  /** Returns when the agent is ready. */
-  async start(): Promise<void> {
+  /** Returns when the agent is ready. The niceness applies until then. */
+  async start(niceness = 0): Promise<void> {
     const { region, name, logFile } = this
     const flags = { config: this.#config, region, name, host: this.#address, logFormat: "pretty" } as const
     const env = { AWS_ACCESS_KEY_ID: ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY: SECRET_ACCESS_KEY }
     this.process = startAgentProcess(this.bundle, flags, { logFile, env, network: region })
-    await until(`${this.name} is ready`, DEADLINE_MS, () => this.#get("ready"))
+    setNiceness(this.process.child, niceness)
+    await until(`${name} is ready`, DEADLINE_MS, async () => (await this.#get("ready")) ?? (await sleep(READY_POLL_MS)))
+    setNiceness(this.process.child, 0)
   }
 
   async untilHealthy(): Promise<ClusterStatus> {

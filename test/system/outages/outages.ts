@@ -33,9 +33,10 @@ interface Selection {
 }
 
 /**
- * The most clients that two cores can run while a region restarts. With more, the test would measure CPU starvation.
+ * The most clients that two 2.0 GHz cores can run while a region restarts. With more, the test would measure CPU
+ * starvation.
  */
-const BATCH_CLIENTS_MAX = 9
+const BATCH_CLIENTS_MAX = 7
 const PATIENCE_MS = { timed: 20_000, untimed: 180_000 }
 const COMMON_CLIENTS = /confluent-kafka 2\.16|Java 4/
 
