@@ -7,7 +7,7 @@ from contextlib import closing
 
 import kafka
 from commands import report, serve
-from kafka.errors import KafkaConnectionError
+from kafka.errors import KafkaConnectionError, KafkaTimeoutError
 from kafka.structs import OffsetAndMetadata, TopicPartition
 
 FAILOVER = {
@@ -25,6 +25,16 @@ def with_deadline(call, *arguments):
     return ThreadPoolExecutor(1).submit(call, *arguments).result(TRANSACTION_CALL_SECONDS)
 
 
+def create_producer(servers, **settings):
+    """The client spends its whole bootstrap timeout on one random server, so a plain retry can choose a dead one many times."""
+    for choice in [servers, *servers[1:]]:
+        try:
+            return kafka.KafkaProducer(bootstrap_servers=choice, **settings)
+        except KafkaTimeoutError as error:
+            logging.warning("trying the next bootstrap server after %r", error)
+    return kafka.KafkaProducer(bootstrap_servers=servers[0], **settings)
+
+
 class Actor:
     producer = None
 
@@ -32,8 +42,8 @@ class Actor:
         previous, self.producer, self.results = self.producer, None, []
         if previous:
             previous.close(timeout=0)
-        self.producer = kafka.KafkaProducer(
-            bootstrap_servers=bootstrap.split(","), acks="all", enable_idempotence=True, transactional_id=transactional_id, **FAILOVER
+        self.producer = create_producer(
+            bootstrap.split(","), acks="all", enable_idempotence=True, transactional_id=transactional_id, **FAILOVER
         )
         if transactional_id:
             with_deadline(self.producer.init_transactions)
