@@ -29,14 +29,13 @@ interface Selection {
   readonly isAlsoInEu?: true
   /** The libraries run their share consumers instead of the usual workload. */
   readonly hasShareGroups?: true
-  readonly batchClientsMax?: number
 }
 
 /**
- * The most clients that two 2.0 GHz cores can run while a region restarts. With more, the test would measure CPU
- * starvation.
+ * Five clients and their cluster use about three quarters of two 2.0 GHz cores. Restarts and failovers need the rest,
+ * so with more clients, the test would measure CPU starvation.
  */
-const BATCH_CLIENTS_MAX = 7
+const BATCH_CLIENTS_MAX = 5
 const PATIENCE_MS = { timed: 20_000, untimed: 180_000 }
 const COMMON_CLIENTS = /confluent-kafka 2\.16|Java 4/
 
@@ -68,11 +67,9 @@ export const outages: readonly SystemTest[] = [
   outageTest("the upgrade, with every client", 40, {
     clients: /./,
     faults: ["upgrade", "scale-in"],
-    isTimed: true,
-    // librdkafka 2.4 to 2.7 waits for the first agent's restart, which takes 6 s if the clients saturate both cores.
-    batchClientsMax: 5
+    isTimed: true
   }),
-  outageTest("every client", 60, {
+  outageTest("every client", 90, {
     clients: /./,
     faults: ["scale-in", "hang", "kill", "cut", "freeze", "drain"],
     isTimed: true
@@ -125,13 +122,13 @@ function readOverrides(): Partial<Selection> {
 }
 
 async function runSelection(context: Context, selection: Selection): Promise<void> {
-  const { faults, isTimed, batchClientsMax = BATCH_CLIENTS_MAX } = selection
+  const { faults, isTimed } = selection
   // Install everything first, because the batches cannot download anything in their isolated network.
   context.say("installing the servers and clients")
   const install = selection.hasShareGroups ? installWorkers : installClients
   const [system, all] = await Promise.all([installSystem(context, selection), install(selection)])
   const patienceMs = isTimed ? PATIENCE_MS.timed : PATIENCE_MS.untimed
-  const count = Math.ceil(all.length / batchClientsMax)
+  const count = Math.ceil(all.length / BATCH_CLIENTS_MAX)
   const results: BatchResult[] = []
   for (let index = 0; index < count; index++) {
     context.say(`batch ${index + 1} of ${count}: ${faults.join(", ")}`)
