@@ -237,6 +237,16 @@ const nextRequest = (state: State): ReadonlyArray<Sendable> => {
   return state.actor.random.chance(0.5) ? sendable : sendable.slice(0, 1)
 }
 
+/**
+ * Returns whether the producer may send on this session. With `countsUnknown`, it waits for its requests in flight before
+ * it moves to another agent. Old batches must wait too, or they could keep a request in flight forever.
+ */
+const tryMoveTo = (state: State, session: Session): boolean => {
+  if (state.options.countsUnknown && state.inFlight > 0 && session !== state.session) return false
+  state.session = session
+  return true
+}
+
 const sendWhatMay = Effect.fnUntraced(function* (state: State) {
   const { client, random } = state.actor
   while (state.inFlight < IN_FLIGHT_MAX) {
@@ -246,9 +256,7 @@ const sendWhatMay = Effect.fnUntraced(function* (state: State) {
       yield* Effect.sleep(random.between(RETRY_MS_MIN, RETRY_MS_MAX))
       return
     }
-    // Such a client waits for its requests in flight before it moves to another agent.
-    if (state.options.countsUnknown && state.inFlight > 0 && opened.success !== state.session) return
-    state.session = opened.success
+    if (!tryMoveTo(state, opened.success)) return
     // The sendable batches may have changed while the connection was being opened.
     const request = nextRequest(state)
     if (request.length === 0) return
@@ -349,7 +357,7 @@ const sendOld = Effect.fnUntraced(function* (state: State) {
   const picked = old.pick(actor.random)
   if (picked === undefined || state.inFlight >= IN_FLIGHT_MAX) return
   const opened = yield* Effect.result(actor.client.session)
-  if (opened._tag === "Failure") return
+  if (opened._tag === "Failure" || !tryMoveTo(state, opened.success)) return
   const batch =
     picked.kind === "again"
       ? picked.batch
