@@ -119,8 +119,7 @@ export const confluentOld: NumberedClient = {
 }
 export const kafkajs: NumberedClient = {
   name: "kafkajs 2.2.4",
-  // kafkajs does not fail over as long as the agent accepts connections.
-  timeoutsWhenFrozen: Infinity,
+  timeoutsWhenFrozen: 3,
   // The timeout exceeds the session timeout. After a join times out, kafkajs joins as a new member, which has to wait
   // until the old member's session expires.
   advisedTimeoutMs: 8_000,

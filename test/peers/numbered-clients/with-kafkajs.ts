@@ -1,6 +1,6 @@
 /** kafkajs: `write BOOTSTRAP TOPIC PARTITIONS TIMEOUT_MS` or `read BOOTSTRAP TOPIC GROUP TIMEOUT_MS`. */
-import { connect } from "node:net"
 import { Kafka, type KafkaConfig, logLevel } from "kafkajs"
+import { failoverSockets } from "../kafkajs-sockets.ts"
 
 const pauseMs = 40
 const [role, bootstrap = "", topic = "", last = "", timeoutMs] = process.argv.slice(2)
@@ -8,8 +8,7 @@ const isDefault = timeoutMs === "default"
 const advised: Partial<KafkaConfig> = {
   // By default, the retry backoff grows to 30 s.
   retry: { maxRetryTime: 1_000 },
-  // Use a socket timeout, because kafkajs's own request timeout does not close an unresponsive connection.
-  socketFactory: ({ host, port, onConnect }) => connect({ host, port, timeout: Number(timeoutMs) }, onConnect)
+  socketFactory: failoverSockets(Number(timeoutMs))
 }
 const kafka = new Kafka({
   brokers: bootstrap.split(","),

@@ -2,21 +2,21 @@
  * The program of outage-clients.ts for kafkajs. Like most applications, it has its own client id and sends to many
  * partitions at once.
  */
-import { connect } from "node:net"
 import { createInterface } from "node:readline"
 import { Kafka, Partitioners, type Producer, type Transaction } from "kafkajs"
+import { failoverSockets } from "../kafkajs-sockets.ts"
 
 const SOCKET_TIMEOUT_MS = { producer: 4_000, consumer: 8_000 }
 const SESSION = { sessionTimeout: 6_000, heartbeatInterval: 1_000, maxWaitTimeInMs: 1_000 }
 const UPGRADE = "UPGRADING" in process.env ? { metadataMaxAge: 50 } : {}
 
-const createClient = (bootstrap: string, timeout: number): Kafka =>
+const createClient = (bootstrap: string, timeoutMs: number): Kafka =>
   new Kafka({
     clientId: "billing-service",
     brokers: bootstrap.split(","),
     logCreator: () => (entry) => console.error(JSON.stringify({ ...entry.log, stack: undefined })),
     retry: { maxRetryTime: 1_000 },
-    socketFactory: ({ host, port, onConnect }) => connect({ host, port, timeout }, onConnect)
+    socketFactory: failoverSockets(timeoutMs)
   })
 
 type Actor = Record<string, (...args: string[]) => Promise<unknown>>
