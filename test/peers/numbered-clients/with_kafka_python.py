@@ -42,7 +42,10 @@ if timeout:
     # Its pauses would grow to 30 s, and version 2 asks for other agents only after each.
     timeout["reconnect_backoff_max_ms"] = 1_000
     if not __version__.startswith("2."):
-        # Without a pause, version 3 may ask the lost agent for metadata, and then waits 10 s for that connection.
+        from kafka.net.manager import KafkaConnectionManager
+
+        # Version 3 may request metadata from the lost agent. The timeouts limit that attempt, and the backoff prevents another.
+        KafkaConnectionManager.DEFAULT_CONFIG.update(socket_connection_setup_timeout_ms=2_000, socket_connection_setup_timeout_max_ms=2_000)
         timeout["reconnect_backoff_ms"] = 1_000
     # Version 2 waits for a connection as long as the system does.
     timeout["socket_options"] = [

@@ -8,6 +8,7 @@ from contextlib import closing
 import kafka
 from commands import report, serve
 from kafka.errors import KafkaConnectionError, KafkaTimeoutError
+from kafka.net.manager import KafkaConnectionManager
 from kafka.structs import OffsetAndMetadata, TopicPartition
 
 FAILOVER = {
@@ -18,6 +19,9 @@ FAILOVER = {
     "socket_options": [(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1), (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 2_000)],
 }
 TRANSACTION_CALL_SECONDS = 4
+
+# The constructors of the producer and the consumer do not accept these settings.
+KafkaConnectionManager.DEFAULT_CONFIG.update(socket_connection_setup_timeout_ms=2_000, socket_connection_setup_timeout_max_ms=2_000)
 
 
 def with_deadline(call, *arguments):
