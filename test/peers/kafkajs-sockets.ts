@@ -17,6 +17,9 @@ export const failoverSockets =
   ({ host, port, onConnect }) => {
     const socket = connect({ host, port, timeout: timeoutMs })
     socket.write(API_VERSIONS)
-    // If kafkajs has already ended the socket, a late response must not mark its replacement as connected.
-    return socket.once("data", () => socket.writable && onConnect())
+    // kafkajs would apply the late events of a half-closed socket to its replacement.
+    socket.end = () => socket.destroy()
+    // Without an error, kafkajs would wait forever for this connection.
+    socket.on("end", () => socket.bytesRead === 0 && socket.destroy(new Error("closed without a response")))
+    return socket.once("data", onConnect)
   }

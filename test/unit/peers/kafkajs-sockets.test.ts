@@ -1,0 +1,52 @@
+import { once } from "node:events"
+import { readFileSync } from "node:fs"
+import { type AddressInfo, createServer, type Socket } from "node:net"
+import { assert, describe, it, onTestFinished, vi } from "vitest"
+import { clientOfRequest } from "#core/model/client-libraries.ts"
+import { failoverSockets } from "../../peers/kafkajs-sockets.ts"
+
+const API_VERSION_POSITION = 6
+
+/** Connects to a server that has received the socket's request, and has not responded. */
+async function connect() {
+  const server = createServer({ allowHalfOpen: true }).listen(0, "127.0.0.1")
+  await once(server, "listening")
+  const { port } = server.address() as AddressInfo
+  const onConnect = vi.fn()
+  const socket = failoverSockets(0)({ host: "127.0.0.1", port, ssl: {}, onConnect })
+  const [agent] = (await once(server, "connection")) as [Socket]
+  onTestFinished(() => {
+    socket.destroy()
+    agent.destroy()
+    server.close()
+  })
+  const [request] = (await once(agent, "data")) as [Buffer]
+  return { socket, agent, request, onConnect }
+}
+
+describe("the recommended socket for kafkajs", () => {
+  it("counts as connected only after a response", async () => {
+    const { socket, agent, onConnect } = await connect()
+    assert.lengthOf(onConnect.mock.calls, 0)
+    agent.write("response")
+    await once(socket, "data")
+    assert.lengthOf(onConnect.mock.calls, 1)
+  })
+
+  it("fails if the agent closes it without a response", async () => {
+    const { socket, agent } = await connect()
+    agent.end()
+    assert.match(String(await once(socket, "close").catch(String)), /closed without a response/)
+  })
+
+  it("closes without waiting for the agent", async () => {
+    const { socket } = await connect()
+    assert.isTrue(socket.end().destroyed)
+  })
+
+  it("sends the manual's request, by which agents recognize kafkajs", async () => {
+    const { request } = await connect()
+    assert.equal(clientOfRequest("ApiVersions", request.readInt16BE(API_VERSION_POSITION)).library, "kafkajs")
+    assert.include(readFileSync(new URL("../../../docs/clients.md", import.meta.url), "utf8"), request.toString("hex"))
+  })
+})
