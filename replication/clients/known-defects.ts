@@ -47,7 +47,7 @@ export const KNOWN_DEFECTS: ReadonlyArray<KnownDefect> = [
     library: "kafkajs",
     affects: "clients",
     problem: "The client keeps requesting metadata from a frozen agent whose machine accepts its connections",
-    advice: "Use the `socketFactory` of the client guide, or restart frozen agents with a liveness probe on `/live`"
+    advice: "Use the `socketFactory` in docs/clients.md, or restart frozen agents with a liveness probe on `/live`"
   },
   {
     id: "kafkajs-slow-consumer-failover",

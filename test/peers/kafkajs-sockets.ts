@@ -1,5 +1,6 @@
 /** The socket factory that docs/clients.md recommends for kafkajs. */
-import { connect } from "node:net"
+import net from "node:net"
+import tls from "node:tls"
 import { type ISocketFactory } from "kafkajs"
 
 /**
@@ -14,12 +15,17 @@ const API_VERSIONS = Buffer.from("0000000a00120002ffffffffffff", "hex")
  */
 export const failoverSockets =
   (timeoutMs: number): ISocketFactory =>
-  ({ host, port, onConnect }) => {
-    const socket = connect({ host, port, timeout: timeoutMs })
-    socket.write(API_VERSIONS)
-    // kafkajs would apply the late events of a half-closed socket to its replacement.
-    socket.end = () => socket.destroy()
+  ({ host, port, ssl, onConnect }) => {
+    const options = { host, port, timeout: timeoutMs, servername: net.isIP(host) ? undefined : host }
+    const socket = ssl ? tls.connect({ ...options, ...ssl }) : net.connect(options)
+    const end = socket.end.bind(socket)
+    // kafkajs would apply the late events of a socket that it has ended to its replacement.
+    socket.end = () => {
+      for (const event of ["data", "end", "error", "timeout"]) socket.removeAllListeners(event)
+      return end(() => socket.destroy()).on("error", () => {})
+    }
     // Without an error, kafkajs would wait forever for this connection.
-    socket.on("end", () => socket.bytesRead === 0 && socket.destroy(new Error("closed without a response")))
+    socket.on("end", () => socket.bytesRead === 0 && socket.emit("error", new Error("closed without a response")))
+    socket.write(API_VERSIONS)
     return socket.once("data", onConnect)
   }

@@ -4,6 +4,7 @@
  */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { getPriority } from "node:os"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
@@ -36,6 +37,7 @@ const UPGRADE_PAUSE_MS = 5_000
  * which clients wait: the restarting agent in an upgrade, and the surviving agents while a region returns.
  */
 const START_NICENESS = { upgrade: -10, returningRegion: 5 }
+const NORMAL_NICENESS = Math.max(0, getPriority())
 
 const guestPortOf = (region: Region): number => PORTS.guests + REGIONS.indexOf(region)
 
@@ -167,14 +169,14 @@ class Agent {
   }
 
   /** Returns when the agent is ready. The niceness applies until then. */
-  async start(niceness = 0): Promise<void> {
+  async start(niceness = NORMAL_NICENESS): Promise<void> {
     const { region, name, logFile } = this
     const flags = { config: this.#config, region, name, host: this.#address, logFormat: "pretty" } as const
     const env = { AWS_ACCESS_KEY_ID: ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY: SECRET_ACCESS_KEY }
     this.process = startAgentProcess(this.bundle, flags, { logFile, env, network: region })
     setNiceness(this.process.child, niceness)
     await until(`${name} is ready`, DEADLINE_MS, async () => (await this.#get("ready")) ?? (await sleep(READY_POLL_MS)))
-    setNiceness(this.process.child, 0)
+    setNiceness(this.process.child, NORMAL_NICENESS)
   }
 
   async untilHealthy(): Promise<ClusterStatus> {

@@ -1,6 +1,7 @@
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { type AddressInfo, createServer, type Socket } from "node:net"
+import { text } from "node:stream/consumers"
 import { assert, describe, it, onTestFinished, vi } from "vitest"
 import { clientOfRequest } from "#core/model/client-libraries.ts"
 import { failoverSockets } from "../../peers/kafkajs-sockets.ts"
@@ -13,7 +14,7 @@ async function connect() {
   await once(server, "listening")
   const { port } = server.address() as AddressInfo
   const onConnect = vi.fn()
-  const socket = failoverSockets(0)({ host: "127.0.0.1", port, ssl: {}, onConnect })
+  const socket = failoverSockets(0)({ host: "127.0.0.1", port, ssl: undefined!, onConnect })
   const [agent] = (await once(server, "connection")) as [Socket]
   onTestFinished(() => {
     socket.destroy()
@@ -39,14 +40,30 @@ describe("the recommended socket for kafkajs", () => {
     assert.match(String(await once(socket, "close").catch(String)), /closed without a response/)
   })
 
-  it("closes without waiting for the agent", async () => {
-    const { socket } = await connect()
-    assert.isTrue(socket.end().destroyed)
+  it("sends its queued writes when it is ended, and then closes without waiting for the agent", async () => {
+    const { socket, agent } = await connect()
+    socket.cork()
+    socket.write("records")
+    socket.end()
+    const [received] = await Promise.all([text(agent), once(socket, "close")])
+    assert.equal(received, "records")
   })
 
-  it("sends the manual's request, by which agents recognize kafkajs", async () => {
+  it.each(["data", "end", "error", "timeout"])("hides a late %s event from kafkajs", async (event) => {
+    const { socket } = await connect()
+    const listener = vi.fn()
+    socket.on(event, listener).end().emit(event)
+    assert.lengthOf(listener.mock.calls, 0)
+  })
+
+  it("sends a request by which agents recognize kafkajs", async () => {
     const { request } = await connect()
     assert.equal(clientOfRequest("ApiVersions", request.readInt16BE(API_VERSION_POSITION)).library, "kafkajs")
-    assert.include(readFileSync(new URL("../../../docs/clients.md", import.meta.url), "utf8"), request.toString("hex"))
+  })
+
+  it("has the same code as the manual", () => {
+    const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8")
+    const [source, manual] = [read("../../peers/kafkajs-sockets.ts"), read("../../../docs/clients.md")]
+    for (const part of [/const API_VERSIONS.*/, /\(\{ host, port.*/s]) assert.include(manual, part.exec(source)![0])
   })
 })
