@@ -54,6 +54,9 @@ export const stageUnlessLate = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ResponseInput<typeof TxnOffsetCommit> | Hangup> {
   const { history, client } = context
   const key = `offsets ${request.producerId}`
+  const skipsRetries = client.traits.has("skipsTransactionRetries")
+  const retriable = skipsRetries ? errorCodes.UNKNOWN_TOPIC_OR_PARTITION : errorCodes.COORDINATOR_LOAD_IN_PROGRESS
+  const refuse = api.refusalOf(request, context.apiVersion)
   const isRetry = history.recognizeRetry(key, context.requestNumber)
   if (mayBeOfAbortedTransaction(services, context, request.transactionalId)) {
     // The client has aborted instead of retrying, so another error would only cause another abort.
@@ -61,14 +64,23 @@ export const stageUnlessLate = Effect.fnUntraced(function* (
   } else {
     const response = yield* services.coordinator.submit(api, request, withOrigin(services, context), context.park)
     const isStale = hasError(response, ERROR_LATE_COMMIT) || hasError(response, errorCodes.COORDINATOR_LOAD_IN_PROGRESS)
-    if (!isStale) return response
+    if (!isStale) return skipsRetries && isWorthRetryHere(services, context, response) ? refuse(retriable) : response
   }
   history.noteRefusal(key, services.log.state.seq)
-  const retriable = client.traits.has("skipsTransactionRetries")
-    ? errorCodes.UNKNOWN_TOPIC_OR_PARTITION
-    : errorCodes.COORDINATOR_LOAD_IN_PROGRESS
-  return api.refusalOf(request, context.apiVersion)(retriable)
+  return refuse(retriable)
 })
+
+/**
+ * Returns whether the request lacked a coordinator, and a retry through this agent may find one. An agent that is not
+ * advertised may be cut off, so more attempts to reach an unavailable coordinator would only delay the client's failover.
+ */
+const isWorthRetryHere = (
+  { cluster }: AgentServices,
+  { listener }: RequestContext,
+  response: ResponseInput<typeof TxnOffsetCommit>
+): boolean =>
+  hasError(response, errorCodes.NOT_COORDINATOR) ||
+  (hasError(response, errorCodes.COORDINATOR_NOT_AVAILABLE) && cluster.isAdvertised(listener))
 
 const withOrigin = ({ cluster }: AgentServices, context: RequestContext, assumedSeq = 0): GroupClient => {
   const { peer, history, requestNumber } = context

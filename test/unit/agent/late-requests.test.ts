@@ -6,11 +6,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
+import { vi } from "vitest"
 import { produce } from "#core/agent/handlers/00-produce.ts"
 import { offsetCommit } from "#core/agent/handlers/08-offset-commit.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { clientOfRequest } from "#core/model/client-libraries.ts"
-import { errorName } from "#core/protocol/error-codes.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
@@ -143,6 +144,30 @@ describe("a producer that has not left its connections", () => {
       use(unused)
       agent.isAdvertised = false
       assert.equal(yield* end(1), "NONE")
+    })
+  )
+})
+
+describe("transactional offsets that arrive while the coordinator changes", () => {
+  it.effect.each([
+    { client: KAFKAJS, error: "NOT_COORDINATOR", isAdvertised: false, isReplaced: true },
+    { client: KAFKAJS, error: "COORDINATOR_NOT_AVAILABLE", isAdvertised: true, isReplaced: true },
+    { client: KAFKAJS, error: "COORDINATOR_NOT_AVAILABLE", isAdvertised: false, isReplaced: false },
+    { client: KAFKAJS, error: "INVALID_PRODUCER_EPOCH", isAdvertised: true, isReplaced: false },
+    { client: undefined, error: "NOT_COORDINATOR", isAdvertised: true, isReplaced: false }
+  ] as const)("get the error that kafkajs retries instead of $error: $isReplaced", (row) =>
+    Effect.gen(function* () {
+      const { connect, use, init, addOffsets, stage, end, fetchOffset, agent, coordinator } = yield* start()
+      use(connect(row.client))
+      yield* Effect.all([init(), addOffsets()])
+      agent.isAdvertised = row.isAdvertised
+      vi.spyOn(coordinator, "submit").mockImplementationOnce((api, request) =>
+        Effect.succeed(api.refusalOf(request, 1)(errorCodes[row.error]))
+      )
+      assert.equal(yield* stage(1), row.isReplaced ? "UNKNOWN_TOPIC_OR_PARTITION" : row.error)
+      assert.deepEqual([yield* stage(1), yield* end(1)], ["NONE", "NONE"])
+      agent.isAdvertised = true
+      assert.equal(yield* fetchOffset(true), "NONE 5")
     })
   )
 })

@@ -125,5 +125,5 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(100)
     return (yield* Fiber.join(fiber)) as ResponseOf<A>
   })
-  return { world, state, agent, submitted, logs, send, connect, use }
+  return { world, state, agent, coordinator, submitted, logs, send, connect, use }
 })
