@@ -17,6 +17,7 @@ import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Network } from "#core/ports/network.ts"
 import { type Counters, HISTOGRAMS, type Histograms, makeCounters, Metrics } from "#core/telemetry/metrics.ts"
+import { withLimits } from "../support/limits.ts"
 import { onLog } from "../support/log-collector.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
 import { ROLES } from "#core/model/agent-profile.ts"
@@ -71,6 +72,8 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
   readonly topics: ReadonlyArray<FuzzTopic>
   readonly settings?: Readonly<Record<string, unknown>>
 }): Effect.fn.Return<FuzzAgent, unknown, Scope.Scope> {
+  // A busy machine can stall this process for seconds, after which the coordinator would resign and log a warning.
+  yield* withLimits({ groupCoordinatorDoubtMs: SETTINGS["membership.ttl.ms"] })
   const parsed = parseSettings({ ...SETTINGS, ...options.settings })
   assert(parsed.ok, "the test's settings are valid")
   const { settings } = parsed

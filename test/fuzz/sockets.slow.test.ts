@@ -171,7 +171,7 @@ const decide = (agent: FuzzAgent, outcomes: ReadonlyArray<Outcome>): void => {
   }
   // Ports come again.
   agent.closings.clear()
-  assert.deepStrictEqual(agent.events, [], "nothing else is worth a log event")
+  assert.deepStrictEqual(agent.events, [], `the agent logged other events: ${JSON.stringify(agent.events)}`)
 }
 
 const withAgent = (body: (agent: FuzzAgent, random: FuzzRandom) => Promise<void>) =>
