@@ -4,7 +4,7 @@
  */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
-import { getPriority } from "node:os"
+import { constants, getPriority } from "node:os"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
@@ -32,12 +32,12 @@ const POLL_MS = 500
 const READY_POLL_MS = 100
 /** docs/reference/versions.md recommends this pause between two agents. */
 const UPGRADE_PAUSE_MS = 5_000
+const NORMAL_NICENESS = Math.max(0, getPriority())
 /**
  * In a deployment, a starting agent does not share its CPU with three regions. Here, the CPU goes first to the agents for
  * which clients wait: the restarting agent in an upgrade, and the surviving agents while a region returns.
  */
-const START_NICENESS = { upgrade: -10, returningRegion: 5 }
-const NORMAL_NICENESS = Math.max(0, getPriority())
+const START_NICENESS = { upgrade: -10, returningRegion: Math.min(NORMAL_NICENESS + 5, constants.priority.PRIORITY_LOW) }
 
 const guestPortOf = (region: Region): number => PORTS.guests + REGIONS.indexOf(region)
 
