@@ -60,7 +60,7 @@ export const KNOWN_DEFECTS: ReadonlyArray<KnownDefect> = [
     id: "kafkajs-transaction-retries",
     library: "kafkajs",
     affects: "transactional producers",
-    problem: "A producer never retries a commit or `sendOffsets`, and gives up other requests after a few attempts",
+    problem: "A producer never retries a commit or AddOffsetsToTxn, and gives up other requests after a few attempts",
     advice: "Create a new transactional producer after an error"
   },
   {

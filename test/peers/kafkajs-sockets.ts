@@ -22,6 +22,8 @@ export const failoverSockets =
     // kafkajs would apply the late events of a socket that it has ended to its replacement.
     socket.end = () => {
       for (const event of ["data", "end", "error", "timeout"]) socket.removeAllListeners(event)
+      // The queued writes never finish if the agent is frozen or unreachable.
+      setTimeout(() => socket.destroy(), timeoutMs).unref()
       return end(() => socket.destroy()).on("error", () => {})
     }
     // Without an error, kafkajs would wait forever for this connection.

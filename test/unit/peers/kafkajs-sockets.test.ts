@@ -7,14 +7,15 @@ import { clientOfRequest } from "#core/model/client-libraries.ts"
 import { failoverSockets } from "../../peers/kafkajs-sockets.ts"
 
 const API_VERSION_POSITION = 6
+const TIMEOUT_MS = 3_600_000
 
 /** Connects to a server that has received the socket's request, and has not responded. */
-async function connect() {
+async function connect(ssl?: object) {
   const server = createServer({ allowHalfOpen: true }).listen(0, "127.0.0.1")
   await once(server, "listening")
   const { port } = server.address() as AddressInfo
   const onConnect = vi.fn()
-  const socket = failoverSockets(0)({ host: "127.0.0.1", port, ssl: undefined!, onConnect })
+  const socket = failoverSockets(TIMEOUT_MS)({ host: "127.0.0.1", port, ssl: ssl!, onConnect })
   const [agent] = (await once(server, "connection")) as [Socket]
   onTestFinished(() => {
     socket.destroy()
@@ -47,6 +48,15 @@ describe("the recommended socket for kafkajs", () => {
     socket.end()
     const [received] = await Promise.all([text(agent), once(socket, "close")])
     assert.equal(received, "records")
+  })
+
+  it("closes after its timeout if it is ended during a TLS handshake that never finishes", async () => {
+    const { socket } = await connect({})
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    socket.end()
+    vi.advanceTimersByTime(TIMEOUT_MS)
+    assert.isTrue(socket.destroyed)
   })
 
   it.each(["data", "end", "error", "timeout"])("hides a late %s event from kafkajs", async (event) => {
