@@ -3,6 +3,7 @@
  * its configs and its log start from the source, and writes to it with the mirror's permissions. All of those may
  * have changed since the promotion.
  */
+import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
@@ -37,16 +38,23 @@ export interface Findings {
   readonly warnings: Lines
 }
 
+export interface RollbackCheck extends Findings {
+  /** Returns whether the topics' configs and the cluster's defaults are still those that were checked. */
+  readonly isCurrent: () => boolean
+}
+
 export const checkRollback = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   fed: ReadonlyArray<FedTopic>
-): Effect.fn.Return<Findings, Failure> {
+): Effect.fn.Return<RollbackCheck, Failure> {
   const { document, log } = mirror
   const found = yield* checkFedTopics(mirror, fed)
+  const checkedConfigs = clientConfigsOf(log.state, fed)
   const accepted = fed.filter((_, index) => found[index]!.refusals.length === 0).map(({ topic }) => topic)
   const linesOf = (kind: keyof Findings): Lines =>
     found.flatMap((each) => each[kind].map((line) => `topic ${each.topic}: ${line}`))
   return {
+    isCurrent: () => isDeepStrictEqual(clientConfigsOf(log.state, fed), checkedConfigs),
     refusals: [...stoppedFeedsOf(mirror, fed), ...linesOf("refusals")],
     warnings: [
       document.forward === true ? TRANSACTIONAL_WRITES : ALL_WRITES,
@@ -57,6 +65,11 @@ export const checkRollback = Effect.fnUntraced(function* (
     ]
   }
 })
+
+const clientConfigsOf = (state: LogState, fed: ReadonlyArray<FedTopic>): ReadonlyArray<Configs> =>
+  [state.configsOf(ALL_BROKERS), ...fed.map(({ topic }) => topic.configs)].map(
+    (configs) => new Map(configs.entries().filter(([name]) => !isMirrorConfig(name)))
+  )
 
 /** Compares each topic with its source topic. */
 export const checkFedTopics = Effect.fnUntraced(function* (
@@ -119,7 +132,7 @@ const snapshotProblem = ({ snapshots }: LogState, { topicId }: TopicState): stri
     : undefined
 
 /** A mirror topic gets the document's placement, so the rollback would end a pin that differs from it. */
-export const unpinProblem = ({ document }: OpenMirror, { configs }: TopicState): string | undefined => {
+const unpinProblem = ({ document }: OpenMirror, { configs }: TopicState): string | undefined => {
   const region = pinnedRegionOf(configs)
   return region === undefined || pinnedRegionOf(new Map([...configs, ...pinnedSettings(document)])) === region
     ? undefined

@@ -32,7 +32,7 @@ import { feedShareGroups } from "../shares/rollback-sync.ts"
 import { type EventOf } from "./topic-changes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { awaitCondition, withHold } from "./holds.ts"
-import { checkRollback, type FedTopic, type Findings, stoppedFeedsOf, unpinProblem } from "./rollback-checks.ts"
+import { checkRollback, type FedTopic, type Findings, type RollbackCheck, stoppedFeedsOf } from "./rollback-checks.ts"
 
 type Lines = ReadonlyArray<string>
 
@@ -58,6 +58,7 @@ export interface Rollback extends Findings {
 }
 
 const NO_FINDINGS: Findings = { refusals: [], warnings: [] }
+const NOTHING_TO_CHECK: RollbackCheck = { ...NO_FINDINGS, isCurrent: () => true }
 
 /** Returns whether the caller must repeat its request. */
 export const isRollbackInProgress = ({ pending, refusals }: Rollback, isDryRun: boolean): boolean =>
@@ -71,14 +72,14 @@ export const rollBack = Effect.fnUntraced(function* (
   const { name } = mirror.document
   const selectFed = () => fedBackTopicsOf(state, name).filter(({ topic }) => isSelected(patterns, topic.name))
   const fed = selectFed()
-  const checked = fed.length === 0 ? NO_FINDINGS : yield* checkRollback(mirror, fed)
+  const checked = fed.length === 0 ? NOTHING_TO_CHECK : yield* checkRollback(mirror, fed)
   const refusals = [...withoutWayBack(state, name, patterns), ...checked.refusals]
   const isReady = !isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(state, fed))
   // A group that the source rejects is found before the hold, so that producers are not paused in vain.
   if (isReady) refusals.push(...(yield* feedCommittedOffsets(mirror, fed)).refusals)
   const shares = isReady || isDryRun ? yield* feedShareGroups(mirror, fed, isDryRun) : NO_FINDINGS
   refusals.push(...shares.refusals)
-  const returned = isReady && refusals.length === 0 ? yield* returnUnderHold(mirror, fed) : NO_FINDINGS
+  const returned = isReady && refusals.length === 0 ? yield* returnUnderHold(mirror, fed, checked) : NO_FINDINGS
   // The source now has all records, so no start offset has to wait for them.
   const isReturned = isReady && fed.every(({ topic }) => isMirrored(topic))
   const lastShares = isReturned ? yield* feedShareGroups(mirror, fed, isDryRun) : { ...shares, refusals: [] }
@@ -158,7 +159,8 @@ const transactionsText = (transactionalIds: Lines): string =>
 /** The refusals say why the topics were not rolled back. There are also none if the request should be repeated. */
 const returnUnderHold = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
-  fed: ReadonlyArray<FedTopic>
+  fed: ReadonlyArray<FedTopic>,
+  checked: RollbackCheck
 ): Effect.fn.Return<Findings, Failure> {
   const { log, document } = mirror
   const { mirrorRollbackHoldMs: durationMs, mirrorRollbackTransactionsMs } = mirrorLimits
@@ -171,8 +173,6 @@ const returnUnderHold = Effect.fnUntraced(function* (
     Effect.fnUntraced(function* (changeHeld) {
       // `mirror delete` pauses the mirror before it looks for holds, so one of the two commands sees the other.
       if (isRunning(document)(log.state) === undefined) return ["the mirror was paused or changed meanwhile: try again"]
-      if (fed.some(({ topic }) => unpinProblem(mirror, topic) !== undefined))
-        return ["a topic was pinned meanwhile: try again"]
       const areEnded = awaitCondition(() => openTransactionsOf(log.state, fed).length === 0)
       yield* Effect.timeoutOption(areEnded, mirrorRollbackTransactionsMs)
       const open = openTransactionsOf(log.state, fed)
@@ -190,6 +190,8 @@ const returnUnderHold = Effect.fnUntraced(function* (
       awaited = "the source did not report its end offsets"
       const unexpected = yield* findUnexpectedEnds(mirror, fed, ends)
       if (unexpected.length > 0) return unexpected
+      // The mirror would undo a new pin or a longer retention.
+      if (!checked.isCurrent()) return ["a topic config or a cluster default was changed meanwhile: try again"]
       awaited = "the commit log did not accept the rollback"
       yield* changeHeld(resumeMirroring(mirror, ends))
       return "expired"

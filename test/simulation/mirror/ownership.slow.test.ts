@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { holdOf, promotionOf, shiftOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
@@ -245,6 +246,23 @@ describe("a rollback", () => {
     )
     thaw()
     deliver()
+    assert.isFalse(topic.configs.has(MIRROR_CONFIG))
+  })
+
+  it.for(["retention.ms", "log.retention.ms"])("does not undo a longer %s that is set after its checks", (name) => {
+    const { m, topic } = setUpPromoted()
+    m.source.topics.get("orders").configs.set("retention.ms", "604800000")
+    const orders = { type: "topic", name: topic.topicId }
+    const resource = name === "retention.ms" ? orders : ALL_BROKERS
+    const retainForever = changeConfigs(m.agent, resource, (configs) => new Map([...configs, [name, "-1"]]))
+    for (const { running } of m.cluster.agents) {
+      const { log } = running.mirrors.services
+      const { submit } = log
+      log.submit = (command) =>
+        command.kind === "configure-topics" ? Effect.andThen(retainForever, submit(command)) : submit(command)
+    }
+    assert.match(rollBack(m).output, /was changed meanwhile: try again/)
+    assert.match(rollBack(m).output, /the source's retention.ms would delete records/)
     assert.isFalse(topic.configs.has(MIRROR_CONFIG))
   })
 
