@@ -15,6 +15,7 @@ import {
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
+import { submitWhile } from "#core/log/submit-while.ts"
 import {
   fedBackTopicsOf,
   holdOf,
@@ -67,7 +68,7 @@ import { rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
 import { placementIn, withPlacementChanges } from "./document/placement-changes.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
-import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
+import { changeConfigsWhile, isMirrorTopic, isStillPaused } from "./precondition.ts"
 import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
 import { isInProgress, promote } from "./promotion/promotion.ts"

@@ -1,55 +1,19 @@
-/**
- * Submits mirror commands that take effect only while a precondition holds.
- *
- * An agent decides on the basis of a log state that may be stale, and it may freeze before its command reaches the
- * sequencer. The command therefore carries digests of the configs that the decision depends on. The sequencer rejects
- * the command if any of them has changed, and the agent then evaluates the precondition again.
- */
+/** The preconditions of mirror commands, which keep a frozen agent from acting on an outdated decision. */
 import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { type CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
-import { type ResultOf } from "#core/log/format/command.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Outcome } from "#core/protocol/error-codes.ts"
-import { mirrorLimits } from "./limits.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { mirrorIn, mirrorResource, pauseIn } from "./mirrors-in-log.ts"
-import { configDigest, type PlainChange } from "#core/log/features/conditional/feature.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
-
-/** Returns the resources whose configs prove that the precondition holds, or undefined if it does not hold. */
-export type Precondition = (state: LogState) => ReadonlyArray<ConfigResource> | undefined
-
-type Log = Pick<CommitLog["Service"], "state" | "submit">
-
-/**
- * Returns undefined if the precondition does not hold. The command may have taken effect even then, if an earlier
- * attempt to submit it succeeded and made the precondition false.
- */
-export const submitWhile = Effect.fnUntraced(function* <C extends PlainChange>(
-  log: Log,
-  precondition: Precondition,
-  command: C
-): Effect.fn.Return<ResultOf<C> | undefined, CommitLogError> {
-  for (let conflicts = 0; conflicts < mirrorLimits.mirrorConflictsMax; conflicts++) {
-    const conditions = precondition(log.state)?.map((resource) => {
-      return { resource, digest: configDigest(sortedConfigs(log.state.configsOf(resource))) }
-    })
-    if (conditions === undefined) return undefined
-    const { inner } = yield* log.submit({ kind: "conditional", conditions, command })
-    if (inner !== undefined) return inner as ResultOf<C>
-  }
-  return yield* unavailable("indefinite", new Error("too many concurrent changes to the same mirror"))
-})
 
 /** Works like `changeConfigs`, but succeeds without a change if the precondition does not hold. */
 export const changeConfigsWhile = (
-  log: Log,
+  log: Parameters<typeof submitWhile>[0],
   precondition: Precondition,
   resource: ConfigResource,
   change: Parameters<typeof changeConfigs>[2],

@@ -7,15 +7,17 @@
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
+import { submitWhile } from "#core/log/submit-while.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { limits } from "#core/model/limits.ts"
 import { declaredReplicasOf } from "#core/model/topic-id.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
+import { isOwnedHere } from "../topics/mirrored-topics.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
+import { isInBothClusters, mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import {
@@ -90,16 +92,29 @@ const grow = (
   )
 }
 
-const submit = ({ log }: AgentServices, { name, topicId }: TopicState, count: number): Effect.Effect<Outcome> =>
-  Effect.match(log.submit({ kind: "create-partitions", topicId, partitions: count, mayBeDone: false }), {
+const submit = ({ log }: AgentServices, topic: TopicState, count: number): Effect.Effect<Outcome> => {
+  const { name, topicId } = topic
+  const command = { kind: "create-partitions", topicId, partitions: count, mayBeDone: false } as const
+  // A rollback may overtake the command, and the source would then never get the new partitions. A wrapped command
+  // is resent unchanged, so it needs `mayBeDone` from the start.
+  const submitted = isInBothClusters(log.state, topic)
+    ? submitWhile(log, isOwnedHere(topicId), { ...command, mayBeDone: true })
+    : log.submit(command)
+  return Effect.match(submitted, {
     onFailure: (error) => outcomeOfCommand(error, "the partitions may or may not have been created"),
-    onSuccess: ({ result, partitions }) =>
-      result === "created"
-        ? DONE
-        : result === "not-more"
-          ? notMore(name, partitions, count)
-          : missing(name, "confirmed")
+    onSuccess: (decided) => {
+      if (decided === undefined) return afterRollback(log.state.topicById(topicId) ?? topic, count)
+      if (decided.result === "created") return DONE
+      return decided.result === "not-more" ? notMore(name, decided.partitions, count) : missing(name, "confirmed")
+    }
   })
+}
+
+/** An earlier delivery of the command may have added the partitions before the rollback. */
+const afterRollback = (topic: TopicState, count: number): Outcome =>
+  topic.partitions.length >= count
+    ? DONE
+    : refusal(errorCodes.POLICY_VIOLATION, mirrorProblem(topic) ?? "the topic was rolled back meanwhile")
 
 const missing = (name: string, certainty: Certainty): Outcome => ({
   errorCode: errorOfMissing(referenceTo(name), certainty),

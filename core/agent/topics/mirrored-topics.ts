@@ -4,12 +4,20 @@
  */
 import { type Effect } from "effect"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { mirrorNameOf, mirrorProblem, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { isMirrored, mirrorNameOf, mirrorProblem, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isMirrorConfig } from "#core/model/mirror-config.ts"
 import { isClusterSpecific } from "#core/model/topic-placement.ts"
 import { awaitState, type CommitLog } from "#core/log/commit-log.ts"
 import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
+import { type Precondition } from "#core/log/submit-while.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { agentLimits } from "../limits.ts"
+
+/** The precondition that the topic is not a mirror topic. */
+export const isOwnedHere =
+  (topicId: Uuid): Precondition =>
+  (state) =>
+    isMirrored(state.topicById(topicId)) ? undefined : [{ type: "topic", name: topicId }]
 
 /** Like `mirrorProblem`, for a change of configs. A mirror never copies the `meridian.*` configs from its source. */
 export const mirrorConfigProblem = (

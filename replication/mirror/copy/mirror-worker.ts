@@ -12,6 +12,7 @@ import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { makeReader } from "#core/client/reading/reader.ts"
 import { readBytePosition } from "#core/fetch/run-lookup.ts"
 import { mirrorNameOf, termOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { submitWhile } from "#core/log/submit-while.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
@@ -44,7 +45,7 @@ import {
   startReading,
   stopReading
 } from "./partition-follower.ts"
-import { allOf, isMirrorTopic, submitWhile } from "../precondition.ts"
+import { allOf, isMirrorTopic } from "../precondition.ts"
 import { shiftEnds, shiftFetched, shiftProblem } from "./shifted-source.ts"
 
 export interface MirrorWorker {

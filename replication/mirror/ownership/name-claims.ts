@@ -1,8 +1,9 @@
 /** Finds the mirrors that would copy a source topic to a given name [pure]. */
 import { type LogState } from "#core/log/state/log-state.ts"
+import { type Precondition } from "#core/log/submit-while.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type Mirror, mirrorResource, mirrorsOf, mirrorTopicsBySource } from "../mirrors-in-log.ts"
-import { allOf, type Precondition } from "../precondition.ts"
+import { allOf } from "../precondition.ts"
 import { isNotPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { isIncluded, namesBeforeRenaming } from "../document/topic-patterns.ts"
 

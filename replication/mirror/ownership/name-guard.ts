@@ -13,6 +13,7 @@ import { type Cluster } from "#core/client/cluster.ts"
 import { retrying } from "#core/client/leaders.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { submitWhile } from "#core/log/submit-while.ts"
 import {
   buildVacancyChange,
   inheritedPlacementOf,
@@ -29,7 +30,6 @@ import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
-import { submitWhile } from "../precondition.ts"
 import { openSource, resolveCredentials, SourceSecurity } from "../source/mirror-source.ts"
 import { brokersOfSource } from "../source/source-identity.ts"
 import { awaitedPinProblem } from "./awaited-pins.ts"

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import {
@@ -22,7 +23,6 @@ import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { isSealed, namesText, sourceNameOf } from "../mirrored-topic.ts"
-import { type Precondition, submitWhile } from "../precondition.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 
 type Document = Pick<MirrorDocument, "forward" | "reverse">

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
+import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import {
   buildVacancyChange,
@@ -15,7 +16,6 @@ import {
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { asRetired } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Precondition, submitWhile } from "../precondition.ts"
 import { namesText } from "../mirrored-topic.ts"
 
 export const retireNames = (

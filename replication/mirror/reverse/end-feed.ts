@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import {
@@ -15,7 +16,6 @@ import {
 } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
-import { type Precondition, submitWhile } from "../precondition.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 
 /** A dry run fails if a rollback holds one of the topics, as the real run would. */

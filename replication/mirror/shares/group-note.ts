@@ -12,12 +12,13 @@
 import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type ConfigResource } from "#core/log/format/resource.ts"
+import { type Precondition } from "#core/log/submit-while.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { areSameConfigs, sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { isShareNoteResource, notesOf, shareNoteResource } from "../mirrors-in-log.ts"
-import { allOf, changeConfigsWhile, isRunning, type Precondition } from "../precondition.ts"
+import { allOf, changeConfigsWhile, isRunning } from "../precondition.ts"
 import { type NotedOffsets } from "./offset-rules.ts"
 
 type Configs = ReadonlyMap<string, string>
