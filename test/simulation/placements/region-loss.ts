@@ -51,6 +51,15 @@ export class RegionLoss {
     world.after(plan.activeMs - this.#random.magnitude(300, 4_000), undefined, () => this.#cutCopies())
   }
 
+  /** A move can copy the last records while the command runs, so the copies are counted when it drains the region. */
+  #evacuatesOnlyCopy(): boolean {
+    let hadOnlyCopy: boolean | undefined
+    const response = this.#send("evacuate", () => {
+      if (this.#simulation.evacuated.out().includes(this.#region)) hadOnlyCopy ??= this.#lostRuns().length > 0
+    })
+    return response !== undefined && hadOnlyCopy !== false
+  }
+
   #cutCopies(): ReadonlyArray<() => void> {
     const { links, buckets } = this.#simulation.cluster
     const others = buckets.filter(({ region }) => region !== this.#region)
@@ -65,8 +74,7 @@ export class RegionLoss {
     const heals = [...this.#cutCopies(), cluster.loseRegion(this.#region, random.pick(["refuse", "hang"] as const))]
     this.#startConsumers()
     world.runUntil(world.nowMs + random.between(...OPERATOR_MS))
-    const mayHaveOnlyCopy = this.#lostRuns().length > 0
-    if (mayHaveOnlyCopy && this.#send("evacuate") !== undefined) {
+    if (this.#lostRuns().length > 0 && this.#evacuatesOnlyCopy()) {
       return world.fail("given-up", "a region is evacuated, although it has the only copy of some records")
     }
     const preview = this.#sendUntilDone("abandon-preview")
@@ -96,7 +104,7 @@ export class RegionLoss {
   }
 
   /** Returns the response, or undefined if the command has failed. Sometimes the agent is killed during the command. */
-  #send(action: string): unknown {
+  #send(action: string, onEvent?: () => void): unknown {
     const { world, cluster } = this.#simulation
     const agent = this.#random.pick(cluster.agents)
     const { process, running } = agent
@@ -104,7 +112,10 @@ export class RegionLoss {
     const fiber = process.fork(running.changeRegion(action, this.#region))
     const isKilled = action === "abandon" && this.#random.chance(0.3)
     const untilMs = world.nowMs + (isKilled ? this.#random.magnitude(100, 30_000) : COMMAND_MS_MAX)
-    world.runUntil(untilMs, () => fiber.pollUnsafe() !== undefined)
+    world.runUntil(untilMs, () => {
+      onEvent?.()
+      return fiber.pollUnsafe() !== undefined
+    })
     const exit = fiber.pollUnsafe()
     if (exit === undefined) agent.kill("reset")()
     world.trace.add("operator", () => `${action} at ${agent.name}: ${JSON.stringify(exit)}`)
