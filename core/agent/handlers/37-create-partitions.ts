@@ -95,10 +95,9 @@ const grow = (
 const submit = ({ log }: AgentServices, topic: TopicState, count: number): Effect.Effect<Outcome> => {
   const { name, topicId } = topic
   const command = { kind: "create-partitions", topicId, partitions: count, mayBeDone: false } as const
-  // A rollback may overtake the command, and the source would then never get the new partitions. A wrapped command
-  // is resent unchanged, so it needs `mayBeDone` from the start.
+  // A rollback may overtake the command, and the source would then never get the new partitions.
   const submitted = isInBothClusters(log.state, topic)
-    ? submitWhile(log, isOwnedHere(topicId), { ...command, mayBeDone: true })
+    ? submitWhile(log, isOwnedHere(topicId), command)
     : log.submit(command)
   return Effect.match(submitted, {
     onFailure: (error) => outcomeOfCommand(error, "the partitions may or may not have been created"),

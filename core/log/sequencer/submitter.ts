@@ -386,10 +386,7 @@ export class Submitter {
   })
 
   private toSend(pending: Pending): SentCommand {
-    const { command } = pending
-    if (pending.sends > 0 && "mayBeDone" in command) {
-      pending.command = { ...command, mayBeDone: true }
-    }
+    if (pending.sends > 0) pending.command = asResent(pending.command)
     pending.sends += 1
     return pending.command
   }
@@ -479,6 +476,11 @@ export class Submitter {
 }
 
 type Final = Exclude<Outcome, { readonly kind: "refused" }>
+
+const asResent = <C extends SentCommand>(command: C): C => {
+  if (command.kind === "conditional") return { ...command, command: asResent(command.command) }
+  return "mayBeDone" in command ? { ...command, mayBeDone: true } : command
+}
 
 /**
  * Adjusts the outcome of a resent command, whose earlier delivery may have taken effect. A definite failure becomes

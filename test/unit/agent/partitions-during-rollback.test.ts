@@ -40,7 +40,7 @@ const configure = (...after: Configs): Command => ({
 
 const rollBackAt = (offsets: string) => configure([MIRROR_CONFIG, "old"], [MIRROR_RESUMED_CONFIG, offsets])
 
-const FIRST_DELIVERY: Command = { kind: "create-partitions", topicId: TOPIC, partitions: 3, mayBeDone: false }
+const GROWTH: Command = { kind: "create-partitions", topicId: TOPIC, partitions: 3, mayBeDone: false }
 
 describe("a request for a third partition of a promoted topic", () => {
   it.effect.each([
@@ -52,11 +52,11 @@ describe("a request for a third partition of a promoted topic", () => {
       error: "NONE",
       count: 3
     },
-    { name: "its first delivery", owner: "local", earlier: [FIRST_DELIVERY], error: "NONE", count: 3 },
+    { name: "an equal request", owner: "local", earlier: [GROWTH], error: "INVALID_PARTITIONS", count: 3 },
     {
       name: "its first delivery and a rollback",
       owner: "mirrored",
-      earlier: [FIRST_DELIVERY, rollBackAt("0,0,0")],
+      earlier: [GROWTH, rollBackAt("0,0,0")],
       error: "NONE",
       count: 3
     }

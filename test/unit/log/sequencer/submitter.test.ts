@@ -5,14 +5,15 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
-import { encodeResult } from "#core/log/format/command-bytes.ts"
+import { decodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
+import { type SentCommand } from "#core/log/format/command.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogPeers, LogPeerError, type SubmitReply } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { type Sequencer } from "#core/log/sequencer/sequencer.ts"
 import { Submitter, type SubmitOutcome } from "#core/log/sequencer/submitter.ts"
-import { batchOf, commitOf, runOf } from "../log-builders.ts"
+import { batchOf, commitOf, runOf, TOPIC } from "../log-builders.ts"
 import { inTime, setClock } from "../log-harness.ts"
 
 const HOLDER = { name: "b", session: "b".repeat(32), region: "home", nodeId: 2 }
@@ -32,7 +33,8 @@ const QUEUE_FULL: SubmitReply = { kind: "refused", why: "overloaded" }
 
 /** Starts a submitter. `replyTo` gets the indexes of the stream and its command. "lost" ends the stream unanswered. */
 const startSubmitter = Effect.fnUntraced(function* (
-  replyTo: (stream: number, command: number) => SubmitReply | "lost"
+  replyTo: (stream: number, command: number) => SubmitReply | "lost",
+  command: SentCommand = COMMAND
 ) {
   yield* setClock
   const clock = yield* Clock.Clock
@@ -40,6 +42,7 @@ const startSubmitter = Effect.fnUntraced(function* (
   const tail = { ended: undefined, state, onApplied() {}, onEpoch() {}, onEnded() {}, noteTailSeq() {} }
   const sequencer = { isHolder: false, isActing: false, onChange() {} }
   const openedAtMs: Array<number> = []
+  const delivered: Array<SentCommand> = []
   const lost = new LogPeerError({ reason: "Unreachable", member: "b", cause: new Error("lost") })
   const peers = {
     self: { name: "a", session: "a".repeat(32), region: "west", nodeId: 1 },
@@ -49,7 +52,8 @@ const startSubmitter = Effect.fnUntraced(function* (
       Effect.sync(() => {
         const stream = openedAtMs.push(clock.currentTimeMillisUnsafe()) - 1
         let sent = 0
-        const send = () => {
+        const send = (request: { command: Uint8Array }) => {
+          delivered.push(decodeCommand(request.command))
           const reply = replyTo(stream, sent++)
           return reply === "lost" ? Effect.fail(lost) : Effect.succeed(reply)
         }
@@ -64,9 +68,9 @@ const startSubmitter = Effect.fnUntraced(function* (
   })
   yield* Effect.forkChild(submitter.run, { startImmediately: true })
   const submit = Effect.callback<SubmitOutcome>((resume) => {
-    submitter.submit(COMMAND, (said) => resume(Effect.succeed(said)))
+    submitter.submit(command, (said) => resume(Effect.succeed(said)))
   })
-  return { submit, openedAtMs }
+  return { submit, openedAtMs, delivered }
 })
 
 /** Each stream gets the next reply. */
@@ -103,6 +107,26 @@ describe("a submitted command", () => {
       assert.isTrue("result" in once.outcome)
       const again = yield* submitOne(["lost", TOO_LATE])
       assert.strictEqual(errorOf(again.outcome).outcome, "indefinite")
+    })
+  )
+})
+
+describe("`mayBeDone`", () => {
+  const growth = (mayBeDone: boolean) =>
+    ({ kind: "create-partitions", topicId: TOPIC, partitions: 3, mayBeDone }) as const
+  const wrapped = (mayBeDone: boolean) => ({ kind: "conditional", conditions: [], command: growth(mayBeDone) }) as const
+
+  it.effect.each([
+    { name: "plain", commandOf: growth },
+    { name: "conditional", commandOf: wrapped }
+  ])("is set only when a $name command is resent", ({ commandOf }) =>
+    Effect.gen(function* () {
+      const { submit, delivered } = yield* startSubmitter(
+        (stream) => (stream === 0 ? "lost" : REFUSED),
+        commandOf(false)
+      )
+      yield* inTime(submit)
+      assert.deepEqual(delivered, [commandOf(false), commandOf(true)])
     })
   )
 })
