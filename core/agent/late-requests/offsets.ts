@@ -56,7 +56,7 @@ export const stageUnlessLate = Effect.fnUntraced(function* (
   const key = `offsets ${request.producerId}`
   const skipsRetries = client.traits.has("skipsTransactionRetries")
   const retriable = skipsRetries ? errorCodes.UNKNOWN_TOPIC_OR_PARTITION : errorCodes.COORDINATOR_LOAD_IN_PROGRESS
-  const refuse = api.refusalOf(request, context.apiVersion)
+  const refuse = () => api.refusalOf(request, context.apiVersion)(retriable)
   const isRetry = history.recognizeRetry(key, context.requestNumber)
   if (mayBeOfAbortedTransaction(services, context, request.transactionalId)) {
     // The client has aborted instead of retrying, so another error would only cause another abort.
@@ -64,10 +64,10 @@ export const stageUnlessLate = Effect.fnUntraced(function* (
   } else {
     const response = yield* services.coordinator.submit(api, request, withOrigin(services, context), context.park)
     const isStale = hasError(response, ERROR_LATE_COMMIT) || hasError(response, errorCodes.COORDINATOR_LOAD_IN_PROGRESS)
-    if (!isStale) return skipsRetries && isWorthRetryHere(services, context, response) ? refuse(retriable) : response
+    if (!isStale) return skipsRetries && isWorthRetryHere(services, context, response) ? refuse() : response
   }
   history.noteRefusal(key, services.log.state.seq)
-  return refuse(retriable)
+  return refuse()
 })
 
 /**

@@ -10,7 +10,8 @@ import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
-import { isMirrorConfig } from "#core/model/mirror-config.ts"
+import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
+import { LOCAL } from "#core/model/ownership.ts"
 import { PLACEMENT_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { hasNewId, namesText } from "#replication/mirror/mirrored-topic.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -67,8 +68,8 @@ export const checkRollback = Effect.fnUntraced(function* (
 })
 
 const clientConfigsOf = (state: LogState, fed: ReadonlyArray<FedTopic>): ReadonlyArray<Configs> =>
-  [state.configsOf(ALL_BROKERS), ...fed.map(({ topic }) => topic.configs)].map(
-    (configs) => new Map(configs.entries().filter(([name]) => !isMirrorConfig(name)))
+  [state.configsOf(ALL_BROKERS), ...fed.map(({ topic }) => topic.configs)].map((configs) =>
+    withOwnership(configs, LOCAL)
   )
 
 /** Compares each topic with its source topic. */
