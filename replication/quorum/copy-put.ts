@@ -10,7 +10,7 @@
  *   directory that is not synced to disk yet.
  * - If the key exists although no PUT of this call had an unknown outcome, repair has already copied the segment to the
  *   bucket, because this call was delayed. The call fails, and repair later finds the copy in place.
- * - An object of a different size is an error. Segment ids are unique, so another writer must have created it.
+ * - An object of a different size is an error. Segment ids are unique, so it is damaged or from another writer.
  */
 import { Effect, Random, Result } from "effect"
 import { pauseAfter } from "#core/model/backoff.ts"

@@ -198,7 +198,8 @@ class Simulation {
       buckets: plan.buckets,
       laterBuckets: plan.hasOperator ? [{ name: FOURTH, region: FOURTH, zone: FOURTH }] : [],
       isLedAway: plan.isLedAway,
-      isExpected: (event, facts) => this.mirroring?.copied.reported(event, facts) === true,
+      isExpected: (event, facts) =>
+        this.scrubbing.isReportOfDamage(event, facts) || this.mirroring?.copied.reported(event, facts) === true,
       clockOf: (host) => plan.clocks.get(host)!
     })
     this.roles = plan.roles && new Roles(this)

@@ -43,6 +43,7 @@ export class Scrubbing {
   /** For each key with planted damage, the bucket with the damaged copy. */
   readonly #damaged = new Map<string, string>()
   readonly #everDamaged = new Set<string>()
+  readonly #everTruncated = new Set<string>()
   /** The keys of the copies with one corrupt byte. */
   readonly #wrongByte = new Set<string>()
   /** For each copy that ever had a row, whether all of its rows marked it as damaged. */
@@ -132,6 +133,12 @@ export class Scrubbing {
     return this.#damaged.has(key)
   }
 
+  /** Whether an error reports planted damage. A writer that retries a PUT can find its copy already truncated. */
+  isReportOfDamage(event: string, facts: unknown): boolean {
+    const { key, bucket } = facts as Readonly<Record<string, string>>
+    return event === "segment.key_conflict" && this.#everTruncated.has(`${key} ${bucket}`)
+  }
+
   damagedBefore(untilMs: number): ReadonlyArray<string> {
     return [...this.#damaged.keys()].filter(
       (key) => parseSegmentKey(key)!.createdAtMs < untilMs && !this.#wrongByte.has(key)
@@ -211,7 +218,10 @@ export class Scrubbing {
     // time.
     const isCut = this.#random.chance(0.5) || this.#recorded.has(`${key} ${bucket.truth.bucket}`)
     world.trace.add("planted", () => `${isCut ? "cut" : "wrong byte"} ${key.slice(-12)} in ${bucket.name}`)
-    if (isCut) return bucket.plant(key, body.subarray(0, this.#random.whole(1, body.length - 1)))
+    if (isCut) {
+      this.#everTruncated.add(`${key} ${bucket.truth.bucket}`)
+      return bucket.plant(key, body.subarray(0, this.#random.whole(1, body.length - 1)))
+    }
     this.#wrongByte.add(key)
     const wrong = Buffer.from(body)
     wrong[this.#random.below(effect.blockOffsets.at(-1)!)]! ^= 1 << this.#random.below(8)
