@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { type CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
 import { configDigest, type PlainChange } from "./features/conditional/feature.ts"
-import { type ResultOf } from "./format/command.ts"
+import { asResent, type ResultOf } from "./format/command.ts"
 import { type ConfigResource } from "./format/resource.ts"
 import { logLimits } from "./limits.ts"
 import { type LogState } from "./state/log-state.ts"
@@ -31,7 +31,9 @@ export const submitWhile = Effect.fnUntraced(function* <C extends PlainChange>(
       return { resource, digest: configDigest(sortedConfigs(log.state.configsOf(resource))) }
     })
     if (conditions === undefined) return undefined
-    const { inner } = yield* log.submit({ kind: "conditional", conditions, command })
+    // A conflict describes only the last delivery of the previous attempt.
+    const attempt = conflicts === 0 ? command : asResent(command)
+    const { inner } = yield* log.submit({ kind: "conditional", conditions, command: attempt })
     if (inner !== undefined) return inner as ResultOf<C>
   }
   return yield* unavailable("indefinite", new Error("too many concurrent changes to the same configs"))

@@ -71,3 +71,9 @@ export const assertCommand = (command: Command): void => {
   assert(entryBytesMaxOf(commandBytesMax(command)) <= portLimits.entryBytesMax, "a command must fit into one entry")
   COMMAND_KINDS[command.kind].check(command)
 }
+
+/** Marks a command whose earlier delivery may have taken effect. */
+export const asResent = <C extends SentCommand>(command: C): C => {
+  if (command.kind === "conditional") return { ...command, command: asResent(command.command) }
+  return "mayBeDone" in command ? { ...command, mayBeDone: true } : command
+}

@@ -23,6 +23,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
+  asResent,
   type CommandResult,
   deposedResultFor,
   type GroupCommand,
@@ -476,11 +477,6 @@ export class Submitter {
 }
 
 type Final = Exclude<Outcome, { readonly kind: "refused" }>
-
-const asResent = <C extends SentCommand>(command: C): C => {
-  if (command.kind === "conditional") return { ...command, command: asResent(command.command) }
-  return "mayBeDone" in command ? { ...command, mayBeDone: true } : command
-}
 
 /**
  * Adjusts the outcome of a resent command, whose earlier delivery may have taken effect. A definite failure becomes

@@ -40,18 +40,14 @@ const configure = (...after: Configs): Command => ({
 
 const rollBackAt = (offsets: string) => configure([MIRROR_CONFIG, "old"], [MIRROR_RESUMED_CONFIG, offsets])
 
+const HOLD = configure([MIRROR_HOLD_CONFIG, "1 first"])
 const GROWTH: Command = { kind: "create-partitions", topicId: TOPIC, partitions: 3, mayBeDone: false }
 
 describe("a request for a third partition of a promoted topic", () => {
   it.effect.each([
     { name: "a rollback", owner: "mirrored", earlier: [rollBackAt("0,0")], error: "POLICY_VIOLATION", count: 2 },
-    {
-      name: "a hold",
-      owner: "returning",
-      earlier: [configure([MIRROR_HOLD_CONFIG, "1 first"])],
-      error: "NONE",
-      count: 3
-    },
+    { name: "a hold", owner: "returning", earlier: [HOLD], error: "NONE", count: 3 },
+    { name: "its first delivery and a hold", owner: "returning", earlier: [GROWTH, HOLD], error: "NONE", count: 3 },
     { name: "an equal request", owner: "local", earlier: [GROWTH], error: "INVALID_PARTITIONS", count: 3 },
     {
       name: "its first delivery and a rollback",
