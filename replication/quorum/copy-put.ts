@@ -42,7 +42,7 @@ export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Re
     if (error.reason === "AlreadyExists") {
       const head = yield* Effect.result(copy.store.head(copy.key))
       if (Result.isSuccess(head)) {
-        if (head.success.objectBytes !== copy.byteLength) return yield* foreignObject(copy, error)
+        if (head.success.objectBytes !== copy.byteLength) return yield* keyConflict(copy, error)
         return mayBeStored ? undefined : yield* error
       }
       if (!mayBeStored) return yield* error
@@ -62,7 +62,7 @@ export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Re
  */
 const isWorthAnotherAttempt = (error: ObjectStoreError): boolean => error.isRetryable && error.reason !== "StorageFull"
 
-const foreignObject = (copy: CopyPut, error: ObjectStoreError) =>
+const keyConflict = (copy: CopyPut, error: ObjectStoreError) =>
   logEvent("segment.key_conflict", {
     bucket: copy.store.bucket,
     key: copy.key,

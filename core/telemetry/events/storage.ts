@@ -29,7 +29,7 @@ export const STORAGE_EVENTS = {
     "could not access a bucket with its new secrets: the agent keeps the previous secrets"
   ),
   "segment.key_conflict": error(
-    "could not write a segment: an object that this agent did not write already exists under the segment's key"
+    "could not write a segment: its key holds an object of a different size, which is damaged or from another writer"
   ),
   "segment.forwarding_paused": info(
     "the sequencer's agent did not write a relayed copy: this agent writes all copies itself for a while"
