@@ -62,8 +62,8 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
     return { failure, printed }
   }
   const seq = tailSeq()
+  const [dryRunStartMs, { freeDelayMs }] = [world.nowMs, cluster.settings]
   const dryRun = run({ accept: false, acceptGaps: false, away }).printed
-  const [dryRunEndMs, { freeDelayMs }] = [world.nowMs, cluster.settings]
   if (tailSeq() !== seq) world.fail("accounted", "a dry run changes the log")
   const acceptGaps = dryRun.includes("--accept-gaps")
   if (acceptGaps && run({ accept: true, acceptGaps: false, away }).failure === undefined) {
@@ -77,8 +77,8 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
   for (const absent of new Set([away, undefined])) {
     const isFirst = tailSeq() === seq
     let { failure, printed } = run({ accept: true, acceptGaps, away: absent })
-    // Killed runs can take so long that the backup becomes older than the garbage collection delay after the dry run.
-    const hasAged = dryRunEndMs < freeDelayMs && freeDelayMs < world.nowMs && printed.includes(AGED)
+    // A run takes the backup's age at its start, so the garbage collection delay can pass during or after the dry run.
+    const hasAged = dryRunStartMs < freeDelayMs && freeDelayMs < world.nowMs && printed.includes(AGED)
     if (failure?.includes("--accept-gaps") === true && (!isFirst || (hasAged && !acceptGaps))) {
       ;({ failure, printed } = run({ accept: true, acceptGaps: true, away: absent }))
     }
