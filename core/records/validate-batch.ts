@@ -197,9 +197,14 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
       `epoch ${CARRIED_EPOCH} is reserved in a batch without a producer id: use -1`
     )
   }
-  const producerId = batchHeader.producerId(batch, 0)
+  return checkProducerFields(batch, 0)
+}
+
+/** A recovery takes a stored batch that fails this check for a mirror's copy, so the check must never get stricter. */
+export const checkProducerFields = (batch: Buffer, at: number): BatchRefused | undefined => {
+  const producerId = batchHeader.producerId(batch, at)
   if (producerId < 0) return undefined
-  const baseSequence = batchHeader.baseSequence(batch, 0)
+  const baseSequence = batchHeader.baseSequence(batch, at)
   if (baseSequence < 0) {
     return refused(errorCodes.INVALID_RECORD, `producer ${producerId} needs a base sequence >= 0, has ${baseSequence}`)
   }
@@ -207,7 +212,7 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
   if (producerId >= Number.MAX_SAFE_INTEGER) {
     return refused(errorCodes.INVALID_RECORD, `producer id ${producerId} was not issued by this cluster`)
   }
-  const producerEpoch = batchHeader.producerEpoch(batch, 0)
+  const producerEpoch = batchHeader.producerEpoch(batch, at)
   if (producerEpoch < 0) {
     return refused(errorCodes.INVALID_PRODUCER_EPOCH, `producer ${producerId} has epoch ${producerEpoch}, below 0`)
   }

@@ -4,14 +4,15 @@
  *
  * A segment contains either batches of producers or batches that a mirror copied, because mirrors have their own
  * segment buffer. The segment format does not record which kind it is, but the batch headers show it. A producer's
- * batch has base offset 0, has records, and is not a control batch. A copied batch has the offset and the leader epoch of
- * its source. Only the first copied batch of a partition can look like a producer's batch. The batches of a carry-over
- * look like those of producers, but can share a segment with copies.
+ * batch has base offset 0, has records and valid producer fields, and is not a control batch. A copied batch has the
+ * offset and the leader epoch of its source. Only the first copied batch of a partition can look like a producer's batch.
+ * The batches of a carry-over look like those of producers, but can share a segment with copies.
  */
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
+import { checkProducerFields } from "#core/records/validate-batch.ts"
 import { decodeFooter, encodeSegmentTail, type SegmentIndex } from "#core/segment/segment-format.ts"
 import { assert } from "#core/model/assert.ts"
 import { type LateRange } from "../mirror/carry-over/late-ranges.ts"
@@ -118,7 +119,10 @@ export const recordCrcOf = (batches: Buffer, at: number, length: number): number
   crc32c(batches.subarray(at + batchHeader.BATCH_HEADER_BYTES, at + length))
 
 const cannotBeProduced = (bytes: Buffer, at: number): boolean =>
-  batchHeader.baseOffset(bytes, at) > 0 || batchHeader.recordCount(bytes, at) === 0 || batchHeader.isControl(bytes, at)
+  batchHeader.baseOffset(bytes, at) > 0 ||
+  batchHeader.recordCount(bytes, at) === 0 ||
+  batchHeader.isControl(bytes, at) ||
+  checkProducerFields(bytes, at) !== undefined
 
 /**
  * Returns the part of a copied run that can be appended to a partition whose end offset is `expectedOffset`. The run
