@@ -151,6 +151,10 @@ export class Timeline {
         const { producerId, offsetCount } = batches[number] ?? {}
         if (batchHeader.isControl(bytes, at)) {
           if (!isCopy && result === "accepted") spans.addMarker(producerId!, nextOffset++, markerOf(bytes, at)!)
+          // A recovery can restore a mirror's first batch as a producer's. The source's marker then ends its transaction.
+          const sourceId = batchHeader.producerId(bytes, at)
+          if (isCopy && spans.open.get(sourceId)?.firstOffset === 0)
+            spans.addMarker(sourceId, batchHeader.baseOffset(bytes, at), markerOf(bytes, at)!)
           return
         }
         const isTransactional = !isCopy && batchHeader.isTransactional(bytes, at)

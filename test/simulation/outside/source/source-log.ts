@@ -6,6 +6,7 @@
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
+import { type ProducerFields } from "#core/records/stamp-batch.ts"
 import { SourceProducers } from "./source-producers.ts"
 
 export interface SourceTransaction {
@@ -88,7 +89,7 @@ export class SourceLog implements SourcePlace {
 
   append(batch: NewBatch, transaction?: SourceTransaction): void {
     const { nextOffset: baseOffset, leaderEpoch } = this
-    const ofProducer = transaction === undefined ? {} : { producerId: transaction.producerId, producerEpoch: 0 }
+    const ofProducer = transaction === undefined ? {} : this.#producerFieldsOf(batch, transaction)
     const isTransactional = transaction !== undefined
     const bytes = buildBatch({ ...batch, ...ofProducer, isTransactional, baseOffset, leaderEpoch })
     this.nextOffset += batch.records.length
@@ -103,6 +104,13 @@ export class SourceLog implements SourcePlace {
       isCompacted: false
     })
     this.replicate(this.nextOffset)
+  }
+
+  #producerFieldsOf({ isControl }: NewBatch, { producerId }: SourceTransaction): ProducerFields {
+    const last = this.batches.findLast((each) => each.transaction?.producerId === producerId && !each.isControl)
+    const next =
+      last === undefined ? 0 : batchHeader.baseSequence(last.forms[0]!, 0) + last.nextOffset - last.baseOffset
+    return { producerId, producerEpoch: 0, baseSequence: isControl === true ? -1 : next }
   }
 
   /** Appends the batch of a Produce request. Readers see it when it is replicated. */
