@@ -58,7 +58,9 @@ export const summarizeBatch = (
   offsetCount: batchHeader.offsetCount(bytes, at),
   // The produce path summarizes timestamps in the same way.
   maxTimestampMs:
-    timestampType === "append" ? -1 : Math.min(batchHeader.maxTimestamp(bytes, at), limits.timestampMsMax),
+    timestampType === "append"
+      ? -1
+      : Math.max(-1, Math.min(batchHeader.maxTimestamp(bytes, at), limits.timestampMsMax)),
   // The produce path accepts any negative id as "no producer", but an entry can store only -1.
   producerId: Math.max(batchHeader.producerId(bytes, at), -1),
   producerEpoch: batchHeader.producerEpoch(bytes, at),

@@ -4,9 +4,9 @@
  *
  * A segment contains either batches of producers or batches that a mirror copied, because mirrors have their own
  * segment buffer. The segment format does not record which kind it is, but the batch headers show it. A producer's
- * batch has base offset 0, has records and valid producer fields, and is not a control batch. A copied batch has the
- * offset and the leader epoch of its source. Only the first copied batch of a partition can look like a producer's batch.
- * The batches of a carry-over look like those of producers, but can share a segment with copies.
+ * batch has base offset 0, a record for each offset and valid producer fields, and is not a control batch. A copied
+ * batch has the offset of its source. Only the first copied batch of a partition can look like a producer's batch, and it
+ * has a leader epoch. The batches of a carry-over look like those of producers, but can share a segment with copies.
  */
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -120,7 +120,7 @@ export const recordCrcOf = (batches: Buffer, at: number, length: number): number
 
 const cannotBeProduced = (bytes: Buffer, at: number): boolean =>
   batchHeader.baseOffset(bytes, at) > 0 ||
-  batchHeader.recordCount(bytes, at) === 0 ||
+  batchHeader.recordCount(bytes, at) !== batchHeader.offsetCount(bytes, at) ||
   batchHeader.isControl(bytes, at) ||
   checkProducerFields(bytes, at) !== undefined
 

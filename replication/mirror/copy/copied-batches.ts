@@ -51,8 +51,20 @@ export const splitBatches = ({ fromOffset, batches }: SourceBatches, bytes: numb
 
 export const hasTransactions = (batches: Buffer): boolean => batchHeader.someBatch(batches, batchHeader.isTransactional)
 
-/** `batches` must be complete, valid and sorted by offset. The first batch must end after `expectedOffset`. */
-export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, batches: Buffer): Copy => {
+/**
+ * A recovery treats a batch at offset 0 without a leader epoch as a producer's, but converted messages have none either.
+ * Consumers never see the stored epoch.
+ */
+const withFirstEpoch = (batches: Buffer): Buffer => {
+  if (batchHeader.baseOffset(batches, 0) > 0 || batchHeader.leaderEpoch(batches, 0) >= 0) return batches
+  const stamped = Buffer.from(batches)
+  stamped.writeInt32BE(0, batchHeader.AT_LEADER_EPOCH)
+  return stamped
+}
+
+/** The batches must be complete, valid and sorted by offset. The first batch must end after `expectedOffset`. */
+export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, original: Buffer): Copy => {
+  const batches = withFirstEpoch(original)
   const transactions: Array<TransactionStep> = []
   /**
    * The producers whose transaction is known to be open. Only the first batch of a transaction needs to be recorded.
