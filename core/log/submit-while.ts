@@ -31,7 +31,8 @@ export const submitWhile = Effect.fnUntraced(function* <C extends PlainChange>(
       return { resource, digest: configDigest(sortedConfigs(log.state.configsOf(resource))) }
     })
     if (conditions === undefined) return undefined
-    // A conflict describes only the last delivery of the previous attempt.
+    // An earlier delivery may have taken effect before the conflict. As after any resend, an equal change by another
+    // client then counts as a success too.
     const attempt = conflicts === 0 ? command : asResent(command)
     const { inner } = yield* log.submit({ kind: "conditional", conditions, command: attempt })
     if (inner !== undefined) return inner as ResultOf<C>

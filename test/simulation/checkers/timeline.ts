@@ -82,7 +82,7 @@ export class Timeline {
     return this.records.get(key)!
   }
 
-  /** The transactions of a partition that is not a mirror. */
+  /** The transactions of a partition, except those that begin in copied runs. */
   spansOf(topicId: string, partition: number): Spans {
     const key = `${topicId}/${partition}`
     if (!this.#spans.has(key)) this.#spans.set(key, new Spans())

@@ -21,7 +21,7 @@ export class Spans {
   readonly open = new Map<number, Span>()
   /** By offset. */
   readonly markers = new Map<number, Marker>()
-  /** True if a mirror has written to the partition. The source's transactions are not tracked here. */
+  /** True if a mirror has written to the partition. The transactions of copied runs are not tracked here. */
   hasCopies = false
   readonly #byOffset = new Map<number, Span>()
 

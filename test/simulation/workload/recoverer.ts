@@ -77,7 +77,7 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
   for (const absent of new Set([away, undefined])) {
     const isFirst = tailSeq() === seq
     let { failure, printed } = run({ accept: true, acceptGaps, away: absent })
-    // A run takes the backup's age at its start, so the garbage collection delay can pass during or after the dry run.
+    // A run measures the backup's age at its start. The garbage collection delay can pass during or after the dry run.
     const hasAged = dryRunStartMs < freeDelayMs && freeDelayMs < world.nowMs && printed.includes(AGED)
     if (failure?.includes("--accept-gaps") === true && (!isFirst || (hasAged && !acceptGaps))) {
       ;({ failure, printed } = run({ accept: true, acceptGaps: true, away: absent }))
