@@ -6,7 +6,8 @@
  * segment buffer. The segment format does not record which kind it is, but the batch headers show it. A producer's
  * batch has base offset 0, a record for each offset and valid producer fields, and is not a control batch. A copied
  * batch has the offset of its source. Only the first copied batch of a partition can look like a producer's batch, and it
- * has a leader epoch. The batches of a carry-over look like those of producers, but can share a segment with copies.
+ * has a leader epoch, unless an agent before 0.4.0 converted it. The batches of a carry-over look like those of producers,
+ * but can share a segment with copies.
  */
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"

@@ -1,5 +1,5 @@
 /**
- * Builds the batches that a mirror writes [pure]: the source's bytes, unchanged, together with the offsets that they
+ * Builds the batches that a mirror writes [pure]: the source's records, unchanged, together with the offsets that they
  * occupy in the mirror partition.
  *
  * Several source batches are written as one unit. Gaps in the source's offsets are preserved. A consumer that fetches
@@ -52,8 +52,8 @@ export const splitBatches = ({ fromOffset, batches }: SourceBatches, bytes: numb
 export const hasTransactions = (batches: Buffer): boolean => batchHeader.someBatch(batches, batchHeader.isTransactional)
 
 /**
- * A recovery treats a batch at offset 0 without a leader epoch as a producer's, but converted messages have none either.
- * Consumers never see the stored epoch.
+ * Gives the batch at offset 0 a leader epoch if it has none, as after a conversion from format 0 or 1. A recovery would
+ * otherwise treat it as a producer's batch. Consumers never see the stored epoch.
  */
 const withFirstEpoch = (batches: Buffer): Buffer => {
   if (batchHeader.baseOffset(batches, 0) > 0 || batchHeader.leaderEpoch(batches, 0) >= 0) return batches
