@@ -96,7 +96,8 @@ export const inspect = Effect.fnUntraced(function* (
   const isLost = yield* reportLogEnd(parts, flags, losses)
   const nowMs = yield* store.now
   const earlierGaps = yield* readGaps(store, state.shard, ALL_GAP_KINDS)
-  const { visibility, hasMovedRecords } = yield* findVisibility(parts, earlierGaps, nowMs)
+  const { backupSeq, committableFromMs } = yield* findBackupFacts(parts, true)
+  const { visibility, hasMovedRecords } = yield* findVisibility({ ...parts, committableFromMs }, earlierGaps, nowMs)
   yield* report(admissionText(parts.admitted))
   const { later } = yield* readRestoreGuards(store, buckets)
   // The report has already compared the database with the archive, which is the better evidence.
@@ -106,7 +107,6 @@ export const inspect = Effect.fnUntraced(function* (
   // an archive that is turned off, and that the agents could not delete. The first user turns an exposed archive off.
   const isAwaited = archiveEnd?.hasGap === false && parts.isArchiveEnabled && !state.archive.isExposed
   const collectedUntilMs = isAwaited ? 0 : nowMs - parts.freeDelayMs
-  const { backupSeq } = yield* findBackupFacts(parts, true)
   const fork = yield* findFork(store, state, losses)
   const { visibleSets: bucketSets, lostSets } = visibility
   const surveyed = yield* survey({ ...parts, bucketSets, lostSets, collectedUntilMs, backupSeq, fork })
@@ -166,15 +166,18 @@ const hasArchiveStalled = (
 
 /** Fails if too few buckets are available. The records that only a move's outputs may have count as blind spots. */
 const findVisibility = Effect.fnUntraced(function* (
-  parts: InspectionParts & Pick<ReplayParts, "state"> & { readonly followsArchive: boolean },
+  parts: InspectionParts & Pick<ReplayParts, "state" | "committableFromMs"> & { readonly followsArchive: boolean },
   earlierGaps: ReadonlyArray<TimeRange>,
   nowMs: number
 ): Checking<{ readonly visibility: Visibility; readonly hasMovedRecords: boolean }> {
   const { fromMs } = committableRange(parts.state)
-  const visibility = visibilityOf(parts, yield* findAbsences(parts.buckets, fromMs), { fromMs, nowMs })
+  // The open transactions of a resumed recovery may have lost batches in any bucket that was recreated after the backup.
+  const absences = yield* findAbsences(parts.buckets, parts.committableFromMs)
+  const visibility = visibilityOf(parts, absences, { fromMs, nowMs })
   if (visibility.problem !== undefined) return yield* new RecoveryFailed({ message: visibility.problem })
   const moved = visibility.lostSets.size === 0 ? [] : yield* findMovedRecords(parts, earlierGaps)
-  const blindSpots = [...moved.map((text) => ({ untilMs: nowMs, text })), ...visibility.blindSpots]
+  const ahead = visibility.blindSpots.filter(({ untilMs }) => untilMs >= Math.min(fromMs, nowMs))
+  const blindSpots = [...moved.map((text) => ({ untilMs: nowMs, text })), ...ahead]
   return { visibility: { ...visibility, blindSpots }, hasMovedRecords: moved.length > 0 }
 })
 

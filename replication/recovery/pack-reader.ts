@@ -7,12 +7,21 @@
  */
 import { Effect } from "effect"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
+import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentSummary } from "#core/segment/segment-summary.ts"
+import { type BackupFacts } from "./backup-facts.ts"
 import { type EndedTransaction, transactionsInPack } from "./ended-transactions.ts"
+import { recoveryLimits } from "./limits.ts"
 import { groupLengthOf, readValidCopy } from "./segment-loader.ts"
-import { committableRange, openListing, segmentStatusOf, type StoredSegment } from "./unknown-segments.ts"
+import {
+  committableRange,
+  openListing,
+  segmentStatusOf,
+  type StoredSegment,
+  type TimeRange
+} from "./unknown-segments.ts"
 
 export interface StoredPack {
   readonly stored: StoredSegment
@@ -26,9 +35,10 @@ const PACK_BYTES_AT_ONCE = 4 * 1024 * 1024
 /** Returns an effect that reads the next pack, or returns undefined after the last one. */
 export const openPacks = Effect.fnUntraced(function* (
   buckets: ReadonlyArray<Bucket>,
-  state: Pick<LogState, "segments" | "abandoned">
+  state: Pick<LogState, "segments" | "abandoned">,
+  range: TimeRange = committableRange(state)
 ): Effect.fn.Return<Effect.Effect<StoredPack | undefined, ObjectStoreError>, ObjectStoreError> {
-  const listNext = yield* openListing(buckets, committableRange(state))
+  const listNext = yield* openListing(buckets, range)
   let unread: Array<StoredSegment> = []
   let read: Array<StoredPack> = []
   return Effect.gen(function* () {
@@ -57,16 +67,28 @@ export interface ReadPack {
 /** Returns the next pack, or undefined after the last one. */
 export type NextPack = Effect.Effect<ReadPack | undefined, ObjectStoreError>
 
+interface MarkerParts extends Pick<BackupFacts, "committableFromMs"> {
+  readonly buckets: ReadonlyArray<Bucket>
+  readonly state: MutableLogState
+}
+
+/**
+ * Returns the creation times of the packs whose markers may still be needed. The replay can be `lagMs` past a pack before
+ * it ends the pack's transactions (`commitDue`). At a high commit rate, the pack leaves the committable range sooner, so
+ * a resumed recovery must start before that range.
+ */
+const markerRangeOf = ({ state, committableFromMs }: MarkerParts): TimeRange => {
+  const lagMs = limits.commandResolveMs + recoveryLimits.recoveryClockSkewMs + recoveryLimits.recoveryGroupMs
+  return { fromMs: Math.max(committableFromMs, committableRange(state).fromMs - lagMs), untilMs: Infinity }
+}
+
 /**
  * Reads the markers of the lost log's packs ahead of the other segments. The replay then knows where a transaction ends
  * before it reaches the producer's next batch. The recovery writes new markers (transaction-replay.ts).
  */
-export const openMarkers = (
-  buckets: ReadonlyArray<Bucket>,
-  state: MutableLogState
-): Effect.Effect<NextPack, ObjectStoreError> =>
+export const openMarkers = (parts: MarkerParts): Effect.Effect<NextPack, ObjectStoreError> =>
   Effect.map(
-    openPacks(buckets, state),
+    openPacks(parts.buckets, parts.state, markerRangeOf(parts)),
     Effect.map((pack) => pack && transactionsOf(pack))
   )
 

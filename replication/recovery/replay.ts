@@ -146,7 +146,7 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     ...parts,
     order: new CommitOrder<FoundSegment>(state, (segment) => batchesWantedBefore({ state, ended }, segment)),
     ended,
-    nextPack: parts.hasPacks ? yield* openMarkers(buckets, state) : Effect.undefined,
+    nextPack: parts.hasPacks || recovery.isResumed ? yield* openMarkers(parts) : Effect.undefined,
     requireConsent: Effect.suspend(() => requireConsent(replay)),
     queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => retries.add(found)),
     retries,

@@ -13,10 +13,17 @@ import { Effect } from "effect"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { acceptLoss, isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
-import { cutAfter, type LogRecovery, RecoveryFailed, makeLogRecovery } from "#core/log/upkeep/log-recovery.ts"
+import {
+  cutAfter,
+  endsWithRecovery,
+  type LogRecovery,
+  RecoveryFailed,
+  makeLogRecovery
+} from "#core/log/upkeep/log-recovery.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ArchiveError } from "#replication/archive/archive-buckets.ts"
+import { hasOpenTransactions } from "#replication/mirror/promotion/open-transactions.ts"
 import { type Succession } from "#replication/recovery/succession.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { type BackupFacts, findBackupFacts, noteFork } from "#replication/recovery/backup-facts.ts"
@@ -134,7 +141,8 @@ const findGapsAhead = Effect.fnUntraced(function* (
   flags: RecoverFlags,
   { store, state, hasPacks, topicNames, report }: ReplayPlan
 ): Recovering<boolean> {
-  if (!hasPacks && !state.storedTopics().some(isMirrored)) return false
+  const mayHaveMarkers = hasPacks || (endsWithRecovery(state) && state.storedTopics().some(hasOpenTransactions))
+  if (!mayHaveMarkers && !state.storedTopics().some(isMirrored)) return false
   yield* requireNoAgents(store)
   yield* report("reading the segments once to check that transactions and mirror topics are complete\n")
   const copy = { ...parts, log: yield* openLog(store, "up to a hole") }

@@ -8,6 +8,7 @@ import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { formatReport, inspectSegment } from "#core/segment/segment-inspect.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
+import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { createTopicOf, idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, produced } from "./recovery-world.ts"
@@ -22,6 +23,16 @@ const recoverWithConsent = Effect.fnUntraced(function* (w: World, line: string) 
     assert.match(yield* w.recover(flags), new RegExp(`${line}[^]*FAILED.*--accept-gaps`))
   assert.equal((yield* w.state).seq, w.backup.state.seq)
   assert.match(yield* w.recover({ ...ACCEPT, acceptGaps: true }), new RegExp(`${line}[^]*agents can start now`))
+})
+
+/**
+ * Interrupts the recovery until it is complete, and returns the number of interruptions. Each invocation starts with 10
+ * entries. One further entry gets through, and a second one if that was an index flush.
+ */
+const recoverInSteps = Effect.fnUntraced(function* (w: World, flags: object = ACCEPT) {
+  let count = 0
+  while ((yield* w.recover({ ...flags, appendsMax: 11 })).includes("FAILED")) assert.isBelow(++count, 100)
+  return count
 })
 
 /** Runs a test on a producer that was initialized before the backup. */
@@ -194,6 +205,18 @@ describe.each([1, 2] as const)("a recovery of transactions in protocol %i", (pro
     assert.deepEqual(yield* w.readCommitted(), ["a", "b"])
   })
 
+  test("finds markers that left the committable range before an interruption", protocol, function* (w) {
+    yield* withLimits({ segmentsRemembered: 1, recoveryBatchesWaiting: 0 })
+    yield* w.takeBackup
+    yield* Effect.andThen(transact(w, 0, "committed"), w.pack())
+    for (const value of "cdefgh") {
+      w.wait(10)
+      yield* w.write([produced(value)])
+    }
+    yield* recoverInSteps(w)
+    assert.deepEqual(yield* w.readCommitted(), ["a0 c d e f g h", "b0"])
+  })
+
   test("continues after an interruption at any entry, with few runs and markers in memory", protocol, function* (w) {
     yield* withLimits({ residentRunsMax: 4, recoveryMarkersAhead: 2, abortsSealedMin: 1 })
     yield* w.write([w.batch("a0", 0, 0)])
@@ -203,10 +226,7 @@ describe.each([1, 2] as const)("a recovery of transactions in protocol %i", (pro
     yield* Effect.andThen(w.end("committed"), w.pack())
     for (const n of [1, 2, 3, 4]) yield* Effect.andThen(transact(w, n, n % 2 === 1 ? "aborted" : "committed"), w.pack())
     yield* transact(w, 5)
-    // Each invocation starts with 10 entries. One further entry gets through, and a second one if that was an index flush.
-    let invocations = 0
-    while ((yield* w.recover({ ...ACCEPT, appendsMax: 11 })).includes("FAILED")) assert.isBelow(++invocations, 100)
-    assert.isAbove(invocations, 15)
+    assert.isAbove(yield* recoverInSteps(w), 15)
     assert.deepEqual([yield* w.readCommitted(), yield* w.committedOffset], [["a0 a2 a4", "b0 b2 b4"], 7])
   })
 })
@@ -259,6 +279,22 @@ describe("a recovery of transactions while a bucket is unavailable", () => {
       }
     )
   }
+
+  test("keeps the other records if an interrupted recovery has passed the bucket's recreation", 2, function* (w) {
+    yield* withLimits({ segmentsRemembered: 1 })
+    yield* Effect.andThen(createLogs(w, "async"), w.takeBackup)
+    yield* w.write([w.batch("payment", 0, 0)])
+    yield* w.write([w.batch("log", 0, 0, LOGS)], { holders: [] })
+    yield* Effect.andThen(w.end("committed"), w.pack())
+    const identity = { clusterId: w.backup.clusterId, id: "0c".repeat(16), emptySinceMs: Math.ceil(w.backup.nowMs) }
+    yield* w.storeOf("b2").put(CLUSTER_KEY, [encodeIdentity(identity)])
+    for (const value of "abc") {
+      w.wait(3)
+      yield* w.write([produced(value)])
+    }
+    yield* recoverInSteps(w, { ...ACCEPT, acceptGaps: true })
+    assert.deepEqual(yield* w.readCommitted(), ["payment a b c", ""])
+  })
 
   for (const cause of ["damaged", "deleted as garbage", "ambiguous"]) {
     test(`aborts a transaction whose batch in a quorum topic is ${cause}`, 1, function* (w) {
