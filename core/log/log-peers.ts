@@ -11,6 +11,7 @@ import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type LastPage, type Share, type Window } from "./upkeep/window.ts"
 import { type EpochHolder } from "./state/base-state.ts"
 import { type RegionPreference } from "./sequencer/region-preference.ts"
+import { type OrderedStream } from "./sequencer/command-queue.ts"
 
 export interface LogMember extends EpochHolder {
   readonly nodeId: number
@@ -68,11 +69,9 @@ export interface SubmitStream {
 }
 
 /** The stream on which another agent's commands arrive. */
-export interface IncomingStream {
+export interface IncomingStream extends OrderedStream {
   /** The region of the agent that sends the commands. */
   readonly region: string
-  /** True once a command has been refused. All later commands on the stream must then be refused too. */
-  isRefused: boolean
   /** The number of commands from this stream that are waiting for their result. */
   waiting: number
   /** Calls the listener once when the stream closes. Returns a function that removes the listener. */

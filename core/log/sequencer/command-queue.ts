@@ -38,7 +38,14 @@ export type Outcome =
   | { readonly kind: "failed"; readonly error: CommitLogError }
   | { readonly kind: "defect"; readonly defect: unknown }
 
+/** The sequencer's view of a stream, whose commands must be decided in order. */
+export interface OrderedStream {
+  /** True once a command has been refused. All later commands on the stream must then be refused too. */
+  isRefused: boolean
+}
+
 export interface OfferOptions {
+  readonly stream?: OrderedStream
   /** True if the sender has no other command in the queue. The command may then use the queue's reserved places. */
   readonly isSendersOnly?: boolean
 }
@@ -47,11 +54,13 @@ export class Submission {
   readonly command: Command
   /** An upper bound for the encoded size of the command's effects. */
   readonly bytesMax: number
+  readonly stream: OrderedStream | undefined
   private readonly resume: (outcome: Outcome) => void
   private isDone = false
 
-  constructor(command: Command, resume: (outcome: Outcome) => void) {
+  constructor(command: Command, resume: (outcome: Outcome) => void, stream?: OrderedStream) {
     this.command = command
+    this.stream = stream
     this.bytesMax = commandBytesMax(command)
     this.resume = resume
   }
@@ -114,8 +123,9 @@ export class CommandQueue {
     this.held = []
   }
 
-  /** Adds the submission, or returns false if the queue is full. */
+  /** Adds the submission, or returns false if the queue is full or its stream is refused. */
   offer(submission: Submission, { isSendersOnly = false }: OfferOptions = {}): boolean {
+    if (submission.stream?.isRefused === true) return false
     if (this.backPressure.isClosed) this.hold()
     const line = this.backPressure.admits(submission.command) ? this.queued : this.held
     const reserve = isSendersOnly ? logLimits.commandsQueuedReserve : 0
@@ -194,6 +204,10 @@ export class CommandQueue {
     if (kept.length === 0) return
     this.queued = this.queued.filter(({ command }) => this.backPressure.admits(command))
     for (const submission of kept) this.held.push(submission)
+  }
+
+  commandsOf(stream: OrderedStream): ReadonlyArray<Submission> {
+    return [...this.held, ...this.queued].filter((submission) => submission.stream === stream)
   }
 
   endAll(outcome: Outcome): void {

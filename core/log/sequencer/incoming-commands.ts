@@ -68,7 +68,7 @@ const offer = (
     respond(replyOf(command, outcome))
   }
   stream.waiting += 1
-  const submission = sequencer.offer(command, onOutcome, { isSendersOnly: stream.waiting === 1 })
+  const submission = sequencer.offer(command, onOutcome, { stream, isSendersOnly: stream.waiting === 1 })
   if (!submission.isOver) forget = stream.onClose(() => submission.withdraw())
 }
 

@@ -7,11 +7,13 @@
  *   results without an effect, because they may depend on the entries in flight.
  * - The pipeline advances at its oldest row, or is abandoned as a whole. The commands of abandoned rows return to the
  *   front of the queue in their order, so no command overtakes another.
- * - Once commands have failed, the commands behind them are not decided.
+ * - Once commands have failed, the commands behind them are not decided. Once a whole segment has been refused, the later
+ *   commands of its stream are not decided either.
  * - Commands leave the queue and join a row in one synchronous step.
  */
 import { type Clock, Effect, Latch, Result } from "effect"
 import { type CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
+import { type CommitSegmentResult, isRefusedWhole } from "#core/log/features/segments/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { backoff } from "#core/log/retry.ts"
 import { type LogClock } from "#core/log/tail/log-clock.ts"
@@ -128,6 +130,11 @@ export class Pipeline {
       this.fail([{ submissions }], { kind: "defect", defect })
       return Effect.void
     }
+    if (this.refuseFollowers(submissions, decided)) {
+      this.lookahead = undefined
+      queue.putBack(submissions)
+      return Effect.void
+    }
     const slot = writer.reserve(decided.entry, { epoch: tail.state.epoch }, this.flights.at(-1)?.slot.row)
     const runCount = decided.effects.reduce((count, effect) => count + ("runs" in effect ? effect.runs.length : 0), 0)
     const sentAtMs = this.nowMs
@@ -139,6 +146,24 @@ export class Pipeline {
       writer.send(slot),
       Effect.sync(() => this.sent.openUnsafe())
     )
+  }
+
+  /**
+   * Refuses the commands that follow a refused segment on its stream. A partition accepts any first sequence from an
+   * unknown producer, so a younger segment could otherwise append a producer's second batch without the first. Returns
+   * whether the entry has such a command, and must therefore be decided again.
+   */
+  private refuseFollowers(submissions: ReadonlyArray<Submission>, { results }: DecidedEntry): boolean {
+    let hasFollowers = false
+    for (const [index, { command, stream }] of submissions.entries()) {
+      if (stream === undefined || command.kind !== "commit-segment") continue
+      if (!isRefusedWhole(results[index] as CommitSegmentResult)) continue
+      stream.isRefused = true
+      const inEntry = submissions.slice(index + 1).filter((later) => later.stream === stream)
+      for (const follower of [...inEntry, ...this.parts.queue.commandsOf(stream)]) follower.end(BEHIND_FAILURE)
+      hasFollowers ||= inEntry.length > 0
+    }
+    return hasFollowers
   }
 
   private readonly readOldEntries = Effect.fnUntraced(function* (this: Pipeline, seqs: ReadonlyArray<number>) {

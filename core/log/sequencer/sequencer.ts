@@ -134,7 +134,7 @@ export class Sequencer {
    * send any more after a refusal.
    */
   offer(command: Command, resume: (outcome: Outcome) => void, options?: OfferOptions): Submission {
-    const submission = new Submission(command, resume)
+    const submission = new Submission(command, resume, options?.stream)
     if (this.tail.ended !== undefined) submission.end({ kind: "failed", error: this.tail.ended })
     else if (!this.isActing) submission.end(NOT_SEQUENCER)
     else if (!this.queue.offer(submission, options)) submission.end({ kind: "refused", why: "overloaded" })

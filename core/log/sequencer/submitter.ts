@@ -7,8 +7,8 @@
  *   time. Commands that were outstanding on a closed stream are resent on the next stream, in order and before any
  *   newer command (go-back-N). The sequencer recognizes commands that already took effect: segments and topics by their
  *   ids, and other commands by `mayBeDone`.
- * - If a segment commit fails or times out, all later segment commits fail too, so that no segment is committed after a
- *   segment that failed.
+ * - If a segment commit fails, times out or is refused as a whole, all later segment commits fail too, so that no
+ *   segment is committed after a segment that failed.
  * - The commit of a segment that has no quorum yet is sent only as an early command, only once, and only to the agent
  *   that is writing the missing copy. Otherwise it waits here for its quorum, and later commands wait behind it.
  * - Every command completes exactly once. At most limits.commandsUnresolved commands are outstanding.
@@ -31,7 +31,7 @@ import {
   type SentCommand
 } from "#core/log/format/command.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
-import { type Outcome, type Submission } from "./command-queue.ts"
+import { type OrderedStream, type Outcome, type Submission } from "./command-queue.ts"
 import { CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
 import {
   type LogMember,
@@ -43,7 +43,12 @@ import {
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type Sequencer } from "./sequencer.ts"
-import { type CommitSegment, isCommitBatches } from "#core/log/features/segments/format.ts"
+import {
+  type CommitSegment,
+  type CommitSegmentResult,
+  isCommitBatches,
+  isRefusedWhole
+} from "#core/log/features/segments/format.ts"
 
 export type SubmitOutcome =
   /** `isUnapplied` is set if the log state has not reached the command's entry in time. */
@@ -327,6 +332,7 @@ export class Submitter {
 
   private openLocal(end: () => void): Effect.Effect<Stream, never, Scope.Scope> {
     const submissions = new Set<Submission>()
+    const stream: OrderedStream = { isRefused: false }
     const drain = new Drain(end)
     const close = () => {
       drain.stop()
@@ -343,7 +349,7 @@ export class Submitter {
         else this.take(pending, outcome)
         drain.ended()
       }
-      submission = this.sequencer.offer(this.toSend(pending), resume, { isSendersOnly: submissions.size === 0 })
+      submission = this.sequencer.offer(this.toSend(pending), resume, { stream, isSendersOnly: submissions.size === 0 })
       if (!submission.isOver) submissions.add(submission)
     }
     return Effect.as(
@@ -403,6 +409,11 @@ export class Submitter {
     }
     const { result, seq } = outcome
     this.decidedCount += 1
+    if (pending.command.kind === "commit-segment" && isRefusedWhole(result as CommitSegmentResult)) {
+      // This result does not wait for its entry, because the caller would submit further segments in the meantime.
+      this.end(pending, { result })
+      return this.failSegments(behindRefused)
+    }
     if (this.tail.state.seq >= seq) return this.end(pending, { result })
     const untilMs = monotonicMsOf(this.clock) + logLimits.resultApplyWaitMs
     this.unapplied.push({ pending, result, seq, untilMs })
@@ -550,6 +561,9 @@ const notActing = (): CommitLogError =>
 
 const withoutQuorum = (outcome: "definite" | "indefinite"): CommitLogError =>
   unavailable(outcome, new Error("too few buckets acknowledged this segment, or an earlier one"))
+
+const behindRefused = (outcome: "definite" | "indefinite"): CommitLogError =>
+  unavailable(outcome, new Error("the sequencer refused an earlier segment"))
 
 const timedOut = (outcome: "definite" | "indefinite"): CommitLogError =>
   unavailable(outcome, new Error(`the command was not confirmed within ${limits.commandResolveMs} ms`))

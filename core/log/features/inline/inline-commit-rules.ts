@@ -14,7 +14,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { setTimestamps } from "#core/records/stamp-batch.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { declinedIdOf, inlineIdOf, writeInlineId } from "./inline-id.ts"
+import { createdAtMsOf, declinedIdOf, inlineIdOf, writeInlineId } from "./inline-id.ts"
 import { inlineModeOf } from "./inline-mode.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type CommitInline, type InlineCommitted, type InlineDeclined } from "./format.ts"
@@ -23,6 +23,7 @@ import {
   firstCommitOf,
   isAheadOfClock,
   isTooLate,
+  isTooOld,
   refuseAll,
   resultOfCommit
 } from "../segments/segment-rules.ts"
@@ -105,11 +106,14 @@ export const commitInline = (
 
 /** A recovery keeps within the limits of an entry itself, and may restore records whose topic is no longer inline. */
 const isAdmitted = (context: DecideContext, command: CommitInline): boolean => {
-  const { overlay, isRecovery } = context
-  if (isRecovery) return true
-  if (command.previousId !== undefined && !overlay.commits.has(command.previousId)) return false
+  if (context.isRecovery) return true
+  if (mayOvertakePrevious(context, command)) return false
   return hasRoom(context, command) && command.runs.every(({ topicId }) => allowsInline(context, topicId))
 }
+
+/** A commit that was too late has an effect too, so its id alone does not show that its batches were decided. */
+const mayOvertakePrevious = (context: DecideContext, { previousId }: CommitInline): boolean =>
+  previousId !== undefined && (!context.overlay.commits.has(previousId) || isTooOld(context, createdAtMsOf(previousId)))
 
 /** Only the agent knows whether a producer waits for its responses, so the sequencer accepts both modes. */
 const allowsInline = ({ overlay }: DecideContext, topicId: Uuid): boolean => {

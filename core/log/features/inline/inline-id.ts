@@ -21,6 +21,8 @@ const PART_DIGITS = 12
 export const inlineIdOf = (random: string, createdAtMs: number): Uuid =>
   `${random.slice(0, PART_DIGITS)}90000000${createdAtMs.toString(16).padStart(PART_DIGITS, "0")}`
 
+export const createdAtMsOf = (inlineId: Uuid): number => Number.parseInt(inlineId.slice(-PART_DIGITS), 16)
+
 /** Returns the id under which the log state remembers that a commit was declined. */
 export const declinedIdOf = (segmentId: Uuid): Uuid => withVersion(segmentId, "a")
 
@@ -36,6 +38,6 @@ export const readInlineId = (pack: Buffer, at: number): InlineIdentity => {
   const digits =
     pack.toString("hex", at + AT_BASE_OFFSET, at + AT_BASE_OFFSET + 8) +
     pack.toString("hex", at + AT_LEADER_EPOCH, at + AT_LEADER_EPOCH + 4)
-  const createdAtMs = Number.parseInt(digits.slice(PART_DIGITS), 16)
+  const createdAtMs = createdAtMsOf(digits)
   return { segmentId: inlineIdOf(digits, createdAtMs), createdAtMs }
 }

@@ -43,6 +43,12 @@ export interface CommitSegmentResult {
   readonly runs: ReadonlyArray<ReadonlyArray<BatchCommitResult>>
 }
 
+/** Returns whether the sequencer has refused a whole commit, without looking at its batches. */
+export const isRefusedWhole = ({ runs }: CommitSegmentResult): boolean => {
+  const result = runs[0]?.[0]?.result
+  return result === "tooLate" || result === "clockAhead"
+}
+
 export interface SegmentCommitted extends Omit<CommitSegment, "kind" | "runs" | "atRiskIn"> {
   readonly kind: "segment-committed"
   /** The timestamp for LogAppendTime batches. */

@@ -75,10 +75,12 @@ export const decideRuns = (context: DecideContext, command: CommitBatches): Read
 export const isAheadOfClock = ({ nowMs, reportedMs }: DecideContext, { createdAtMs }: CommitBatches): boolean =>
   createdAtMs > Math.max(nowMs, reportedMs) + logLimits.segmentAheadMaxMs
 
-export const isTooLate = ({ overlay, nowMs }: DecideContext, command: CommitBatches): boolean =>
-  command.createdAtMs + limits.orphanHorizonMs < nowMs ||
-  !overlay.isCommittable(command.createdAtMs) ||
-  (command.kind === "commit-segment" && overlay.risks.abandoned.has(command))
+export const isTooOld = ({ overlay, nowMs }: DecideContext, createdAtMs: number): boolean =>
+  createdAtMs + limits.orphanHorizonMs < nowMs || !overlay.isCommittable(createdAtMs)
+
+export const isTooLate = (context: DecideContext, command: CommitBatches): boolean =>
+  isTooOld(context, command.createdAtMs) ||
+  (command.kind === "commit-segment" && context.overlay.risks.abandoned.has(command))
 
 /** An evacuation does not wait for the copies of segments that were created after its notice period. */
 const hasOutdatedQuorum = ({ overlay, isRecovery }: DecideContext, command: CommitBatches): boolean =>

@@ -116,6 +116,11 @@ describe("an inline commit", () => {
 })
 
 describe("a declined inline commit", () => {
+  it("is the one that follows a commit that was too late", () => {
+    const late = one(1, { createdAtMs: NOW_MS - limits.orphanHorizonMs - 1 })
+    assert.deepEqual(commit(inlineState(), [late, one(2, { previousId: late.segmentId })]), [["tooLate"], ["declined"]])
+  })
+
   it.effect.each([{ inlineBytesPerEntry: 160 }, { inlineBatchesPerEntry: 2 }, { inlineCommitsMax: 2 }])(
     "is the one that exceeds %o",
     (small) =>
