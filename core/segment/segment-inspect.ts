@@ -12,7 +12,7 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 import { segmentLimits } from "./limits.ts"
 import { isPackId } from "./segment-id.ts"
@@ -216,7 +216,8 @@ const inspectRun = (inspection: Inspection, run: SegmentRun, number: number): Ru
     batchCount: run.batchCount < found.batchCount && hasOwnOffsets(inspection.bytes, run, batches),
     offsetCount: hasOwnOffsets(inspection.bytes, run, batches),
     // With LogAppendTime the index has -1, because the append time is not known yet when the segment is written.
-    maxTimestampMs: run.maxTimestampMs === (run.timestampType === "append" ? -1 : indexedTime(found.maxTimestampMs))
+    maxTimestampMs:
+      run.maxTimestampMs === (run.timestampType === "append" ? -1 : storedTimestampOf(found.maxTimestampMs))
   }
   for (const field of ["batchCount", "offsetCount", "maxTimestampMs"] as const) {
     if (found[field] !== run[field] && !isExplained[field]) {
@@ -225,8 +226,6 @@ const inspectRun = (inspection: Inspection, run: SegmentRun, number: number): Ru
   }
   return { ...run, isCrcOk: crc === run.crc, batches }
 }
-
-const indexedTime = (timeMs: number): number => Math.max(-1, Math.min(timeMs, limits.timestampMsMax))
 
 /**
  * Returns whether the batch headers contain real offsets that are consistent with the run's offset count. Mirrored and

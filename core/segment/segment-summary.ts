@@ -2,7 +2,7 @@
  * Extracts from a segment the data that the log needs to commit it [pure], so that a segment whose entry was lost can
  * be committed again.
  */
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
@@ -57,10 +57,7 @@ export const summarizeBatch = (
 ): BatchSummary => ({
   offsetCount: batchHeader.offsetCount(bytes, at),
   // The produce path summarizes timestamps in the same way.
-  maxTimestampMs:
-    timestampType === "append"
-      ? -1
-      : Math.max(-1, Math.min(batchHeader.maxTimestamp(bytes, at), limits.timestampMsMax)),
+  maxTimestampMs: timestampType === "append" ? -1 : storedTimestampOf(batchHeader.maxTimestamp(bytes, at)),
   // The produce path accepts any negative id as "no producer", but an entry can store only -1.
   producerId: Math.max(batchHeader.producerId(bytes, at), -1),
   producerEpoch: batchHeader.producerEpoch(bytes, at),

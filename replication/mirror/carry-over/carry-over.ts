@@ -15,7 +15,7 @@ import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { collisionKeyOf, isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -173,7 +173,7 @@ const commitStep = Effect.fnUntraced(function* (
   }
   const summary = {
     offsetCount: batchHeader.recordCount(batch, 0),
-    maxTimestampMs: Math.min(batchHeader.maxTimestamp(batch, 0), limits.timestampMsMax),
+    maxTimestampMs: storedTimestampOf(batchHeader.maxTimestamp(batch, 0)),
     producerId: -1,
     producerEpoch: -1,
     baseSequence: -1

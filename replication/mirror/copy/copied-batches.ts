@@ -6,11 +6,12 @@
  * an offset inside a gap receives the records after the gap.
  */
 import { deriveCrcOfBatches } from "#core/records/crc32c-combine.ts"
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker, markerOf } from "#core/records/transaction-marker.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
+import { stampBatch } from "#core/records/stamp-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type TransactionStep } from "#core/log/format/run.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -58,7 +59,7 @@ export const hasTransactions = (batches: Buffer): boolean => batchHeader.someBat
 const withFirstEpoch = (batches: Buffer): Buffer => {
   if (batchHeader.baseOffset(batches, 0) > 0 || batchHeader.leaderEpoch(batches, 0) >= 0) return batches
   const stamped = Buffer.from(batches)
-  stamped.writeInt32BE(0, batchHeader.AT_LEADER_EPOCH)
+  stampBatch(stamped, 0, { baseOffset: 0, leaderEpoch: 0 })
   return stamped
 }
 
@@ -92,7 +93,7 @@ export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, ori
   })
   const summary = {
     offsetCount: nextOffset - expectedOffset,
-    maxTimestampMs: Math.min(maxTimestampMs, limits.timestampMsMax),
+    maxTimestampMs: storedTimestampOf(maxTimestampMs),
     producerId: -1,
     producerEpoch: -1,
     baseSequence: -1

@@ -5,7 +5,7 @@
  */
 import { logLimits } from "#core/log/limits.ts"
 import { ACCEPTED_COUNT_MAX, isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { collisionKeyOf, hasOwnRange, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
@@ -53,9 +53,7 @@ const readForwarded = (batches: Buffer, at: number, listed: Listed): ForwardedBa
     baseSequence: batchHeader.baseSequence(batches, at),
     offsetCount: batchHeader.offsetCount(batches, at),
     baseOffset: batchHeader.baseOffset(batches, at),
-    appendTimeMs: isAppendTime
-      ? Math.max(-1, Math.min(batchHeader.maxTimestamp(batches, at), limits.timestampMsMax))
-      : -1,
+    appendTimeMs: isAppendTime ? storedTimestampOf(batchHeader.maxTimestamp(batches, at)) : -1,
     ...listed
   }
   const isValid = found.producerEpoch >= 0 && found.baseSequence >= 0 && found.offsetCount <= ACCEPTED_COUNT_MAX
