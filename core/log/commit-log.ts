@@ -37,7 +37,7 @@ export class CommitLog extends Context.Service<
     /**
      * Submits a command. Commands are decided in call order. The call returns after the entry with the command's
      * effects has been confirmed and applied on this agent. Committing the same segment again returns the original
-     * result.
+     * result. If a segment is refused as a whole, the call does not wait until the entry is applied.
      *
      * `pack-runs` is an exception. It goes only to this agent's own sequencer, and does not wait for earlier commands,
      * because those may be waiting for the memory that the pack releases. Commands of the kind `commit-inline` have a

@@ -8,7 +8,7 @@
  *   newer command (go-back-N). The sequencer recognizes commands that already took effect: segments and topics by their
  *   ids, and other commands by `mayBeDone`.
  * - If a segment commit fails, times out or is refused as a whole, all later segment commits fail too, so that no
- *   segment is committed after a segment that failed.
+ *   segment is committed after a segment that failed. Such a refusal is returned before its entry is applied.
  * - The commit of a segment that has no quorum yet is sent only as an early command, only once, and only to the agent
  *   that is writing the missing copy. Otherwise it waits here for its quorum, and later commands wait behind it.
  * - Every command completes exactly once. At most limits.commandsUnresolved commands are outstanding.
@@ -404,7 +404,7 @@ export class Submitter {
     const outcome = pending.sends > 1 ? afterResend(pending.command, received) : received
     if (outcome.kind !== "result") {
       this.end(pending, outcome.kind === "failed" ? { error: outcome.error } : { defect: outcome.defect })
-      if (pending.command.kind === "commit-segment") this.failSegments()
+      if (pending.command.kind === "commit-segment") this.failSegments(behindFailed)
       return
     }
     const { result, seq } = outcome
@@ -412,7 +412,8 @@ export class Submitter {
     if (pending.command.kind === "commit-segment" && isRefusedWhole(result as CommitSegmentResult)) {
       // This result does not wait for its entry, because the caller would submit further segments in the meantime.
       this.end(pending, { result })
-      return this.failSegments(behindRefused)
+      this.failSegments(behindFailed)
+      return this.tail.noteTailSeq(seq)
     }
     if (this.tail.state.seq >= seq) return this.end(pending, { result })
     const untilMs = monotonicMsOf(this.clock) + logLimits.resultApplyWaitMs
@@ -562,8 +563,8 @@ const notActing = (): CommitLogError =>
 const withoutQuorum = (outcome: "definite" | "indefinite"): CommitLogError =>
   unavailable(outcome, new Error("too few buckets acknowledged this segment, or an earlier one"))
 
-const behindRefused = (outcome: "definite" | "indefinite"): CommitLogError =>
-  unavailable(outcome, new Error("the sequencer refused an earlier segment"))
+const behindFailed = (outcome: "definite" | "indefinite"): CommitLogError =>
+  unavailable(outcome, new Error("the commit of an earlier segment has failed"))
 
 const timedOut = (outcome: "definite" | "indefinite"): CommitLogError =>
   unavailable(outcome, new Error(`the command was not confirmed within ${limits.commandResolveMs} ms`))

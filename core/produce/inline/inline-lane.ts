@@ -10,9 +10,10 @@
  *
  * Invariants:
  * - Each command names the previous one that has no result yet, and the sequencer declines it unless that one is in the
- *   log. No batch can therefore overtake a batch that was declined or lost.
+ *   log and was not too old. No batch can therefore overtake a batch that was declined or lost.
  * - Batches are resolved in the order of their arrival. After a declined command, all batches that are in the lane are
- *   resolved as `declined` too. The router then moves them to a segment lane in that order (lanes.ts).
+ *   resolved as `declined` too. The router then moves them to a segment lane in that order (lanes.ts). A batch that was
+ *   submitted behind a lost batch of its producer fails instead, because it would precede the retry there.
  */
 import { Duration, Effect, Latch } from "effect"
 import { CommitLogError } from "#core/log/commit-log.ts"
@@ -28,9 +29,9 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "../lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "../lanes.ts"
 import { produceLimits } from "../limits.ts"
-import { behindLost, type ClientBatch, DECLINED } from "../produced-batch.ts"
+import { behindLost, type ClientBatch, DECLINED, keyOf } from "../produced-batch.ts"
 import { COMMIT_STEP } from "../write-times.ts"
-import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type BatchCommitResult, type CommitSegmentResult, isRefusedWhole } from "#core/log/features/segments/format.ts"
 import { type Admission, InlineBudget } from "./inline-budget.ts"
 import { type InlineOptions, inlineProblemOf } from "./inline-conditions.ts"
 
@@ -41,6 +42,8 @@ interface Commit extends SealedInline {
   readonly submittedAtMs: number
   /** The result, while it waits for the results of earlier commands. */
   result?: CommitSegmentResult | CommitLogError
+  /** For each earlier command that failed while this one was in flight, the keys of its idempotent producers. */
+  lostBefore?: Array<ReadonlySet<string>>
 }
 
 export class InlineLane implements Lane {
@@ -188,17 +191,26 @@ export class InlineLane implements Lane {
     this.#updateLatch()
   }
 
-  #resolve({ waiting, slotOf, result, submittedAtMs }: Commit): void {
+  #resolve({ waiting, slotOf, result, submittedAtMs, lostBefore }: Commit): void {
     const { log, clock } = this.#services
     // Other results may have needed no INSERT, and would set a false baseline.
     if (!(result instanceof CommitLogError) && result!.runs[0]![0]!.result === "accepted") {
       const nowMs = monotonicMsOf(clock)
       this.#budget.capacity.noteCommit({ latencyMs: nowMs - submittedAtMs, epoch: log.state.epoch }, nowMs)
     }
+    const isLost = result instanceof CommitLogError || isRefusedWhole(result!)
+    if (isLost) this.#noteLost(waiting)
     for (const [ticket, pending] of this.#leave(waiting).entries()) {
       const slot = slotOf(ticket)
-      this.#resolveBatch(pending, result instanceof CommitLogError ? result : result!.runs[slot.run]![slot.batch]!)
+      const outcome = result instanceof CommitLogError ? result : result!.runs[slot.run]![slot.batch]!
+      if (isLost || outcome instanceof CommitLogError) refuse([pending], outcome)
+      else this.#resolveBatch(pending, outcome, lostBefore)
     }
+  }
+
+  #noteLost(lost: ReadonlyArray<PendingBatch>): void {
+    const producers = new Set(lost.flatMap(({ batch }) => (batch.summary.producerId < 0 ? [] : keyOf(batch))))
+    for (const later of this.#commits) (later.lostBefore ??= []).push(producers)
   }
 
   /** Releases the batches from the budget. This precedes their outcomes, which can admit further batches at once. */
@@ -207,15 +219,13 @@ export class InlineLane implements Lane {
     return batches
   }
 
-  #resolveBatch(pending: PendingBatch, outcome: BatchCommitResult | CommitLogError): void {
+  #resolveBatch(pending: PendingBatch, outcome: BatchCommitResult, lostBefore?: Commit["lostBefore"]): void {
     const { clock, metrics } = this.#services
-    if (outcome instanceof CommitLogError || outcome.result === "tooLate" || outcome.result === "clockAhead") {
-      return refuse([pending], outcome)
-    }
     if (outcome.result === "accepted") metrics.counters.inlineBytes += pending.batch.batch.length
     if (outcome.result === "declined") {
       this.#isDeclining = true
       this.#budget.noteDeclined(pending.batch, monotonicMsOf(clock))
+      if (lostBefore?.some((producers) => producers.has(keyOf(pending.batch)))) return refuse([pending], behindLost())
     }
     pending.resolveDecided(outcome)
   }

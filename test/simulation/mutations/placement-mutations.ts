@@ -65,12 +65,7 @@ const INLINE: ReadonlyArray<Mutation> = [
   {
     name: "inline-overtakes-declined",
     doc: "an inline commit is accepted, although the commit before it was declined",
-    edits: [
-      removal(
-        INLINE_RULES,
-        "  if (command.previousId !== undefined && !overlay.commits.has(command.previousId)) return false\n"
-      )
-    ],
+    edits: [removal(INLINE_RULES, "  if (mayOvertakePrevious(context, command)) return false\n")],
     scenario: "placements",
     firstSeed: 7,
     caughtBy: ["order", "fenced", "healthy"]

@@ -8,7 +8,8 @@
  * - The entry stores only the accepted batches, so no reader, pack or recovery ever sees a refused one.
  * - A declined commit is remembered like an accepted one. A late delivery of the command is declined too, and cannot
  *   repeat the records that the agent has written to a segment in the meantime.
- * - A commit is declined unless the commit before it is in the log, so no batch overtakes a declined or lost batch.
+ * - A commit is declined unless the commit before it is in the log and was not too old, so no batch overtakes a declined
+ *   or lost batch.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
@@ -111,7 +112,7 @@ const isAdmitted = (context: DecideContext, command: CommitInline): boolean => {
   return hasRoom(context, command) && command.runs.every(({ topicId }) => allowsInline(context, topicId))
 }
 
-/** A commit that was too late has an effect too, so its id alone does not show that its batches were decided. */
+/** A commit that was refused as too late is in the log too, so the previous commit's age is also checked. */
 const mayOvertakePrevious = (context: DecideContext, { previousId }: CommitInline): boolean =>
   previousId !== undefined && (!context.overlay.commits.has(previousId) || isTooOld(context, createdAtMsOf(previousId)))
 

@@ -43,7 +43,7 @@ export interface CommitSegmentResult {
   readonly runs: ReadonlyArray<ReadonlyArray<BatchCommitResult>>
 }
 
-/** Returns whether the sequencer has refused a whole commit, without looking at its batches. */
+/** Returns whether the sequencer has refused a whole commit, so that the producers must resend its batches. */
 export const isRefusedWhole = ({ runs }: CommitSegmentResult): boolean => {
   const result = runs[0]?.[0]?.result
   return result === "tooLate" || result === "clockAhead"

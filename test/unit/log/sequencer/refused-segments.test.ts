@@ -1,5 +1,5 @@
 /**
- * Goal: no segment overtakes one that the sequencer refuses as a whole, and other agents are not affected.
+ * Goal: no segment overtakes one that the sequencer refuses as a whole, and other agents and commands are not affected.
  * Method: two agents with real commit logs share a database in memory, in virtual time. Each append takes 65 ms.
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -46,9 +46,15 @@ describe.each([
       const commits = [
         commit(logs[sender], first, ageMs),
         delayMs > 0 ? Effect.delay(follower, delayMs) : follower,
-        commit(logs[other], idempotent(8, 0, 0))
+        commit(logs[other], idempotent(8, 0, 0)),
+        Effect.map(logs[sender].submit({ kind: "allocate-producer-ids" }), ({ count }) => count)
       ]
-      assert.deepEqual(yield* Effect.all(commits, { concurrency: "unbounded" }), [result, "failed", 0])
+      assert.deepEqual(yield* Effect.all(commits, { concurrency: "unbounded" }), [
+        result,
+        "failed",
+        0,
+        limits.producerIdBlock
+      ])
       assert.deepEqual(yield* Effect.forEach([first, second], (batch) => commit(logs[sender], batch)), [1, 2])
     }).pipe(Effect.scoped, inTime, (test) => Effect.andThen(setClock, test))
   )

@@ -103,6 +103,18 @@ describe("the inline lane", () => {
     })
   )
 
+  it.effect("refuses a declined batch that would precede the retry of a lost batch in a segment", () =>
+    Effect.gen(function* () {
+      const { send, commit, commits, write } = yield* started({ results: ["tooLate", "declined", "declined"] })
+      const [lost, follower] = yield* send(sequenced(0), sequenced(1))
+      yield* commit(0)
+      const [retry] = yield* send(sequenced(0))
+      yield* Effect.all([commit(1), commit(2), write(0), commit(3)])
+      assert.deepEqual([lost, follower, retry].map(resultOf), ["tooLate", "definite", "accepted"])
+      assert.lengthOf(commits[3].command.runs[0].batches, 1)
+    })
+  )
+
   it.effect("splits what does not fit into one command", () =>
     Effect.gen(function* () {
       yield* withLimits({ inlineCommitBytesMax: 2 * BATCH.length })
