@@ -53,6 +53,8 @@ interface Rewrite {
 export class References {
   /** All segments that were ever committed, in log order. */
   readonly segments = new Map<Uuid, CommittedSegment>()
+  /** The packs whose bytes the log holds until a quorum of buckets has them. */
+  readonly deferredPacks = new Set<Uuid>()
   /** The runs that end above the log start offset, by topic id and partition. */
   readonly #runs = new Map<Uuid, Map<number, Array<Run>>>()
   readonly #logStarts = new Map<string, number>()
@@ -121,6 +123,10 @@ export class References {
         return this.#inline(effect, seq)
       case "runs-packed":
         return this.#pack(effect.pack, seq)
+      case "pack-deferred":
+        return void this.deferredPacks.add(effect.segmentId)
+      case "pack-written":
+        return void this.deferredPacks.delete(effect.segmentId)
       case "rewrite-stepped":
         return this.#step(effect.step, seq)
       default:

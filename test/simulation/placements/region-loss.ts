@@ -133,7 +133,7 @@ export class RegionLoss {
     return undefined
   }
 
-  /** Returns the live runs whose segment is in no bucket of another region. */
+  /** Returns the live runs whose segment is neither in the log nor in a bucket of another region. */
   #lostRuns() {
     const { truth, cluster } = this.#simulation
     const others = cluster.buckets.filter(({ region }) => region !== this.#region)
@@ -141,6 +141,7 @@ export class RegionLoss {
     return partitions.flatMap((partition) => {
       const place = { topicId: partition.topic.topicId, partition: partition.partition }
       return truth.references.runsOf(place).flatMap((run) => {
+        if (truth.references.deferredPacks.has(run.segmentId)) return []
         const segment = truth.references.segments.get(run.segmentId)?.effect
         if (segment === undefined || others.some((bucket) => bucket.stored(segmentKey(segment)))) return []
         return [{ partition, place, run, segment }]
