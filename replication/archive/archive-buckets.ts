@@ -5,11 +5,13 @@
  * - A write succeeds when a quorum has the object. The other buckets get it in the background, or from maintenance.ts.
  * - A listing succeeds when a quorum has responded, so it contains every object whose write has succeeded.
  * - A read returns the first valid copy. It reports that there is none only if a quorum has responded.
+ * - A copy is replaced as damaged only after two reads have returned the same wrong bytes (copies/copy-replacement.ts).
  */
 import { Effect, Fiber, Latch, Result, Schema, type Scope } from "effect"
 import { Tally } from "#core/model/collections/tally.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, definiteError, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
@@ -163,6 +165,21 @@ export class ArchiveBuckets {
     })
   }
 
+  /** Gives the bucket the valid bytes of an object. A read has just returned `found`, which is missing or not valid. */
+  readonly repairIn = Effect.fnUntraced(function* (
+    this: ArchiveBuckets,
+    bucket: Bucket,
+    key: string,
+    { valid, found }: { readonly valid: Buffer; readonly found: Buffer | undefined }
+  ): Effect.fn.Return<void, ObjectStoreError> {
+    const again = found && (yield* getFrom(bucket, key))
+    if (found === undefined || again === undefined) return yield* this.putIn(bucket, key, valid)
+    if (again.equals(valid)) return
+    if (!again.equals(found)) return yield* damagedInTransit(bucket, key, "two reads returned different bytes")
+    yield* logEvent("archive.copy_damaged", { bucket: bucket.name, key })
+    yield* this.putIn(bucket, key, valid, "replace")
+  })
+
   readonly noteFailure = ({ message }: ObjectStoreError): Effect.Effect<void> =>
     Effect.sync(() => {
       this.mayLackCopies = true
@@ -209,10 +226,17 @@ export class ArchiveBuckets {
   })
 }
 
+const damagedInTransit = ({ name }: Bucket, key: string, why: string): ObjectStoreError =>
+  definiteError("Unavailable", { operation: "get", bucket: name, key }, why)
+
+const getWhole = (bucket: Bucket, key: string): Effect.Effect<Buffer, ObjectStoreError> =>
+  Effect.flatMap(bucket.store.get(key), ({ bytes, objectBytes }) =>
+    bytes.length < objectBytes ? damagedInTransit(bucket, key, "the response is incomplete") : Effect.succeed(bytes)
+  )
+
 /** Returns undefined if the bucket has no such object. */
 export const getFrom = (bucket: Bucket, key: string): Effect.Effect<Buffer | undefined, ObjectStoreError> =>
-  within(bucket, key, "get", archiveLimits.callMs, withRetries(bucket.store.get(key))).pipe(
-    Effect.map(({ bytes }) => bytes),
+  within(bucket, key, "get", archiveLimits.callMs, withRetries(getWhole(bucket, key))).pipe(
     Effect.catch((error) => (error.reason === "NotFound" ? Effect.undefined : error))
   )
 

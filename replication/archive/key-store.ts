@@ -23,7 +23,7 @@ export const storeKey = ({ buckets, custody, timeline }: TimelineAccess): Effect
     Effect.fnUntraced(function* (bucket: Bucket) {
       for (const { key, bytes } of keyObjectsOf(custody, timeline, bucket.name)) {
         const stored = yield* getFrom(bucket, key)
-        if (stored?.equals(bytes) !== true) yield* buckets.putIn(bucket, key, bytes, stored ? "replace" : "put")
+        if (stored?.equals(bytes) !== true) yield* buckets.repairIn(bucket, key, { valid: bytes, found: stored })
       }
     }),
     "holders"

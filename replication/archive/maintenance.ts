@@ -83,8 +83,7 @@ const repairObject = Effect.fnUntraced(function* (buckets: ArchiveBuckets, key: 
   buckets.mayLackCopies ||= valid.length === 0 || buckets.members().some((bucket) => !copies.has(bucket))
   if (valid.length === 0) return !buckets.isQuorum(copies.keys())
   for (const [bucket, copy] of invalid.filter(([each]) => buckets.members().includes(each))) {
-    if (copy !== undefined) yield* logEvent("archive.copy_damaged", { bucket: bucket.name, key })
-    yield* Effect.catch(buckets.putIn(bucket, key, valid[0]![1]!, copy ? "replace" : "put"), buckets.noteFailure)
+    yield* Effect.catch(buckets.repairIn(bucket, key, { valid: valid[0]![1]!, found: copy }), buckets.noteFailure)
   }
   return true
 })

@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import { afterEach, assert, beforeEach, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { BaseReader } from "#replication/archive/base-reader.ts"
@@ -218,6 +219,31 @@ describe("repair", () => {
     for (const [key] of objects) w.set(key, JUNK, ["b2"])
     w.start()
     assert.includeDeepMembers([...w.objects("b2")], objects)
+  })
+
+  it.each([
+    { fault: "cuts every response short", garble: (bytes) => bytes.subarray(0, 1) },
+    { fault: "garbles every response differently", garble: (bytes, count) => Buffer.alloc(bytes.length, count) },
+    {
+      fault: "garbles every other response",
+      garble: (bytes, count) => (count % 2 ? Buffer.alloc(bytes.length) : bytes)
+    }
+  ])("replaces no copy if the network $fault", ({ garble }) => {
+    const { w, agent } = start()
+    agent.process.kill()
+    const bucket = w.cluster.buckets[1]
+    const { store } = bucket
+    const [reads, replaced] = [new Tally<string>(), new Array<string>()]
+    const get = (key) =>
+      Effect.map(store.get(key), (read) => {
+        reads.add(key, 1)
+        return { ...read, bytes: garble(read.bytes, reads.of(key)) }
+      })
+    bucket.store = { ...store, get, replace: (key) => Effect.sync(() => void replaced.push(key)) }
+    w.start()
+    w.pass(GRACE_MS)
+    assert.isAbove(reads.of(w.keys("/parts/")[0]), 1)
+    assert.isEmpty(replaced)
   })
 
   it.each(["/parts/", "/log/"])("writes a new base if all buckets have lost the objects in %s", (folder) => {
