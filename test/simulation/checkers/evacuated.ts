@@ -127,7 +127,10 @@ export class Evacuated {
   #check(bucket: string, members: BucketMembers, sinceMs: number): void {
     const { cluster, truth } = this.#simulation
     const counting = countingOf(members)
+    const hasJoined = this.#members.size === 0 || this.#members.has(bucket)
     for (const { effect } of truth.livingSegments()) {
+      // A bucket that has not joined leaves at once. That removes no copy, unless an agent has written one anyway.
+      if (!hasJoined && cluster.bucketNamed(bucket).stored(segmentKey(effect)) === undefined) continue
       // Later segments do not rely on the bucket (`mustRefuse`).
       if (effect.createdAtMs > sinceMs + logLimits.evacuationNoticeMs) continue
       const lacking = counting.filter((name) => cluster.bucketNamed(name).stored(segmentKey(effect)) === undefined)
