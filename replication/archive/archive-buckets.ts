@@ -5,13 +5,12 @@
  * - A write succeeds when a quorum has the object. The other buckets get it in the background, or from maintenance.ts.
  * - A listing succeeds when a quorum has responded, so it contains every object whose write has succeeded.
  * - A read returns the first valid copy. It reports that there is none only if a quorum has responded.
- * - A copy is replaced as damaged only after two reads have returned the same wrong bytes (copies/copy-replacement.ts).
+ * - A copy counts as damaged only after two reads have returned the same wrong bytes.
  */
 import { Effect, Fiber, Latch, Result, Schema, type Scope } from "effect"
 import { Tally } from "#core/model/collections/tally.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, definiteError, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { logEvent } from "#core/telemetry/log-events.ts"
 import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
@@ -51,6 +50,9 @@ interface Options {
 }
 
 type Call<A> = (bucket: Bucket) => Effect.Effect<A, ObjectStoreError>
+
+/** Recognizes bytes that are certainly intact, and therefore need no second read. */
+type Validator = (bytes: Buffer) => boolean
 
 export class ArchiveBuckets {
   /** True if a PUT has failed since the last maintenance pass. */
@@ -118,14 +120,18 @@ export class ArchiveBuckets {
   }
 
   /** Returns the copy of each bucket that has one, whether or not a quorum responds. */
-  readCopies(key: string): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>> {
-    const gather = () => this.#gather(this.holders(), (bucket) => getFrom(bucket, key), archiveLimits.patienceMs)
+  readCopies(key: string, isValid?: Validator): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>> {
+    const gather = () =>
+      this.#gather(this.holders(), (bucket) => getFrom(bucket, key, isValid), archiveLimits.patienceMs)
     return Effect.map(Effect.suspend(gather), ({ results }) => results)
   }
 
   /** Works like `readCopies`, but fails unless a quorum responds. */
-  readInQuorum(key: string): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>, ArchiveUnavailable> {
-    const call: Call<Buffer | undefined> = (bucket) => getFrom(bucket, key)
+  readInQuorum(
+    key: string,
+    isValid: Validator
+  ): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>, ArchiveUnavailable> {
+    const call: Call<Buffer | undefined> = (bucket) => getFrom(bucket, key, isValid)
     return Effect.suspend(() => this.#gatherQuorum(`read ${key}`, this.holders(), call, archiveLimits.patienceMs))
   }
 
@@ -139,13 +145,13 @@ export class ArchiveBuckets {
     const responded: Array<Bucket> = []
     const errors: Array<ObjectStoreError> = []
     for (const bucket of this.#readOrder.filter((each) => holders.includes(each))) {
-      const copy = yield* Effect.result(getFrom(bucket, key))
+      let opened: A | undefined
+      const copy = yield* Effect.result(getFrom(bucket, key, (bytes) => (opened = open(bytes)) !== undefined))
       if (Result.isFailure(copy)) {
         errors.push(copy.failure)
         this.#readOrder = [...this.#readOrder.filter((other) => other !== bucket), bucket]
         continue
       }
-      const opened = copy.success && open(copy.success)
       if (opened !== undefined) return opened
       responded.push(bucket)
     }
@@ -164,21 +170,6 @@ export class ArchiveBuckets {
       )
     })
   }
-
-  /** Gives the bucket the valid bytes of an object. A read has just returned `found`, which is missing or not valid. */
-  readonly repairIn = Effect.fnUntraced(function* (
-    this: ArchiveBuckets,
-    bucket: Bucket,
-    key: string,
-    { valid, found }: { readonly valid: Buffer; readonly found: Buffer | undefined }
-  ): Effect.fn.Return<void, ObjectStoreError> {
-    const again = found && (yield* getFrom(bucket, key))
-    if (found === undefined || again === undefined) return yield* this.putIn(bucket, key, valid)
-    if (again.equals(valid)) return
-    if (!again.equals(found)) return yield* damagedInTransit(bucket, key, "two reads returned different bytes")
-    yield* logEvent("archive.copy_damaged", { bucket: bucket.name, key })
-    yield* this.putIn(bucket, key, valid, "replace")
-  })
 
   readonly noteFailure = ({ message }: ObjectStoreError): Effect.Effect<void> =>
     Effect.sync(() => {
@@ -226,19 +217,28 @@ export class ArchiveBuckets {
   })
 }
 
-const damagedInTransit = ({ name }: Bucket, key: string, why: string): ObjectStoreError =>
-  definiteError("Unavailable", { operation: "get", bucket: name, key }, why)
-
-const getWhole = (bucket: Bucket, key: string): Effect.Effect<Buffer, ObjectStoreError> =>
-  Effect.flatMap(bucket.store.get(key), ({ bytes, objectBytes }) =>
-    bytes.length < objectBytes ? damagedInTransit(bucket, key, "the response is incomplete") : Effect.succeed(bytes)
-  )
-
-/** Returns undefined if the bucket has no such object. */
-export const getFrom = (bucket: Bucket, key: string): Effect.Effect<Buffer | undefined, ObjectStoreError> =>
-  within(bucket, key, "get", archiveLimits.callMs, withRetries(getWhole(bucket, key))).pipe(
-    Effect.catch((error) => (error.reason === "NotFound" ? Effect.undefined : error))
-  )
+/**
+ * Returns undefined if the bucket has no such object. A response can be damaged in transit, so bytes that are not valid
+ * are returned only after two consecutive reads have agreed on them.
+ */
+export const getFrom = Effect.fnUntraced(function* (
+  bucket: Bucket,
+  key: string,
+  isValid?: Validator
+): Effect.fn.Return<Buffer | undefined, ObjectStoreError> {
+  let previous: Buffer | undefined
+  for (let reads = 0; reads < archiveLimits.readsPerCopyMax; reads++) {
+    const get = within(bucket, key, "get", archiveLimits.callMs, withRetries(bucket.store.get(key)))
+    const response = yield* Effect.catch(get, (error) => (error.reason === "NotFound" ? Effect.undefined : error))
+    if (response === undefined) return undefined
+    const { bytes, objectBytes } = response
+    if (bytes.length < objectBytes) continue
+    if (isValid?.(bytes) === true || previous?.equals(bytes) === true) return bytes
+    previous = bytes
+  }
+  const call = { operation: "get", bucket: bucket.name, key } as const
+  return yield* definiteError("Unavailable", call, "its responses are incomplete, or differ from each other")
+})
 
 export const listKeys = Effect.fnUntraced(function* (
   bucket: Bucket,

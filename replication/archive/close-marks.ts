@@ -54,7 +54,7 @@ export const readClosedAtMs = Effect.fnUntraced(function* (
 ): Effect.fn.Return<number | undefined, ArchiveUnavailable> {
   const { buckets, timeline } = access
   const key = closedKeyOf(timeline.number, seq)
-  const copies = yield* buckets.readInQuorum(key)
+  const copies = yield* buckets.readInQuorum(key, (copy) => unseal(timeline.key, key, copy) !== undefined)
   const marks = Array.from(copies.values()).flatMap((copy) => (copy && unseal(timeline.key, key, copy)) ?? [])
   if (marks.length === 0 || marks.some((mark) => mark.equals(REVOKED))) return undefined
   // A claim without a proof comes from an agent that has started since, and has begun another timeline.

@@ -22,8 +22,8 @@ export const storeKey = ({ buckets, custody, timeline }: TimelineAccess): Effect
     `store the key of timeline ${timeline.number}`,
     Effect.fnUntraced(function* (bucket: Bucket) {
       for (const { key, bytes } of keyObjectsOf(custody, timeline, bucket.name)) {
-        const stored = yield* getFrom(bucket, key)
-        if (stored?.equals(bytes) !== true) yield* buckets.repairIn(bucket, key, { valid: bytes, found: stored })
+        const stored = yield* getFrom(bucket, key, (copy) => copy.equals(bytes))
+        if (stored?.equals(bytes) !== true) yield* buckets.putIn(bucket, key, bytes, stored ? "replace" : "put")
       }
     }),
     "holders"

@@ -59,6 +59,8 @@ export const archiveLimits = {
   /** A bucket with this many unfinished PUTs gets no further one, so a hanging bucket cannot exhaust the memory. */
   putsPerBucketMax: 32,
   callMs: 10_000,
+  /** A bucket counts as unavailable if this many reads of one copy are neither valid nor equal. */
+  readsPerCopyMax: 4,
   /** How long a listing waits for the other buckets, once a quorum has responded. */
   patienceMs: 1_000,
   /** The first and the longest pause after a failure. */

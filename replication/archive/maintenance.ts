@@ -77,13 +77,14 @@ export const repair = Effect.fnUntraced(function* (
 
 /** Returns false if a quorum has responded, and has no valid copy. */
 const repairObject = Effect.fnUntraced(function* (buckets: ArchiveBuckets, key: string, secret: Uint8Array) {
-  const copies = yield* buckets.readCopies(key)
   const isValid = (copy: Buffer | undefined): boolean => copy !== undefined && unseal(secret, key, copy) !== undefined
+  const copies = yield* buckets.readCopies(key, isValid)
   const { valid = [], invalid = [] } = Object.groupBy(copies, ([, copy]) => (isValid(copy) ? "valid" : "invalid"))
   buckets.mayLackCopies ||= valid.length === 0 || buckets.members().some((bucket) => !copies.has(bucket))
   if (valid.length === 0) return !buckets.isQuorum(copies.keys())
   for (const [bucket, copy] of invalid.filter(([each]) => buckets.members().includes(each))) {
-    yield* Effect.catch(buckets.repairIn(bucket, key, { valid: valid[0]![1]!, found: copy }), buckets.noteFailure)
+    if (copy !== undefined) yield* logEvent("archive.copy_damaged", { bucket: bucket.name, key })
+    yield* Effect.catch(buckets.putIn(bucket, key, valid[0]![1]!, copy ? "replace" : "put"), buckets.noteFailure)
   }
   return true
 })

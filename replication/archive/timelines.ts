@@ -59,9 +59,14 @@ export const findCertainClaim = ({ buckets }: ArchiveAccess): Effect.Effect<numb
     return parseNumberedKey(key) ?? 0
   })
 
+const isClaimOf =
+  (timeline: Timeline) =>
+  (copy: Buffer | undefined): boolean =>
+    copy?.subarray(0, OWNER_BYTES).equals(ownerOf(timeline)) === true
+
 /** Returns whether a quorum has a claim of this timeline's number that was made with another key. */
 export const isClaimedByOther = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> =>
-  Effect.map(buckets.readCopies(claimKeyOf(timeline.number)), (copies) => {
+  Effect.map(buckets.readCopies(claimKeyOf(timeline.number), isClaimOf(timeline)), (copies) => {
     const owners = Map.groupBy(copies.keys(), (bucket) => copies.get(bucket)?.toString("hex", 0, OWNER_BYTES))
     const own = ownerOf(timeline).toString("hex")
     return owners.entries().some(([owner = own, some]) => owner !== own && buckets.isQuorum(some))
@@ -73,10 +78,11 @@ export const claim = Effect.fnUntraced(function* (
   previous?: Timeline
 ): Effect.fn.Return<void, ArchiveUnavailable> {
   const key = claimKeyOf(timeline.number)
+  const isOwn = isClaimOf(timeline)
   const taken: Array<string> = []
   const claimIn = Effect.fnUntraced(function* (bucket: Bucket) {
     yield* buckets.putIn(bucket, key, claimOf(timeline, previous))
-    if ((yield* getFrom(bucket, key))?.subarray(0, OWNER_BYTES).equals(ownerOf(timeline)) === true) return
+    if (isOwn(yield* getFrom(bucket, key, isOwn))) return
     taken.push(bucket.name)
     const call = { operation: "put", bucket: bucket.name, key } as const
     return yield* definiteError("AlreadyExists", call, "another database has claimed the timeline")

@@ -35,6 +35,21 @@ const start = () => {
   return { w, agent }
 }
 
+/** Damages a bucket's responses in transit. `garble` also gets the number of reads of that key. */
+const garbleReads = (bucket, garble) => {
+  const { store } = bucket
+  const [reads, replaced] = [new Tally<string>(), new Array<string>()]
+  const get = (key) =>
+    Effect.map(store.get(key), (read) => {
+      reads.add(key, 1)
+      return { ...read, bytes: garble(read.bytes, reads.of(key)) }
+    })
+  bucket.store = { ...store, get, replace: (key) => Effect.sync(() => void replaced.push(key)) }
+  return { reads, replaced }
+}
+
+const garbleFirst = (bytes, count) => (count === 1 ? Buffer.alloc(bytes.length) : bytes)
+
 describe("trimming", () => {
   it("keeps a replaced base and its rows for the grace period, and then only the new base", () => {
     const { w } = start()
@@ -231,19 +246,20 @@ describe("repair", () => {
   ])("replaces no copy if the network $fault", ({ garble }) => {
     const { w, agent } = start()
     agent.process.kill()
-    const bucket = w.cluster.buckets[1]
-    const { store } = bucket
-    const [reads, replaced] = [new Tally<string>(), new Array<string>()]
-    const get = (key) =>
-      Effect.map(store.get(key), (read) => {
-        reads.add(key, 1)
-        return { ...read, bytes: garble(read.bytes, reads.of(key)) }
-      })
-    bucket.store = { ...store, get, replace: (key) => Effect.sync(() => void replaced.push(key)) }
+    const { reads, replaced } = garbleReads(w.cluster.buckets[1], garble)
     w.start()
     w.pass(GRACE_MS)
     assert.isAbove(reads.of(w.keys("/parts/")[0]), 1)
     assert.isEmpty(replaced)
+  })
+
+  it("reports no loss if the first response of every copy is garbled", () => {
+    const { w, agent } = start()
+    agent.process.kill()
+    for (const bucket of w.cluster.buckets) garbleReads(bucket, garbleFirst)
+    w.start()
+    w.pass(GRACE_MS)
+    assert.isEmpty(w.errors)
   })
 
   it.each(["/parts/", "/log/"])("writes a new base if all buckets have lost the objects in %s", (folder) => {
@@ -273,4 +289,13 @@ it("garbage collection deletes no segment while the archive is behind", () => {
   end()
   collect()
   assert.equal(w.objects("b1", key).size, 0)
+})
+
+it("a rebuild reads every object again whose first response is garbled", () => {
+  const { w } = start()
+  w.crash()
+  for (const bucket of w.cluster.buckets) garbleReads(bucket, garbleFirst)
+  const report = w.rebuild()
+  assert.include(report, STARTS)
+  assert.notInclude(report, "is ignored")
 })
