@@ -51,7 +51,7 @@ interface Options {
 
 type Call<A> = (bucket: Bucket) => Effect.Effect<A, ObjectStoreError>
 
-/** Recognizes bytes that are certainly intact, and therefore need no second read. */
+/** Recognizes the bytes that need no second read. */
 type Validator = (bytes: Buffer) => boolean
 
 export class ArchiveBuckets {
@@ -232,8 +232,9 @@ export const getFrom = Effect.fnUntraced(function* (
     const response = yield* Effect.catch(get, (error) => (error.reason === "NotFound" ? Effect.undefined : error))
     if (response === undefined) return undefined
     const { bytes, objectBytes } = response
+    if (isValid?.(bytes) === true) return bytes
     if (bytes.length < objectBytes) continue
-    if (isValid?.(bytes) === true || previous?.equals(bytes) === true) return bytes
+    if (previous?.equals(bytes) === true) return bytes
     previous = bytes
   }
   const call = { operation: "get", bucket: bucket.name, key } as const

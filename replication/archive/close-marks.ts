@@ -58,5 +58,6 @@ export const readClosedAtMs = Effect.fnUntraced(function* (
   const marks = Array.from(copies.values()).flatMap((copy) => (copy && unseal(timeline.key, key, copy)) ?? [])
   if (marks.length === 0 || marks.some((mark) => mark.equals(REVOKED))) return undefined
   // A claim without a proof comes from an agent that has started since, and has begun another timeline.
-  return (yield* findSuccessor(access)) === "claimed" ? undefined : decode(CLOSED_AT, marks[0]!)
+  const successor = yield* findSuccessor(access)
+  return successor === "claimed" || successor === "unknown" ? undefined : decode(CLOSED_AT, marks[0]!)
 })

@@ -59,14 +59,13 @@ export const findCertainClaim = ({ buckets }: ArchiveAccess): Effect.Effect<numb
     return parseNumberedKey(key) ?? 0
   })
 
-const isClaimOf =
-  (timeline: Timeline) =>
-  (copy: Buffer | undefined): boolean =>
-    copy?.subarray(0, OWNER_BYTES).equals(ownerOf(timeline)) === true
+/** Reads each copy once, because a claim that one response has shown must count even if the next read would fail. */
+const readClaims = (buckets: ArchiveBuckets, timeline: number): ReturnType<ArchiveBuckets["readCopies"]> =>
+  buckets.readCopies(claimKeyOf(timeline), () => true)
 
 /** Returns whether a quorum has a claim of this timeline's number that was made with another key. */
 export const isClaimedByOther = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> =>
-  Effect.map(buckets.readCopies(claimKeyOf(timeline.number), isClaimOf(timeline)), (copies) => {
+  Effect.map(readClaims(buckets, timeline.number), (copies) => {
     const owners = Map.groupBy(copies.keys(), (bucket) => copies.get(bucket)?.toString("hex", 0, OWNER_BYTES))
     const own = ownerOf(timeline).toString("hex")
     return owners.entries().some(([owner = own, some]) => owner !== own && buckets.isQuorum(some))
@@ -78,7 +77,7 @@ export const claim = Effect.fnUntraced(function* (
   previous?: Timeline
 ): Effect.fn.Return<void, ArchiveUnavailable> {
   const key = claimKeyOf(timeline.number)
-  const isOwn = isClaimOf(timeline)
+  const isOwn = (copy: Buffer | undefined): boolean => copy?.subarray(0, OWNER_BYTES).equals(ownerOf(timeline)) === true
   const taken: Array<string> = []
   const claimIn = Effect.fnUntraced(function* (bucket: Bucket) {
     yield* buckets.putIn(bucket, key, claimOf(timeline, previous))
@@ -121,7 +120,7 @@ export const claimNext = Effect.fnUntraced(function* (
 type Successor = "proven" | "claimed" | "none" | "unknown"
 
 export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<Successor> =>
-  Effect.map(buckets.readCopies(claimKeyOf(timeline.number + 1)), (copies) => {
+  Effect.map(readClaims(buckets, timeline.number + 1), (copies) => {
     if (copies.values().some((copy) => copy?.subarray(OWNER_BYTES).equals(proofOf(timeline)) === true)) return "proven"
     if (isInQuorum(buckets, copies)) return "claimed"
     return buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined)) ? "none" : "unknown"
@@ -130,7 +129,7 @@ export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Eff
 export const isKnownToExist = (successor: Successor): boolean => successor === "proven" || successor === "claimed"
 
 export const isClaimed = ({ buckets }: ArchiveAccess, timeline: number): Effect.Effect<boolean> =>
-  Effect.map(buckets.readCopies(claimKeyOf(timeline)), (copies) => isInQuorum(buckets, copies))
+  Effect.map(readClaims(buckets, timeline), (copies) => isInQuorum(buckets, copies))
 
 const isInQuorum = (buckets: ArchiveBuckets, copies: ReadonlyMap<Bucket, Buffer | undefined>): boolean =>
   buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) !== undefined))

@@ -45,6 +45,14 @@ it.each(["b1", "b2", "b3"])("a rebuild without %s knows of agents that have arch
   assert.notInclude(report, CLEAN)
 })
 
+it("the archive does not count as closed if the unavailable bucket may complete a later claim", () => {
+  const { w } = stopCleanly()
+  w.crash()
+  assert.include(w.rebuild({ accept: false, without: "b3" }), CLEAN)
+  w.set(claimKeyOf(2), Buffer.alloc(32), ["b1", "b3"])
+  assert.notInclude(w.rebuild({ accept: false, without: "b3" }), CLEAN)
+})
+
 it("a claim that arrives before the mark is revoked stops the agent", () => {
   const { w, failAll } = stopCleanly()
   failAll({ keyPrefix: prefixOf(1, "closed"), fault: { kind: "delay", ms: 4_000 } })
