@@ -86,12 +86,23 @@ const bucketsDue = (worker: Worker, { planId, plan, buckets }: OpenRewrite): Rea
   const set = worker.bucketSets.get(plan.bucketSet)
   if (set === undefined || plan.joined !== undefined) return []
   const own = membersOf(set)
-    .flatMap((name) => (buckets.includes(name) || !worker.quorum.mayPut(name) ? [] : (worker.buckets.get(name) ?? [])))
+    .flatMap((name) =>
+      buckets.includes(name) || !mayWrite(worker, plan, name) ? [] : (worker.buckets.get(name) ?? [])
+    )
     .filter(({ region }) => {
       const workers = workersOf(worker, plan.bucketSet, region)
       return workers.length > 0 && workerAmong(workers, planId, plan).session === worker.directory.self.session
     })
   return own.length > 0 && followsPlacement(worker.log.state, plan) && !isStalled(worker.tools, plan) ? own : []
+}
+
+/**
+ * A suspended bucket is tried only if the others form no quorum. If its PUT hangs, it delays this plan's other buckets
+ * and all later plans.
+ */
+const mayWrite = ({ quorum }: Worker, { bucketSet }: RewritePlan, bucket: string): boolean => {
+  const isSuspended = quorum.buckets().some(({ name, writes }) => name === bucket && writes !== "healthy")
+  return quorum.mayPut(bucket) && !(isSuspended && quorum.isWritable(bucketSet))
 }
 
 /** The progress of executing one plan. */

@@ -78,6 +78,7 @@ const buildInputs = () => {
 
 export class PlannedRewrite {
   readonly inputs = buildInputs()
+  readonly quorum = { mayPut: () => true, buckets: () => [] }
   readonly topicConfigs = new Map<string, string>()
   readonly bucket = Memory.make({ bucket: "east" })
   /** The steps that the worker has submitted to the log. */
@@ -133,7 +134,7 @@ export class PlannedRewrite {
       },
       bucketSets: new Map([["quorum", { name: "quorum", buckets: ["east"], writes: 1, failureDomain: "region" }]]),
       buckets: new Map([["east", { name: "east", region: "east", zone: "east", store }]]),
-      quorum: { mayPut: () => true, buckets: () => [] },
+      quorum: this.quorum,
       directory: { self, members: () => [self] },
       counters: this.counters,
       memoryBytes

@@ -183,3 +183,15 @@ it.effect("writes and reports nothing once a topic of the plan is pinned to anot
     assert.deepEqual([rewrite.puts.length, rewrite.steps.length], [0, 0])
   })
 )
+
+it.effect.each([true, false])("a suspended bucket is tried only if the others are too few (enough: %s)", (isWritable) =>
+  Effect.gen(function* () {
+    const rewrite = yield* PlannedRewrite.start("merge")
+    Object.assign(rewrite.quorum, {
+      buckets: () => [{ name: "east", writes: "suspended" }],
+      isWritable: () => isWritable
+    })
+    yield* rewrite.work
+    assert.lengthOf(rewrite.puts, isWritable ? 0 : 2)
+  })
+)
