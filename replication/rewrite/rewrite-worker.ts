@@ -27,6 +27,7 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
 import { BucketCounters } from "../quorum/bucket-state.ts"
 import { within } from "#replication/quorum/timeouts.ts"
@@ -86,9 +87,7 @@ const bucketsDue = (worker: Worker, { planId, plan, buckets }: OpenRewrite): Rea
   const set = worker.bucketSets.get(plan.bucketSet)
   if (set === undefined || plan.joined !== undefined) return []
   const own = membersOf(set)
-    .flatMap((name) =>
-      buckets.includes(name) || !mayWrite(worker, plan, name) ? [] : (worker.buckets.get(name) ?? [])
-    )
+    .flatMap((name) => (buckets.includes(name) || !mayWrite(worker, set, name) ? [] : (worker.buckets.get(name) ?? [])))
     .filter(({ region }) => {
       const workers = workersOf(worker, plan.bucketSet, region)
       return workers.length > 0 && workerAmong(workers, planId, plan).session === worker.directory.self.session
@@ -97,12 +96,13 @@ const bucketsDue = (worker: Worker, { planId, plan, buckets }: OpenRewrite): Rea
 }
 
 /**
- * A suspended bucket is tried only if the others form no quorum. If its PUT hangs, it delays this plan's other buckets
- * and all later plans.
+ * A suspended bucket is tried only if the plan needs it, for its quorum or as a target of tiering. If its PUT hangs, it
+ * delays this plan's other buckets and all later plans.
  */
-const mayWrite = ({ quorum }: Worker, { bucketSet }: RewritePlan, bucket: string): boolean => {
+const mayWrite = ({ quorum }: Worker, set: TopologyBucketSet, bucket: string): boolean => {
   const isSuspended = quorum.buckets().some(({ name, writes }) => name === bucket && writes !== "healthy")
-  return quorum.mayPut(bucket) && !(isSuspended && quorum.isWritable(bucketSet))
+  if (!quorum.mayPut(bucket)) return false
+  return !isSuspended || !quorum.isWritable(set.name) || set.moves?.to.includes(bucket) === true
 }
 
 /** The progress of executing one plan. */

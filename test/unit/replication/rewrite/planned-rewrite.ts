@@ -78,6 +78,7 @@ const buildInputs = () => {
 
 export class PlannedRewrite {
   readonly inputs = buildInputs()
+  readonly bucketSet = { name: "quorum", buckets: ["east"], writes: 1, failureDomain: "region" }
   readonly quorum = { mayPut: () => true, buckets: () => [] }
   readonly topicConfigs = new Map<string, string>()
   readonly bucket = Memory.make({ bucket: "east" })
@@ -132,7 +133,7 @@ export class PlannedRewrite {
         submit,
         nowMs: () => NOW_MS
       },
-      bucketSets: new Map([["quorum", { name: "quorum", buckets: ["east"], writes: 1, failureDomain: "region" }]]),
+      bucketSets: new Map([["quorum", this.bucketSet]]),
       buckets: new Map([["east", { name: "east", region: "east", zone: "east", store }]]),
       quorum: this.quorum,
       directory: { self, members: () => [self] },

@@ -184,14 +184,24 @@ it.effect("writes and reports nothing once a topic of the plan is pinned to anot
   })
 )
 
-it.effect.each([true, false])("a suspended bucket is tried only if the others are too few (enough: %s)", (isWritable) =>
+it.effect.each([
+  { role: "is not needed", isWritable: true, puts: 0 },
+  { role: "is needed for the quorum", isWritable: false, puts: 2 },
+  {
+    role: "is a target of tiering",
+    isWritable: true,
+    set: { buckets: [], moves: { to: ["east"], holdMs: 0 } },
+    puts: 2
+  }
+])("a suspended bucket that $role gets $puts PUTs", ({ isWritable, set, puts }) =>
   Effect.gen(function* () {
     const rewrite = yield* PlannedRewrite.start("merge")
+    Object.assign(rewrite.bucketSet, set)
     Object.assign(rewrite.quorum, {
       buckets: () => [{ name: "east", writes: "suspended" }],
       isWritable: () => isWritable
     })
     yield* rewrite.work
-    assert.lengthOf(rewrite.puts, isWritable ? 0 : 2)
+    assert.lengthOf(rewrite.puts, puts)
   })
 )
