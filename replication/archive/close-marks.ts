@@ -10,7 +10,7 @@ import { type ArchiveUnavailable } from "./archive-buckets.ts"
 import { closedKeyOf, parseNumberedKey, prefixOf } from "./layout.ts"
 import { closedNoteOf, reopenedNoteOf } from "./notes.ts"
 import { decode, encode, seal, unseal } from "./sealing.ts"
-import { findSuccessor, type TimelineAccess } from "./timelines.ts"
+import { mayHaveUnprovenSuccessor, type TimelineAccess } from "./timelines.ts"
 
 const CLOSED_AT = number("log's time of the close")
 const REVOKED = Buffer.alloc(0)
@@ -58,6 +58,5 @@ export const readClosedAtMs = Effect.fnUntraced(function* (
   const marks = Array.from(copies.values()).flatMap((copy) => (copy && unseal(timeline.key, key, copy)) ?? [])
   if (marks.length === 0 || marks.some((mark) => mark.equals(REVOKED))) return undefined
   // A claim without a proof comes from an agent that has started since, and has begun another timeline.
-  const successor = yield* findSuccessor(access)
-  return successor === "claimed" || successor === "unknown" ? undefined : decode(CLOSED_AT, marks[0]!)
+  return (yield* mayHaveUnprovenSuccessor(access)) ? undefined : decode(CLOSED_AT, marks[0]!)
 })

@@ -38,6 +38,12 @@ const OWNER_BYTES = 32
 const ownerOf = ({ key }: Timeline): Buffer => derive(key, "owner")
 const proofOf = ({ key }: Timeline): Buffer => derive(key, "successor")
 
+const hasOwner = (copy: Buffer | undefined, timeline: Timeline): boolean =>
+  copy?.subarray(0, OWNER_BYTES).equals(ownerOf(timeline)) === true
+
+const hasProof = (copy: Buffer | undefined, previous: Timeline): boolean =>
+  copy?.subarray(OWNER_BYTES).equals(proofOf(previous)) === true
+
 export const claimOf = (timeline: Timeline, previous?: Timeline): Buffer =>
   Buffer.concat([ownerOf(timeline), previous === undefined ? Buffer.alloc(0) : proofOf(previous)])
 
@@ -65,11 +71,14 @@ const readClaims = (buckets: ArchiveBuckets, timeline: number): ReturnType<Archi
 
 /** Returns whether a quorum has a claim of this timeline's number that was made with another key. */
 export const isClaimedByOther = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> =>
-  Effect.map(readClaims(buckets, timeline.number), (copies) => {
-    const owners = Map.groupBy(copies.keys(), (bucket) => copies.get(bucket)?.toString("hex", 0, OWNER_BYTES))
-    const own = ownerOf(timeline).toString("hex")
-    return owners.entries().some(([owner = own, some]) => owner !== own && buckets.isQuorum(some))
-  })
+  Effect.map(
+    buckets.readCopies(claimKeyOf(timeline.number), (copy) => hasOwner(copy, timeline)),
+    (copies) => {
+      const owners = Map.groupBy(copies.keys(), (bucket) => copies.get(bucket)?.toString("hex", 0, OWNER_BYTES))
+      const own = ownerOf(timeline).toString("hex")
+      return owners.entries().some(([owner = own, some]) => owner !== own && buckets.isQuorum(some))
+    }
+  )
 
 /** Fails unless a quorum has this timeline's claim afterwards, and not that of a competitor. */
 export const claim = Effect.fnUntraced(function* (
@@ -77,7 +86,7 @@ export const claim = Effect.fnUntraced(function* (
   previous?: Timeline
 ): Effect.fn.Return<void, ArchiveUnavailable> {
   const key = claimKeyOf(timeline.number)
-  const isOwn = (copy: Buffer | undefined): boolean => copy?.subarray(0, OWNER_BYTES).equals(ownerOf(timeline)) === true
+  const isOwn = (copy: Buffer | undefined): boolean => hasOwner(copy, timeline)
   const taken: Array<string> = []
   const claimIn = Effect.fnUntraced(function* (bucket: Bucket) {
     yield* buckets.putIn(bucket, key, claimOf(timeline, previous))
@@ -121,10 +130,22 @@ type Successor = "proven" | "claimed" | "none" | "unknown"
 
 export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<Successor> =>
   Effect.map(readClaims(buckets, timeline.number + 1), (copies) => {
-    if (copies.values().some((copy) => copy?.subarray(OWNER_BYTES).equals(proofOf(timeline)) === true)) return "proven"
+    if (copies.values().some((copy) => hasProof(copy, timeline))) return "proven"
     if (isInQuorum(buckets, copies)) return "claimed"
     return buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined)) ? "none" : "unknown"
   })
+
+/**
+ * Returns whether a quorum may have the next timeline's claim without a proof. One copy with a proof does not rule that
+ * out, because a recovery adds the copies that earlier claims lack.
+ */
+export const mayHaveUnprovenSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> => {
+  const isHarmless = (copy: Buffer | undefined): boolean => copy === undefined || hasProof(copy, timeline)
+  return Effect.map(
+    buckets.readCopies(claimKeyOf(timeline.number + 1), isHarmless),
+    (copies) => !buckets.isQuorum(copies.keys().filter((bucket) => isHarmless(copies.get(bucket))))
+  )
+}
 
 export const isKnownToExist = (successor: Successor): boolean => successor === "proven" || successor === "claimed"
 

@@ -51,6 +51,9 @@ it("the archive does not count as closed if the unavailable bucket may complete 
   assert.include(w.rebuild({ accept: false, without: "b3" }), CLEAN)
   w.set(claimKeyOf(2), Buffer.alloc(32), ["b1", "b3"])
   assert.notInclude(w.rebuild({ accept: false, without: "b3" }), CLEAN)
+  const report = w.rebuild({ without: "b3" })
+  assert.notInclude(report, "FAILED")
+  assert.notInclude(report, CLEAN)
 })
 
 it("a claim that arrives before the mark is revoked stops the agent", () => {
