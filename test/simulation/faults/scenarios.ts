@@ -3,9 +3,9 @@
  *
  * All scenarios have the same structure, so a bug that one of them finds can be searched for in all others.
  */
+import { portLimits } from "#core/ports/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
-import { portLimits } from "#core/ports/limits.ts"
 import { type Knobs } from "../knobs.ts"
 import { type Prng } from "../engine/prng.ts"
 import { migrationScenariosOf } from "../migration/plan.ts"
@@ -465,8 +465,8 @@ export const SCENARIOS = {
     placements: "loss",
     // The remaining regions can be 140 ms apart, and a pinned topic's clients cannot use the sequencer's region
     // instead. With a tiny queue, their agent commits under three segments a second, while the clients' retries fill
-    // four.
-    knobs: { ...STORAGE_KNOBS, commandsQueued: logLimits.commandsQueued }
+    // four. With one row in a read, a distant agent never catches up, because the clients continue during `abandon`.
+    knobs: { ...STORAGE_KNOBS, commandsQueued: logLimits.commandsQueued, logRowsPerRead: portLimits.logRowsPerRead }
   },
   "placements-restore": {
     ...STORAGE,

@@ -38,6 +38,8 @@ export class RegionLoss {
   /** The input runs of the moves into the region. */
   readonly #moved = new Map<PartitionTruth, ReadonlyArray<Run>>()
   hasHappened = false
+  /** The region to which the last refusal has sent the operator. */
+  #advisedRegion: string | undefined
 
   constructor(simulation: Simulation, region: string) {
     this.#simulation = simulation
@@ -106,7 +108,8 @@ export class RegionLoss {
   /** Returns the response, or undefined if the command has failed. Sometimes the agent is killed during the command. */
   #send(action: string, onEvent?: () => void): unknown {
     const { world, cluster } = this.#simulation
-    const agent = this.#random.pick(cluster.agents)
+    const advised = cluster.agents.filter(({ region }) => region === this.#advisedRegion)
+    const agent = this.#random.pick(advised.length > 0 ? advised : cluster.agents)
     const { process, running } = agent
     if (process === undefined || running === undefined) return undefined
     const fiber = process.fork(running.changeRegion(action, this.#region))
@@ -118,6 +121,7 @@ export class RegionLoss {
     })
     const exit = fiber.pollUnsafe()
     if (exit === undefined) agent.kill("reset")()
+    else this.#advisedRegion = /Send the command to an agent in ([\w-]+)/.exec(JSON.stringify(exit))?.[1]
     world.trace.add("operator", () => `${action} at ${agent.name}: ${JSON.stringify(exit)}`)
     return exit !== undefined && Exit.isSuccess(exit) ? exit.value : undefined
   }
