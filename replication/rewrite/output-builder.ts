@@ -10,7 +10,7 @@
 import { trimmedBatch } from "#core/compaction/rewrite-batch.ts"
 import { type PlannedOutput, type RewritePlan, type WrittenOutput } from "#core/log/features/rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { joinAdjacent } from "#core/model/memory/copy-bytes.ts"
 import { type ObjectBody } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -80,8 +80,7 @@ export class OutputBuilder {
         : batchHeader.baseOffset(batches, 0) >= run.nextOffset
     assert(isAscending && summary.misplacedCount === 0, "batches are in the order of their offsets")
     run.nextOffset = summary.nextOffset
-    // Timestamps are capped as in a commit, because log entries cannot hold a later time.
-    run.maxTimestampMs = Math.min(Math.max(run.maxTimestampMs, summary.maxTimestampMs), limits.timestampMsMax)
+    run.maxTimestampMs = Math.max(run.maxTimestampMs, storedTimestampOf(summary.maxTimestampMs))
     run.batchCount += summary.batchCount
     run.crc = combineCrc32c(run.crc, summary.crc, batches.length)
     run.byteLength += batches.length

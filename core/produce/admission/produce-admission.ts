@@ -10,7 +10,7 @@ import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { limits } from "#core/model/limits.ts"
+import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type RequestValidator } from "./request-validator.ts"
@@ -204,7 +204,7 @@ const summaryOf = (
     // With LogAppendTime, all records get the time of the commit. Log entries cannot store a time beyond the year
     // 73,000. A record with a later timestamp is stored unchanged, but lookups by time treat its timestamp as
     // `limits.timestampMsMax`.
-    maxTimestampMs: timestampType === "append" ? -1 : Math.min(verdict.maxTimestampMs, limits.timestampMsMax),
+    maxTimestampMs: timestampType === "append" ? -1 : storedTimestampOf(verdict.maxTimestampMs),
     producerId: verdict.producerId,
     producerEpoch: verdict.producerEpoch,
     baseSequence: verdict.baseSequence
