@@ -1,13 +1,14 @@
 /**
  * A *close mark* states that the archive is complete at one row, because no agent is running. The last agent that stops
- * writes it (closing.ts), and the first agent that starts revokes it (reopening.ts). Both writes need a quorum, so a
- * reader of any quorum sees a revocation.
+ * writes it (closing.ts), and the first agent that starts revokes it (reopening.ts). Both writes need a quorum, so any
+ * quorum of valid copies includes the revocation.
  */
 import { Effect } from "effect"
 import { number } from "#core/log/format/field.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ArchiveUnavailable } from "./archive-buckets.ts"
 import { closedKeyOf, parseNumberedKey, prefixOf } from "./layout.ts"
+import { archiveLimits } from "./limits.ts"
 import { closedNoteOf, reopenedNoteOf } from "./notes.ts"
 import { decode, encode, seal, unseal } from "./sealing.ts"
 import { mayHaveUnprovenSuccessor, type TimelineAccess } from "./timelines.ts"
@@ -26,17 +27,23 @@ export const markClosed = Effect.fnUntraced(function* (
   yield* writeMark(access, seq, encode(CLOSED_AT, closedAtMs))
 })
 
-/** Returns the row of the newest mark up to `seqMax`, or undefined if there is none. */
-export const findMark = (
+/** Returns the rows of all marks up to `seqMax`, because the newest name may belong to a stray object. */
+export const findMarks = (
   { buckets, timeline }: TimelineAccess,
   seqMax: number
-): Effect.Effect<number | undefined, ArchiveUnavailable> =>
+): Effect.Effect<ReadonlyArray<number>, ArchiveUnavailable> =>
   Effect.map(buckets.list(prefixOf(timeline.number, "closed")), ({ holders }) =>
-    Array.from(holders.keys(), parseNumberedKey).findLast((seq) => seq !== undefined && seq <= seqMax)
+    Array.from(holders.keys(), (key) => parseNumberedKey(key) ?? Infinity).filter((seq) => seq <= seqMax)
   )
 
-export const revokeMark = (access: TimelineAccess, seq: number): Effect.Effect<void, ArchiveUnavailable> =>
-  writeMark(access, seq, REVOKED)
+export const revokeMarks = (
+  access: TimelineAccess,
+  seqs: ReadonlyArray<number>
+): Effect.Effect<void, ArchiveUnavailable> =>
+  Effect.forEach(seqs, (seq) => writeMark(access, seq, REVOKED), {
+    concurrency: archiveLimits.objectsInFlight,
+    discard: true
+  })
 
 const writeMark = (
   { buckets, timeline, entropy }: TimelineAccess,
@@ -55,8 +62,13 @@ export const readClosedAtMs = Effect.fnUntraced(function* (
   const { buckets, timeline } = access
   const key = closedKeyOf(timeline.number, seq)
   const copies = yield* buckets.readInQuorum(key, (copy) => unseal(timeline.key, key, copy) !== undefined)
-  const marks = Array.from(copies.values()).flatMap((copy) => (copy && unseal(timeline.key, key, copy)) ?? [])
-  if (marks.length === 0 || marks.some((mark) => mark.equals(REVOKED))) return undefined
+  const marks = Array.from(copies).flatMap(([bucket, copy]) => {
+    const content = copy && unseal(timeline.key, key, copy)
+    return content === undefined ? [] : { bucket, content }
+  })
+  if (marks.some(({ content }) => content.equals(REVOKED))) return undefined
+  // A copy that is damaged or missing may have been the revocation.
+  if (!buckets.isQuorum(marks.map(({ bucket }) => bucket))) return undefined
   // A claim without a proof comes from an agent that has started since, and has begun another timeline.
-  return (yield* mayHaveUnprovenSuccessor(access)) ? undefined : decode(CLOSED_AT, marks[0]!)
+  return (yield* mayHaveUnprovenSuccessor(access)) ? undefined : decode(CLOSED_AT, marks[0]!.content)
 })

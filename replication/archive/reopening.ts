@@ -17,7 +17,7 @@ import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { retryUntilDone } from "#core/runtime/background-task.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess } from "./agent-access.ts"
 import { ArchiveUnavailable } from "./archive-buckets.ts"
-import { findMark, revokeMark } from "./close-marks.ts"
+import { findMarks, revokeMarks } from "./close-marks.ts"
 import { requireNoSuccessor } from "./history-check.ts"
 import { archiveLimits } from "./limits.ts"
 import { closedNoteOf, reopenedNoteOf } from "./notes.ts"
@@ -54,7 +54,7 @@ const reopen = Effect.fnUntraced(function* (
     isCertain ? Effect.void : new ArchiveUnavailable({ message: WRITES_ARE_HELD })
   )
   // This first check leaves the mark to a rebuild that has already begun.
-  const [, seq] = yield* Effect.all([requireUnclaimed, findMark(access, state.seq)], { concurrency: "unbounded" })
-  if (seq !== undefined) yield* Effect.andThen(revokeMark(access, seq), requireUnclaimed)
+  const [, seqs] = yield* Effect.all([requireUnclaimed, findMarks(access, state.seq)], { concurrency: "unbounded" })
+  if (seqs.length > 0) yield* Effect.andThen(revokeMarks(access, seqs), requireUnclaimed)
   yield* store.noteProgress({ name, value: closed })
 })

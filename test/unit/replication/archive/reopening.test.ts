@@ -3,7 +3,7 @@
  * Method: the real archiver and command, with faults in some of the archive's folders (archive-world.ts).
  */
 import { assert, it } from "@effect/vitest"
-import { claimKeyOf, prefixOf } from "#replication/archive/layout.ts"
+import { claimKeyOf, closedKeyOf, parseNumberedKey, prefixOf } from "#replication/archive/layout.ts"
 import { ArchiveWorld } from "./archive-world.ts"
 
 const CLEAN = "stopped cleanly"
@@ -43,6 +43,41 @@ it.each(["b1", "b2", "b3"])("a rebuild without %s knows of agents that have arch
   const report = w.rebuild({ without })
   assert.notInclude(report, "FAILED")
   assert.notInclude(report, CLEAN)
+})
+
+it.each([
+  ["damaged", Buffer.alloc(64)],
+  ["deleted", undefined]
+])("a mark that missed its revocation does not count beside a %s copy", (_, copy) => {
+  const { w, failAll } = stopCleanly()
+  for (const folder of ["log", "bases"] as const) failAll({ keyPrefix: prefixOf(1, folder), fault: FULL })
+  w.faults.b1.add({ keyPrefix: prefixOf(1, "closed"), fault: FULL })
+  assert.isFalse(w.start().hold.isActive())
+  w.crash()
+  w.set(w.keys(prefixOf(1, "closed"))[0]!, copy, ["b2"])
+  const report = w.rebuild({ without: "b3" })
+  assert.notInclude(report, "FAILED")
+  assert.notInclude(report, CLEAN)
+})
+
+it("a stray object with the name of a later mark does not keep the real mark from being revoked", () => {
+  const { w, failAll } = stopCleanly()
+  const seq = parseNumberedKey(w.keys(prefixOf(1, "closed"))[0]!)!
+  w.set(closedKeyOf(1, seq + 1), Buffer.alloc(64), ["b1"])
+  w.grant("acls", "a row after the close")
+  for (const folder of ["log", "bases"] as const) failAll({ keyPrefix: prefixOf(1, folder), fault: FULL })
+  assert.isFalse(w.start().hold.isActive())
+  w.crash()
+  const report = w.rebuild()
+  assert.notInclude(report, "FAILED")
+  assert.notInclude(report, CLEAN)
+})
+
+it("two valid marks prove a clean stop, although the third is damaged", () => {
+  const { w } = stopCleanly()
+  w.crash()
+  w.set(w.keys(prefixOf(1, "closed"))[0]!, Buffer.alloc(64), ["b1"])
+  assert.include(w.rebuild({ accept: false }), CLEAN)
 })
 
 it("the archive does not count as closed if the unavailable bucket may complete a later claim", () => {
