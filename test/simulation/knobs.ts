@@ -5,6 +5,7 @@
  * A limit is listed only if the product's guarantees hold for its small values. Dependencies between limits are
  * respected.
  */
+import { logLimits } from "#core/log/limits.ts"
 import { type LimitName } from "../support/limits.ts"
 import { type Prng, streamOf } from "./engine/prng.ts"
 
@@ -74,6 +75,14 @@ export const knobsOf = (random: Prng): Knobs => {
   // The budget for responses to other agents would otherwise follow the size of the cache, and never be reached.
   if (knobs.peerBlockBytesInFlight !== undefined) knobs.peerBlockCacheShare = 0
   return knobs
+}
+
+/** The inline runs of one entry must fit into one pack, so small segments need small entries. */
+export const withPackableEntries = (knobs: Knobs): Knobs => {
+  const { segmentBatchesMax = Infinity } = knobs
+  return segmentBatchesMax < logLimits.markersPerEntry
+    ? { ...knobs, markersPerEntry: segmentBatchesMax, inlineBatchesPerEntry: segmentBatchesMax }
+    : knobs
 }
 
 /**

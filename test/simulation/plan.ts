@@ -36,6 +36,7 @@ import {
   type Knobs,
   knobsOf,
   mergeKnobsOf,
+  withPackableEntries,
   zoneKnobsOf
 } from "./knobs.ts"
 import { type MigrationPlan, migrationPlanOf, SOURCE_BROKERS, withMirrorPlacement } from "./migration/plan.ts"
@@ -141,7 +142,7 @@ export const makePlan = (seed: number, name: FixedScenarioName): Plan => {
       ? general
       : withPlacements(streamOf(seed, `plan/${name} placements`), general, scenario)
   return scenario.transactions === undefined
-    ? plan
+    ? { ...plan, knobs: withPackableEntries(plan.knobs) }
     : withTransactions(streamOf(seed, "plan/transactions"), plan, scenario)
 }
 
