@@ -45,7 +45,7 @@ export class Operator {
       // Sometimes remove an evacuated region from the topology. Skip the region of the current command, because agents
       // refuse a topology that omits a region that has just been restored.
       const left = this.#simulation.evacuated.left().find((name) => this.#regions.includes(name) && name !== region)
-      if (left !== undefined && random.chance(0.3)) this.#roll(this.#regions.filter((name) => name !== left))
+      if (left !== undefined && random.chance(0.3)) this.#remove(left)
       world.after(random.magnitude(...PAUSES_MS), undefined, next)
     }
     world.after(random.magnitude(...PAUSES_MS), undefined, next)
@@ -69,8 +69,22 @@ export class Operator {
     asked.addObserver((exit) => world.trace.add("operator", () => `${action} ${region}: ${answerText(exit)}`))
   }
 
-  /** Applies the topology with these regions by a rolling restart. */
-  #roll(regions: ReadonlyArray<string>): void {
+  /**
+   * Removes an evacuated region from the topology. An earlier `restore` can still take effect afterwards. The operator
+   * then puts the region back, as `topology.bucket_missing` advises.
+   */
+  #remove(region: string): void {
+    const { evacuated, world } = this.#simulation
+    const watch = (): void => {
+      if (evacuated.left().includes(region)) world.after(RETRY_MS, undefined, watch)
+      else this.#roll([...REGIONS, FOURTH].filter((name) => name === region || this.#regions.includes(name)))
+    }
+    const restartsMs = this.#roll(this.#regions.filter((name) => name !== region))
+    world.after(restartsMs, undefined, watch)
+  }
+
+  /** Applies the topology with these regions by a rolling restart, and returns its duration in milliseconds. */
+  #roll(regions: ReadonlyArray<string>): number {
     const { world, cluster } = this.#simulation
     this.#regions = regions
     const plan: BucketPlan = regionalPlan(regions)
@@ -80,6 +94,7 @@ export class Operator {
       world.after(atMs, undefined, () => restart(agent, plan))
       atMs += this.#random.magnitude(100, 5_000)
     }
+    return atMs
   }
 }
 
