@@ -61,6 +61,7 @@ export type ThreadResponse =
       readonly message: string
     }
 
+/** The first message is empty, and reports that the thread has loaded its script. */
 export type FromThread = ReadonlyArray<ThreadResponse>
 
 /**

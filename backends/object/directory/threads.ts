@@ -182,7 +182,7 @@ export class BucketThreads {
 class BucketThread {
   readonly #thread: SupervisedThread<PutRequest | GetRequest>
   readonly #pending = new Map<number, PendingCall>()
-  #onlineAtMs = Infinity
+  #loadedAtMs = Infinity
   #isEnding = false
 
   constructor(
@@ -202,7 +202,7 @@ class BucketThread {
         }
       }
     )
-    this.#thread.worker.once("online", () => (this.#onlineAtMs = performance.now()))
+    this.#thread.worker.once("message", () => (this.#loadedAtMs = performance.now()))
   }
 
   get pendingCount(): number {
@@ -211,10 +211,10 @@ class BucketThread {
 
   /**
    * Returns whether a call that the thread could have started by `sinceMs` is still pending. Returns false while the
-   * thread is starting.
+   * thread is starting or loading its script.
    */
   isBehind(sinceMs: number): boolean {
-    if (this.#onlineAtMs > sinceMs) return false
+    if (this.#loadedAtMs > sinceMs) return false
     for (const { requestedAtMs } of this.#pending.values()) return requestedAtMs <= sinceMs
     return false
   }

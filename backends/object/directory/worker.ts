@@ -76,3 +76,4 @@ port.on("message", (more: ToThread) => {
   isRunning = true
   void run()
 })
+port.postMessage([])

@@ -118,6 +118,17 @@ describe("threads that hang or die", () => {
     assert.strictEqual(reasonOf((await hanging.outcome).failure?.cause), "NotFound", "a pipe is no object")
   })
 
+  it("starts a second thread if the very first call hangs", async () => {
+    const bucket = makeBucket()
+    hangingObject(bucket, "hanging")
+    const threads = makeThreads(bucket, { threadsMax: 2, callsMax: 100_000 })
+    getting(threads, "hanging")
+    await until("a get has started a second thread", () => {
+      getting(threads, "k")
+      return runningThreads().length === 2
+    })
+  })
+
   it("gets given up before they begin are not begun", async () => {
     const bucket = makeBucket()
     writeFileSync(join(bucket.directory, "k"), "body")
@@ -158,28 +169,28 @@ describe("threads that hang or die", () => {
 
   it("puts are refused while the threads hang with some that nobody waits for: each would hold its body as long", async () => {
     const bucket = makeBucket()
-    const [begun, goOn] = [join(bucket.directory, "begun"), join(bucket.directory, "go-on")]
+    const goOn = join(bucket.directory, "go-on")
     const workerUrl = program(
       bucket,
-      `import { existsSync, writeFileSync } from "node:fs"
+      `import { existsSync } from "node:fs"
        let held = []
        setInterval(() => {
          if (!existsSync(${JSON.stringify(goOn)})) return
          parentPort.postMessage(held.map(({ id }) => ({ kind: "put", id })))
          held = []
        }, 1)
-       parentPort.on("message", (requests) => {
-         held.push(...requests)
-         writeFileSync(${JSON.stringify(begun)}, "")
-       })`
+       parentPort.on("message", (requests) => held.push(...requests))`
     )
     const threads = makeThreads(bucket, { workerUrl, work: "put" })
     const putting = () => {
       const { call, outcome } = callOf<void>()
       return { outcome, left: threads.put({ key: "k", chunks: [Buffer.from("x")], mode: "if-absent" }, call) }
     }
+    // A completed put shows that the thread has loaded its script.
+    writeFileSync(goOn, "")
+    await putting().left
+    rmSync(goOn)
     const hanging = putting()
-    await until("the put has started", () => existsSync(begun))
     const nowMs = performance.now()
     vi.spyOn(performance, "now").mockReturnValue(nowMs + limits.putStuckMs)
     const { failure } = await putting().outcome
@@ -210,6 +221,26 @@ describe("messages and memory", () => {
     await threads.get({ key: "k" }, { ...call, succeed: () => (next = textOf(getting(threads, "k"))) })
     assert.strictEqual(await next, "body")
     assert.lengthOf(runningThreads(), 1)
+  })
+
+  it("starts no second thread while the first one is loading its script", async () => {
+    const bucket = makeBucket()
+    writeFileSync(join(bucket.directory, "k"), "body")
+    const finishLoading = hangingObject(bucket, "module")
+    const workerUrl = program(
+      bucket,
+      `import { openSync, writeFileSync } from "node:fs"
+       writeFileSync(new URL("loading", import.meta.url), "")
+       openSync(new URL("module", import.meta.url))
+       await import(${JSON.stringify(PROGRAM)})`
+    )
+    const threads = makeThreads(bucket, { workerUrl, threadsMax: 2 })
+    const first = getting(threads, "k")
+    await until("the script is loading", () => existsSync(join(bucket.directory, "loading")))
+    const second = getting(threads, "k")
+    assert.lengthOf(runningThreads(), 1)
+    finishLoading()
+    assert.deepStrictEqual(await Promise.all([first, second].map(textOf)), ["body", "body"])
   })
 
   it("gets asked in one turn of the loop are one message", async () => {
