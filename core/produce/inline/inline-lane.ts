@@ -20,6 +20,7 @@ import { CommitLogError } from "#core/log/commit-log.ts"
 import { inlineIdOf } from "#core/log/features/inline/inline-id.ts"
 import { type SealedInline, sealInline } from "#core/log/features/inline/inline-command.ts"
 import { inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
+import { isDeferred } from "#core/log/format/batch-result.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
 import { isInline } from "#core/model/topic-placement.ts"
@@ -42,7 +43,7 @@ interface Commit extends SealedInline {
   readonly submittedAtMs: number
   /** The result, while it waits for the results of earlier commands. */
   result?: CommitSegmentResult | CommitLogError
-  /** For each earlier command that failed while this one was in flight, the keys of its idempotent producers. */
+  /** For each earlier command that lost batches while this one was in flight, the keys of their idempotent producers. */
   lostBefore?: Array<ReadonlySet<string>>
 }
 
@@ -199,13 +200,18 @@ export class InlineLane implements Lane {
       this.#budget.capacity.noteCommit({ latencyMs: nowMs - submittedAtMs, epoch: log.state.epoch }, nowMs)
     }
     const isLost = result instanceof CommitLogError || isRefusedWhole(result!)
-    if (isLost) this.#noteLost(waiting)
+    const lost: Array<PendingBatch> = []
     for (const [ticket, pending] of this.#leave(waiting).entries()) {
       const slot = slotOf(ticket)
       const outcome = result instanceof CommitLogError ? result : result!.runs[slot.run]![slot.batch]!
-      if (isLost || outcome instanceof CommitLogError) refuse([pending], outcome)
+      const isRefused = isLost || outcome instanceof CommitLogError
+      // The router keeps the order itself if a rollback holds a batch outside a transaction.
+      if (isRefused || (isDeferred(outcome.result) && pending.batch.summary.transaction !== undefined))
+        lost.push(pending)
+      if (isRefused) refuse([pending], outcome)
       else this.#resolveBatch(pending, outcome, lostBefore)
     }
+    if (lost.length > 0) this.#noteLost(lost)
   }
 
   #noteLost(lost: ReadonlyArray<PendingBatch>): void {

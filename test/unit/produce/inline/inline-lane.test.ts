@@ -27,6 +27,10 @@ const started = Effect.fnUntraced(function* (options: SetUp = {}) {
 })
 
 const sequenced = (sequence: number) => pending(0, "create", 7, sequence)
+const transactional = (sequence: number) => {
+  const batch = sequenced(sequence)
+  return { ...batch, summary: { ...batch.summary, transaction: { kind: "records", addsPartition: true, seenSeq: 0 } } }
+}
 const fromConnection = (peer: string, { isWaiting = false, isFull = false } = {}) => ({
   ...pending(0),
   sender: { principal: "", clientId: null, peer },
@@ -103,14 +107,19 @@ describe("the inline lane", () => {
     })
   )
 
-  it.effect("refuses a declined batch that would precede the retry of a lost batch in a segment", () =>
+  it.effect.each([
+    ["tooLate", sequenced],
+    ["staleTransaction", transactional],
+    ["snapshotPending", transactional],
+    ["held", transactional]
+  ])("refuses a declined batch that would precede the retry of a batch with the result %s", ([refusal, batchAt]) =>
     Effect.gen(function* () {
-      const { send, commit, commits, write } = yield* started({ results: ["tooLate", "declined", "declined"] })
-      const [lost, follower] = yield* send(sequenced(0), sequenced(1))
+      const { send, commit, commits, write } = yield* started({ results: [refusal, "declined", "declined"] })
+      const [lost, follower] = yield* send(batchAt(0), batchAt(1))
       yield* commit(0)
-      const [retry] = yield* send(sequenced(0))
+      const [retry] = yield* send(batchAt(0))
       yield* Effect.all([commit(1), commit(2), write(0), commit(3)])
-      assert.deepEqual([lost, follower, retry].map(resultOf), ["tooLate", "definite", "accepted"])
+      assert.deepEqual([lost, follower, retry].map(resultOf), [refusal, "definite", "accepted"])
       assert.lengthOf(commits[3].command.runs[0].batches, 1)
     })
   )
