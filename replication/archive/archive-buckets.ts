@@ -155,7 +155,7 @@ export class ArchiveBuckets {
       if (opened !== undefined) return opened
       responded.push(bucket)
     }
-    return this.isQuorum(responded) ? undefined : yield* this.#noQuorum(`read ${key}`, responded.length, errors)
+    return this.isQuorum(responded) ? undefined : yield* this.#noQuorum(`read ${key}`, responded, errors)
   })
 
   /** With `put`, an existing object counts as written, so all writers of that key must write the same content. */
@@ -182,8 +182,9 @@ export class ArchiveBuckets {
     return [...buckets, ...leaving].filter((name) => !evacuated.includes(name))
   }
 
-  #noQuorum(action: string, available: number, errors: ReadonlyArray<ObjectStoreError>): ArchiveUnavailable {
+  #noQuorum(action: string, responded: Iterable<Bucket>, errors: ReadonlyArray<ObjectStoreError>): ArchiveUnavailable {
     const { name, buckets, writes } = this.#options.bucketSet()
+    const available = Array.from(responded).filter((bucket) => buckets.includes(bucket.name)).length
     const counts = `${available} of ${buckets.length} buckets of set ${name} are available, but ${writes} are needed`
     const reasons = [counts, ...errors.map(({ message }) => message)]
     return new ArchiveUnavailable({ message: `could not ${action}: ${reasons.join("; ")}` })
@@ -191,7 +192,7 @@ export class ArchiveBuckets {
 
   #gatherQuorum<A>(action: string, buckets: ReadonlyArray<Bucket>, call: Call<A>, patienceMs: number) {
     return Effect.flatMap(this.#gather(buckets, call, patienceMs), ({ results, errors }) =>
-      this.isQuorum(results.keys()) ? Effect.succeed(results) : this.#noQuorum(action, results.size, errors)
+      this.isQuorum(results.keys()) ? Effect.succeed(results) : this.#noQuorum(action, results.keys(), errors)
     )
   }
 
