@@ -20,6 +20,7 @@ import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
+import { drainedRegions } from "#regions/drained-regions.ts"
 import { mirrorFileHint, topicsText } from "#regions/pinned-topics.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { putOrReplace } from "../recovery/segment-loader.ts"
@@ -114,6 +115,21 @@ const restorePartition = Effect.fnUntraced(function* (
 const cannotRestore = ({ partition: { topic, partition } }: Restore, why: string): CommandRefused =>
   unavailable(`${topic.name}/${partition} could not be restored from its old copies (${why}): try again`)
 
+/** A retry cannot succeed while the set needs the buckets of another region that is evacuated. */
+const tooFewBuckets = (restore: Restore, bucketSet: string): CommandRefused => {
+  const { log, loss, buckets, bucketSets } = restore
+  const leaving = bucketSets.get(bucketSet)?.leaving ?? []
+  const drained = drainedRegions(log.state)
+  const region = buckets.find(
+    (bucket) => leaving.includes(bucket.name) && bucket.region !== loss.region && drained.has(bucket.region)
+  )?.region
+  if (region === undefined) return cannotRestore(restore, `${bucketSet} has too few buckets`)
+  return invalid(
+    `old copies can restore lost records, but the bucket set ${bucketSet} has too few buckets while ${region} is ` +
+      `evacuated: run \`meridian region restore ${region}\` first`
+  )
+}
+
 /** Rewrites the start of the range with one plan. It rewrites nothing if the log refuses a step. */
 const rewriteFirstRuns = Effect.fnUntraced(function* (
   restore: Restore,
@@ -135,8 +151,7 @@ const rewriteFirstRuns = Effect.fnUntraced(function* (
   if (bucketSetOfTopic(partition.topic.configs) !== bucketSet) return
   const set = restore.bucketSets.get(bucketSet)
   const buckets = loss.buckets.filter(({ name }) => set !== undefined && membersOf(set).includes(name))
-  if (set === undefined || buckets.length < set.writes)
-    return yield* cannotRestore(restore, `${bucketSet} has too few buckets`)
+  if (set === undefined || buckets.length < set.writes) return yield* tooFewBuckets(restore, bucketSet)
   const key = segmentKey({ ...plan, ...output })
   yield* Effect.forEach(buckets, (bucket) => putOrReplace(bucket, key, built.chunks), {
     concurrency: "unbounded"

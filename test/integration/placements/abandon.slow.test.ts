@@ -6,6 +6,7 @@ import { changeConfigs } from "#core/log/change-configs.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
+import { REGIONS_RESOURCE } from "#regions/drained-regions.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"
 import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 import { readExpectations } from "#replication/scrub/expectations.ts"
@@ -219,9 +220,9 @@ it.effect("the records in an evacuated bucket are not given up while it responds
     const { west, create, produce, lose, abandon } = yield* startAsyncCluster()
     yield* create("eu", `local:${WEST}`)
     yield* produce(west, "eu", 0)
-    assert.include(yield* refusalOf(abandon({ evacuated: [WEST] })), `meridian region restore ${WEST}`)
+    assert.include(yield* refusalOf(abandon({ setChanges: { evacuated: [WEST] } })), `meridian region restore ${WEST}`)
     lose(WEST)
-    assert.deepEqual(rangesOf(yield* abandon({ evacuated: [WEST] })), [["eu/0 0-0 (1)"]])
+    assert.deepEqual(rangesOf(yield* abandon({ setChanges: { evacuated: [WEST] } })), [["eu/0 0-0 (1)"]])
   })
 )
 
@@ -388,6 +389,28 @@ it.effect("a damaged old copy counts as lost, in the dry run and in the restore"
     assert.deepEqual((yield* abandon({ isDryRun: true })).unverifiedOldCopies, ["eu"])
     yield* place("quorum")
     assert.deepEqual(summaryOf(yield* abandon()), expected)
+  })
+)
+
+it.effect("a restore that needs the bucket of an evacuated region names that region", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ abandonRetryMs: 10 })
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, west, create, produce, read, lose, abandon, catchUp } = cluster
+    yield* create("eu", "quorum")
+    yield* produce(west, "eu", 0)
+    const [partition] = log.state.topicByName("eu").partitions
+    yield* changeTopic(cluster, "eu", { "meridian.placement": `local:${WEST}` })
+    yield* flushAll(cluster)
+    yield* eventually("the record has moved", () => log.state.moves.misplacedOf(partition).length === 0)
+    lose(WEST)
+    yield* Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": "quorum" }), catchUp)
+    yield* changeConfigs({ log }, REGIONS_RESOURCE, (configs) => new Map(configs).set(EUROPE, "drained"))
+
+    const refusal = yield* refusalOf(abandon({ setChanges: { buckets: [EAST, WEST], leaving: [EUROPE] } }))
+    assert.include(refusal, `run \`meridian region restore ${EUROPE}\` first`)
+    assert.isEmpty(rangesOf(yield* abandon()).flat())
+    assert.deepEqual(yield* read("eu"), [0])
   })
 )
 

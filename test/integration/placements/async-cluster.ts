@@ -93,14 +93,14 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
       buckets = stores,
       regions = REGIONS,
       isOurs = true,
-      evacuated,
+      setChanges,
       agentGroup,
       agentRegion = EAST
     } = {}) => {
       const session = sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup })
       const directory = { self: { session, region: agentRegion }, allAgents: () => liveAgents }
       const topology = { regions: regions.map((name) => ({ name })) }
-      const sets = evacuated === undefined ? bucketSets : new Map([[QUORUM_SET, { ...set, evacuated }]])
+      const sets = setChanges === undefined ? bucketSets : new Map([[QUORUM_SET, { ...set, ...setChanges }]])
       const access = { buckets, bucketSets: sets, isOurs: () => Effect.succeed(isOurs), getTimeoutMs: 1_000 }
       return Effect.tap(
         abandonRegion({ ...access, topology, log, store: metadata, directory, entropy }, { region, isDryRun }),

@@ -249,5 +249,6 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
       if (pinnedRegionOf(configs) === region) yield* setPlacement(user, name, QUORUM)
     }
   })
-  return yield* insist(Effect.andThen(unpinAll, tryAbandon(user)))
+  // An evacuation that the lost region has submitted can still take effect, and the command then asks for a restore.
+  return yield* insist(Effect.andThen(Effect.all([restoreRegions(user), unpinAll]), tryAbandon(user)))
 })
