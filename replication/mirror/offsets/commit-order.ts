@@ -13,6 +13,9 @@
  * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be
  * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
  *
+ * The controller waits for a barrier between its read of the source and the comparison. With an outdated log state, it
+ * would see the source's change first, and then take an older commit in this cluster for the latest one.
+ *
  * A command feeds offsets too, from any agent, and the controller does not see its requests. A command has no earlier
  * comparison, so it changes the source only if the group has members here, or no offset there. It sends only the final
  * translation of a commit. The controller takes such commits from the log, and counts their translations as sent.
@@ -64,7 +67,8 @@ export class CommitOrder {
     const sent = before?.sent.slice(now.here === undefined ? -1 : 0) ?? []
     // After a client's commit at the source, a match with an earlier candidate could be that client's reset.
     const keepsCandidates = before !== undefined && (now.there === undefined || !isChanged(before, now.there))
-    this.#known.set(key, { ...now, latest, sent, candidates: keepsCandidates ? before.candidates : [] })
+    const here = latest === "here" && isAfterRead(now) ? before?.here : now.here
+    this.#known.set(key, { ...now, here, latest, sent, candidates: keepsCandidates ? before.candidates : [] })
     return latest
   }
 
@@ -109,6 +113,10 @@ const withOffset = (offsets: ReadonlyArray<number>, offset: number, keptCount: n
 }
 
 const isChanged = (before: Known, there: number): boolean => there !== before.there && !before.sent.includes(there)
+
+/** The source may have changed between its read and such a commit, so the next comparison must see the commit as new. */
+const isAfterRead = ({ here, readAtMs }: Comparison): boolean =>
+  here !== undefined && !here.hasMembers && here.committedAtMs > readAtMs
 
 const latestOf = (before: Known | undefined, { here, there }: Comparison): Latest => {
   if (here === undefined) return "source"

@@ -113,6 +113,7 @@ const checkOrder = Effect.fnUntraced(function* (
   const { log, source, order = new CommitOrder() } = mirror
   const [readAtMs, outcomes] = [Math.floor(log.databaseMs()), new Array<Outcome>()]
   const found = offsetsByPlace(yield* fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs))
+  if (mirror.order !== undefined) yield* log.ownBarrier
   for (const local of own) {
     const there = found.get(placeText({ ...local, topic: sourceTopicOf(log.state, local.state.topic) }))
     const latest = yield* findLatestCommit({ ...mirror, order }, local, { there, readAtMs })

@@ -59,6 +59,7 @@ const findSuperseded = Effect.fnUntraced(function* (
   { groups, readAtMs }: SourceGroups
 ): Effect.fn.Return<ReadonlyArray<LocalOffset>, Failure> {
   const { log } = mirror
+  yield* log.ownBarrier
   const byName = new Map(topics.map((topic) => [sourceTopicOf(log.state, topic), topic]))
   const superseded: Array<LocalOffset> = []
   for (const { groupId, offsets } of groups) {

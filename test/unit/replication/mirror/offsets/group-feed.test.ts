@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import { memberKey } from "#core/groups/consumer/consumer-group.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { buildPack } from "#core/log/upkeep/pack-builder.ts"
@@ -17,29 +16,8 @@ import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
 import { applyEffects, TOPIC } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, producerOf } from "../../../log/features/transactions/transaction-driver.ts"
+import { commitThere, join, leave, offsetsOf, shifted, sync, synced } from "./group-steps.ts"
 import { World } from "./offsets-world.ts"
-
-/** Offsets 10 to 14 are markers and aborted records. */
-const shifted = (): World => {
-  const world = new World()
-  world.startController()
-  world.feed([
-    [15, 10],
-    [30, 25]
-  ])
-  return world
-}
-
-const offsetsOf = ({ committed, source }: World) => [committed?.offset, source.committed?.offset]
-
-const commitThere = ({ source }: World, offset: number): void => void (source.committed = { offset, metadata: "" })
-
-const setMember = (world: World, record: Uint8Array | undefined): void => {
-  const records = [[memberKey("m"), record]] as const
-  world.submit({ kind: "change-group", epoch: world.state.epoch, groupId: GROUP, records, ends: false })
-}
-const join = (world: World): void => setMember(world, Uint8Array.of(1))
-const leave = (world: World): void => setMember(world, undefined)
 
 const commitInTransaction = (world: World, offset: number): void => {
   const { commands } = producerOf(2, world.state)
@@ -62,15 +40,6 @@ const buildNextPack = ({ state, nowMs }: World) => {
 const deferPack = (world: World): void => {
   const { pack, chunks } = buildNextPack(world)
   world.submit({ kind: "pack-runs", pack, deferredBytes: Buffer.concat(chunks) })
-}
-
-/** Returns the offsets after both directions have run twice. */
-const sync = async (world: World) => {
-  for (let round = 0; round < 2; round++) {
-    await world.followOffsets()
-    await world.feedOffsets()
-  }
-  return offsetsOf(world)
 }
 
 describe("a group that runs in this cluster", () => {
@@ -329,13 +298,6 @@ describe("a group that runs at the source", () => {
 })
 
 describe("a group that commits in both clusters", () => {
-  const synced = async (): Promise<World> => {
-    const world = shifted()
-    commitThere(world, 2)
-    await sync(world)
-    return world
-  }
-
   it.for([4, 9])("keeps its later commit of %i at the source", async (offset) => {
     const world = await synced()
     world.commit(6)
