@@ -11,7 +11,8 @@
  * they can write to a partition through different lanes without waiting for each other.
  *
  * A lane may resolve batches as `declined`, if it does so in order and also declines all later batches that it has.
- * The router then chooses their lane again, and holds them in the order in which they arrived.
+ * The router then chooses their lane again, and holds them in the order in which they arrived. An idempotent batch that
+ * was waiting when its producer lost an earlier one fails instead, because it would precede the retry of that batch.
  *
  * A *deferred* batch is routed again too, but without that promise: the sequencer has refused it because of a rollback's
  * hold, which can end between two batches of a lane. The later batches of an idempotent producer are then out of
@@ -19,7 +20,7 @@
  * that it is never reordered without its producer's knowledge.
  */
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
-import { isDeferred } from "#core/log/format/batch-result.ts"
+import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
@@ -82,6 +83,8 @@ interface RouterState extends RouterOptions {
   readonly lost: LostBatches
   /** The appends that have batches without a final outcome. */
   readonly appends: Set<Append>
+  /** The number of batches that have reached the router. */
+  arrivals: number
 }
 
 /** One call of `LaneRouter.append`. Its batches may be spread over several lanes. */
@@ -108,6 +111,8 @@ interface Flight {
   held: Array<Routed>
   /** The arrival of the last batch without a sequence that was accepted. */
   acceptedArrival: number
+  /** The number of batches that had reached the router when the flight last lost one. */
+  arrivalsAtLoss: number
 }
 
 const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
@@ -115,17 +120,16 @@ const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
 export class LaneRouter {
   readonly #shared: RouterState
   readonly #flights = new Map<string, Flight>()
-  #arrivals = 0
 
   constructor(options: RouterOptions) {
-    this.#shared = { ...options, lost: new LostBatches(), appends: new Set() }
+    this.#shared = { ...options, lost: new LostBatches(), appends: new Set(), arrivals: 0 }
   }
 
   /** Adds the batches, in order and synchronously. The caller may release their pooled buffers at once. */
   readonly append = (batches: ReadonlyArray<ClientBatch>, onResolved: Append["onResolved"]): void => {
     assert(batches.length > 0, "an append must contain batches")
     const append: Append = { batches: [], onResolved, unresolved: batches.length }
-    for (const batch of batches) append.batches.push(new Routed(this.#shared, append, batch, this.#arrivals++))
+    for (const batch of batches) append.batches.push(new Routed(this.#shared, append, batch))
     this.#shared.appends.add(append)
     this.#shared.gate(append.batches, this.#route)
   }
@@ -157,7 +161,10 @@ export class LaneRouter {
   #flightOf(batch: ClientBatch, lane: Lane): Flight {
     const key = `${partitionKeyOf(batch)}/${senderOf(batch)}`
     let flight = this.#flights.get(key)
-    if (flight === undefined) this.#flights.set(key, (flight = { key, lane, inLane: 0, held: [], acceptedArrival: -1 }))
+    if (flight === undefined) {
+      flight = { key, lane, inLane: 0, held: [], acceptedArrival: -1, arrivalsAtLoss: 0 }
+      this.#flights.set(key, flight)
+    }
     return flight
   }
 
@@ -182,10 +189,10 @@ export class LaneRouter {
 
   /** Returns whether the lane's outcome is final. Otherwise the batch is held again. */
   #noteOutcome(routed: Routed): boolean {
-    const { lane, flight, arrival, outcome } = routed
+    const { flight, arrival, outcome } = routed
     const result = "result" in outcome ? outcome.result : undefined
     // Any other temporary refusal must reach the producer, because the batch would return to the same lane at once.
-    routed.isDeferred = result === "held" && lane.defersHeld === true
+    routed.isDeferred = isHeldByRouter(routed, result)
     if (routed.isDeferred || result === "declined" || (result === "outOfOrderSequence" && isBehindDeferred(routed))) {
       this.#holdAgain(routed)
       return false
@@ -233,10 +240,10 @@ class Routed implements PendingBatch {
   readonly #append: Append
   #isRetained = true
 
-  constructor(router: RouterState, append: Append, batch: ClientBatch, arrival: number) {
+  constructor(router: RouterState, append: Append, batch: ClientBatch) {
     bufferPool.retain(batch.batch)
     this.batch = batch
-    this.arrival = arrival
+    this.arrival = router.arrivals++
     this.#router = router
     this.#append = append
   }
@@ -247,6 +254,7 @@ class Routed implements PendingBatch {
 
   markLost(): void {
     this.#router.lost.add(this.batch, this.#router.nowMs())
+    if (this.laneAppend !== undefined) this.flight.arrivalsAtLoss = this.#router.arrivals
   }
 
   noteCopied(): void {
@@ -270,9 +278,17 @@ class Routed implements PendingBatch {
   resolveDecided(decided: BatchCommitResult): void {
     const { lost, state, nowMs } = this.#router
     const outcome = lost.impliedAcks.screen(this.batch, decided, state)
-    if (isDeferred(outcome.result)) this.markLost()
-    const mayFollowRefusal = outcome.result === "outOfOrderSequence" && this.batch.summary.transaction !== undefined
-    this.resolve(mayFollowRefusal && this.isBehindLost(nowMs()) ? behindLost() : outcome)
+    const { result } = outcome
+    // `isBehindLost` misses a loss whose retry has arrived before this result.
+    const followsLoss = producerOf(this) >= 0 && this.arrival < this.flight.arrivalsAtLoss
+    if (result === "declined" && followsLoss) {
+      lost.add(this.batch, nowMs())
+      return this.resolve(behindLost())
+    }
+    if (isHeldByRouter(this, result)) lost.add(this.batch, nowMs())
+    else if (isDeferred(result)) this.markLost()
+    const mayFollowRefusal = result === "outOfOrderSequence" && this.batch.summary.transaction !== undefined
+    this.resolve(mayFollowRefusal && (this.isBehindLost(nowMs()) || followsLoss) ? behindLost() : outcome)
   }
 
   onAllResolved(listener: () => void): void {
@@ -296,6 +312,9 @@ class Routed implements PendingBatch {
 
 const outcomeOf = ({ outcome }: Routed): BatchOutcome => outcome
 const producerOf = ({ batch }: Routed): number => batch.summary.producerId
+
+const isHeldByRouter = ({ lane }: Routed, result: BatchResult | undefined): boolean =>
+  result === "held" && lane.defersHeld === true
 
 const isBehindDeferred = (routed: Routed): boolean =>
   routed.flight.held.some(

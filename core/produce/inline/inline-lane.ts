@@ -12,15 +12,13 @@
  * - Each command names the previous one that has no result yet, and the sequencer declines it unless that one is in the
  *   log and was not too old. No batch can therefore overtake a batch that was declined or lost.
  * - Batches are resolved in the order of their arrival. After a declined command, all batches that are in the lane are
- *   resolved as `declined` too. The router then moves them to a segment lane in that order (lanes.ts). A batch that was
- *   submitted behind a lost batch of its producer fails instead, because it would precede the retry there.
+ *   resolved as `declined` too. The router then moves them to a segment lane in that order (lanes.ts).
  */
 import { Duration, Effect, Latch } from "effect"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { inlineIdOf } from "#core/log/features/inline/inline-id.ts"
 import { type SealedInline, sealInline } from "#core/log/features/inline/inline-command.ts"
 import { inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
-import { isDeferred } from "#core/log/format/batch-result.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
 import { isInline } from "#core/model/topic-placement.ts"
@@ -30,7 +28,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "../lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "../lanes.ts"
 import { produceLimits } from "../limits.ts"
-import { behindLost, type ClientBatch, DECLINED, keyOf } from "../produced-batch.ts"
+import { behindLost, type ClientBatch, DECLINED } from "../produced-batch.ts"
 import { COMMIT_STEP } from "../write-times.ts"
 import { type BatchCommitResult, type CommitSegmentResult, isRefusedWhole } from "#core/log/features/segments/format.ts"
 import { type Admission, InlineBudget } from "./inline-budget.ts"
@@ -43,8 +41,6 @@ interface Commit extends SealedInline {
   readonly submittedAtMs: number
   /** The result, while it waits for the results of earlier commands. */
   result?: CommitSegmentResult | CommitLogError
-  /** For each earlier command that lost batches while this one was in flight, the keys of their idempotent producers. */
-  lostBefore?: Array<ReadonlySet<string>>
 }
 
 export class InlineLane implements Lane {
@@ -192,7 +188,7 @@ export class InlineLane implements Lane {
     this.#updateLatch()
   }
 
-  #resolve({ waiting, slotOf, result, submittedAtMs, lostBefore }: Commit): void {
+  #resolve({ waiting, slotOf, result, submittedAtMs }: Commit): void {
     const { log, clock } = this.#services
     // Other results may have needed no INSERT, and would set a false baseline.
     if (!(result instanceof CommitLogError) && result!.runs[0]![0]!.result === "accepted") {
@@ -200,23 +196,12 @@ export class InlineLane implements Lane {
       this.#budget.capacity.noteCommit({ latencyMs: nowMs - submittedAtMs, epoch: log.state.epoch }, nowMs)
     }
     const isLost = result instanceof CommitLogError || isRefusedWhole(result!)
-    const lost: Array<PendingBatch> = []
     for (const [ticket, pending] of this.#leave(waiting).entries()) {
       const slot = slotOf(ticket)
       const outcome = result instanceof CommitLogError ? result : result!.runs[slot.run]![slot.batch]!
-      const isRefused = isLost || outcome instanceof CommitLogError
-      // The router keeps the order itself if a rollback holds a batch outside a transaction.
-      if (isRefused || (isDeferred(outcome.result) && pending.batch.summary.transaction !== undefined))
-        lost.push(pending)
-      if (isRefused) refuse([pending], outcome)
-      else this.#resolveBatch(pending, outcome, lostBefore)
+      if (isLost || outcome instanceof CommitLogError) refuse([pending], outcome)
+      else this.#resolveBatch(pending, outcome)
     }
-    if (lost.length > 0) this.#noteLost(lost)
-  }
-
-  #noteLost(lost: ReadonlyArray<PendingBatch>): void {
-    const producers = new Set(lost.flatMap(({ batch }) => (batch.summary.producerId < 0 ? [] : keyOf(batch))))
-    for (const later of this.#commits) (later.lostBefore ??= []).push(producers)
   }
 
   /** Releases the batches from the budget. This precedes their outcomes, which can admit further batches at once. */
@@ -225,13 +210,12 @@ export class InlineLane implements Lane {
     return batches
   }
 
-  #resolveBatch(pending: PendingBatch, outcome: BatchCommitResult, lostBefore?: Commit["lostBefore"]): void {
+  #resolveBatch(pending: PendingBatch, outcome: BatchCommitResult): void {
     const { clock, metrics } = this.#services
     if (outcome.result === "accepted") metrics.counters.inlineBytes += pending.batch.batch.length
     if (outcome.result === "declined") {
       this.#isDeclining = true
       this.#budget.noteDeclined(pending.batch, monotonicMsOf(clock))
-      if (lostBefore?.some((producers) => producers.has(keyOf(pending.batch)))) return refuse([pending], behindLost())
     }
     pending.resolveDecided(outcome)
   }

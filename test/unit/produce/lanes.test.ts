@@ -4,6 +4,7 @@ import assert from "node:assert/strict"
 import { it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
+import { createLogState } from "#core/log/state/log-state.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type CommitPath, QuorumLanePath } from "#core/produce/commit-path.ts"
 import { LaneRouter } from "#core/produce/lanes.ts"
@@ -167,7 +168,8 @@ const recordingLane = (defersHeld = false) => {
   const appends = []
   return { appends, defersHeld, append: (batches) => void appends.push(batches) }
 }
-const routerOf = (laneOf) => new LaneRouter({ nowMs: () => 0, gate: (batches, route) => route(batches), laneOf })
+const routerOf = (laneOf) =>
+  new LaneRouter({ state: createLogState(0), nowMs: () => 0, gate: (batches, route) => route(batches), laneOf })
 
 it("declined batches keep their order if the lane resolves a later append first", () => {
   const [forwarding, local] = [recordingLane(), recordingLane()]
@@ -194,6 +196,15 @@ it.each([
   for (const [at, result] of ["held", expected.second].entries()) lane.appends[at][0].resolve({ ...DECLINED, result })
   const routedAgain = lane.appends.slice(2).flatMap((append) => append.map(({ batch }) => batches.indexOf(batch)))
   assert.deepEqual([routedAgain, results], [expected.routedAgain, expected.results])
+})
+
+it("a declined batch behind one that the router holds again is routed again too, without an error", () => {
+  const [lane, results] = [recordingLane(true), []]
+  const router = routerOf(() => lane)
+  const batches = [0, 1].map((sequence) => pending(0, "create", 7, sequence))
+  for (const batch of batches) router.append([batch], (outcomes) => results.push(...outcomes))
+  for (const [at, result] of ["held", "declined"].entries()) lane.appends[at][0].resolveDecided({ ...DECLINED, result })
+  assert.deepEqual([lane.appends[2].map(({ batch }) => batch), results], [batches, []])
 })
 
 it("the bytes of a batch that may be deferred stay valid after its lane has copied them", () => {

@@ -124,6 +124,23 @@ describe("the inline lane", () => {
     })
   )
 
+  it.effect("fails an out-of-order batch retriably if the retry of a deferred one arrives before its result", () =>
+    Effect.gen(function* () {
+      const { send, commit } = yield* started({
+        results: ["staleTransaction", "outOfOrderSequence", "outOfOrderSequence"]
+      })
+      const [deferred, follower] = yield* send(transactional(0), transactional(1))
+      yield* commit(0)
+      const [retry] = yield* send(transactional(0))
+      yield* Effect.all([commit(1), commit(2)])
+      assert.deepEqual([deferred, follower, retry].map(resultOf), [
+        "staleTransaction",
+        "definite",
+        "outOfOrderSequence"
+      ])
+    })
+  )
+
   it.effect("splits what does not fit into one command", () =>
     Effect.gen(function* () {
       yield* withLimits({ inlineCommitBytesMax: 2 * BATCH.length })
