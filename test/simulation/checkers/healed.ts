@@ -31,6 +31,8 @@ export class Healing {
   readonly #authors = new Map<string, Process>()
   /** The copies that were ever recorded as missing. */
   readonly #recorded = new Set<string>()
+  /** The copies that a fault has removed since they were last recorded as missing. */
+  readonly #lostUnnoticed = new Set<string>()
   /** Whether a bucket with this name has ever stored the key, even if that bucket has been replaced since. */
   readonly #everStored: (bucket: string, key: string) => boolean
   readonly #stored: (bucket: string, segmentId: Uuid) => boolean
@@ -65,12 +67,23 @@ export class Healing {
   }
 
   recorded(copies: ReadonlyArray<CopyName>): void {
-    for (const copy of copies) this.#recorded.add(nameOf(copy))
+    for (const copy of copies) {
+      this.#recorded.add(nameOf(copy))
+      this.#lostUnnoticed.delete(nameOf(copy))
+    }
   }
 
-  /** Checks that a copy exists when its row is deleted, unless the log no longer refers to the segment. */
+  lost(copy: CopyName): void {
+    this.#lostUnnoticed.add(nameOf(copy))
+  }
+
+  /**
+   * Checks that a copy exists when its row is deleted, unless the log no longer refers to the segment. No agent can
+   * prevent a loss between its repair of the copy and the deletion of the row, so moved.ts checks such a copy.
+   */
   forgotten(copies: ReadonlyArray<CopyName>): void {
     for (const { segmentId, bucket } of copies) {
+      if (this.#lostUnnoticed.has(nameOf({ segmentId, bucket }))) continue
       if (this.#stored(bucket, segmentId) || !this.#isAwaited({ segmentId, bucket })) continue
       throw new CheckFailed("healed", "a missing copy is forgotten that is still missing", { segmentId, bucket })
     }

@@ -59,7 +59,7 @@ export const hasMoved = ({ cluster, truth }: Simulation, key: string): boolean =
  * check of one copy and the deletion of another.
  */
 export const loseMoved = (simulation: Simulation, isOver: () => boolean): void => {
-  const { world, cluster, truth } = simulation
+  const { world, cluster, truth, healing } = simulation
   const { moves, buckets = [] } = cluster.tieredSet ?? {}
   if (moves === undefined || isOver()) return
   const random = streamOf(world.seed, `lost ${Math.round(world.nowMs)}`)
@@ -70,7 +70,11 @@ export const loseMoved = (simulation: Simulation, isOver: () => boolean): void =
       .filter(({ effect }) => effect.createdAtMs > youngMs)
       .map(({ effect }) => segmentKey(effect))
       .filter((key) => [...moves.to, ...buckets].every((name) => cluster.bucketNamed(name).stored(key) !== undefined))
-    if (keys.length > 0) cluster.bucketNamed(random.pick(moves.to)).lose(random.pick(keys))
+    if (keys.length > 0) {
+      const [bucket, key] = [random.pick(moves.to), random.pick(keys)]
+      cluster.bucketNamed(bucket).lose(key)
+      healing.lost({ segmentId: parseSegmentKey(key)!.segmentId, bucket })
+    }
     loseMoved(simulation, isOver)
   })
 }
