@@ -160,7 +160,8 @@ it.effect.each(["async", `local:${WEST}`])(
       const [partition] = log.state.topicByName("clicks").partitions
       yield* stores[1].store.deleteMany([0, 1, 2, 3, 4, 5].map((index) => segmentKey(partition.run(index).segment)))
       for (const result of yield* retries) assert.match(result, /closed/)
-      yield* abandon()
+      // If a retry's segment has the same timestamp as an original, only an agent in that region may verify the loss.
+      yield* abandon({ agentRegion: WEST })
       for (const result of yield* retries) assert.equal(result, "OUT_OF_ORDER_SEQUENCE_NUMBER")
     })
 )
