@@ -31,7 +31,7 @@ export class Healing {
   readonly #authors = new Map<string, Process>()
   /** The copies that were ever recorded as missing. */
   readonly #recorded = new Set<string>()
-  /** The copies that a fault has removed since they were last recorded as missing. */
+  /** The copies that a fault has removed, and that no agent has recorded as missing since. */
   readonly #lostUnnoticed = new Set<string>()
   /** Whether a bucket with this name has ever stored the key, even if that bucket has been replaced since. */
   readonly #everStored: (bucket: string, key: string) => boolean
@@ -78,8 +78,9 @@ export class Healing {
   }
 
   /**
-   * Checks that a copy exists when its row is deleted, unless the log no longer refers to the segment. No agent can
-   * prevent a loss between its repair of the copy and the deletion of the row, so moved.ts checks such a copy.
+   * Checks that a copy exists when its row is deleted, unless the log no longer refers to the segment. It skips a copy
+   * whose loss no agent has recorded, because the loss may have followed the repair. moved.ts checks that this copy is
+   * restored before the zonal copies are deleted.
    */
   forgotten(copies: ReadonlyArray<CopyName>): void {
     for (const { segmentId, bucket } of copies) {
