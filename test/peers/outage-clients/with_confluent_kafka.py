@@ -9,7 +9,7 @@ from commands import report, serve
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 FAILOVER = {"socket.timeout.ms": 3_000, "socket.connection.setup.timeout.ms": 2_000, "reconnect.backoff.max.ms": 1_000}
-UPGRADE = {"connections.max.idle.ms": 3_000} if "UPGRADING" in os.environ else {}
+UPGRADE = {"connections.max.idle.ms": 3_000, "topic.metadata.refresh.interval.ms": 1_000} if "UPGRADING" in os.environ else {}
 CALL_TIMEOUT_SECONDS = 60
 
 
