@@ -318,11 +318,11 @@ describe("a statement that waits long on a server that takes no new connections"
       const { proxy, release, agents } = yield* waiting("57P03")
       yield* untilEffect("a connection is refused", () => proxy.turnedAway() > 0)
       proxy.set({ kind: "pass" })
-      // Until the next probe is through, or the statement was cut off.
-      const before = proxy.connections()
+      // A probe closes its connection within milliseconds, so polling the number of open connections could miss it.
+      const before = proxy.admitted()
       yield* untilEffect(
         "the store connects again or the query ends",
-        () => proxy.connections() > before || agents.pollUnsafe() !== undefined
+        () => proxy.admitted() > before || agents.pollUnsafe() !== undefined
       )
       yield* release
       assert.equal((yield* Fiber.join(agents))._tag, "Success")

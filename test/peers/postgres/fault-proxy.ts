@@ -28,6 +28,8 @@ export interface FaultProxy {
   readonly port: number
   /** The number of open connections. */
   readonly connections: () => number
+  /** The number of connections to the server so far, including those that have been closed. */
+  readonly admitted: () => number
   /** The number of connections that were rejected in `turn-away` mode. */
   readonly turnedAway: () => number
   /** The number of executions of the statement. Only the statements in `WATCHED` are counted. */
@@ -47,6 +49,7 @@ export async function startFaultProxy(targetPort: number): Promise<FaultProxy> {
     pairs: new Set(),
     severed: new Set(),
     seen: new Map(),
+    admitted: 0,
     turnedAway: 0,
     resets: { before: 0, after: 0 },
     targetPort
@@ -56,6 +59,7 @@ export async function startFaultProxy(targetPort: number): Promise<FaultProxy> {
   return {
     port: portOf(server),
     connections: () => state.pairs.size,
+    admitted: () => state.admitted,
     turnedAway: () => state.turnedAway,
     seen: (statement) => state.seen.get(statement) ?? 0,
     resets: () => ({ ...state.resets }),
@@ -93,6 +97,7 @@ interface State {
   /** Half-open sockets, whose other side closed during a hang. They are closed when the hang ends. */
   readonly severed: Set<Socket>
   readonly seen: Map<string, number>
+  admitted: number
   turnedAway: number
   readonly resets: { before: number; after: number }
   readonly targetPort: number
@@ -123,6 +128,7 @@ function accept(state: State, client: Socket): void {
   upstream.on("error", () => undefined)
   const pair: Pair = { client, upstream, application: undefined, isAnswerLost: false }
   state.pairs.add(pair)
+  state.admitted += 1
   client.setNoDelay(true)
   upstream.setNoDelay(true)
   client.on("data", (data) => fromClient(state, pair, data))
