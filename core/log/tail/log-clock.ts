@@ -100,6 +100,8 @@ export class LogClock {
   /** The samples of the last `logLimits.clockSteadyMs`, plus the newest sample from before that period. */
   private samples: ReadonlyArray<Sample> = []
   private believedDifferenceMs: number | undefined
+  /** Whether the database's clock has ever been stable for 10 minutes, or has agreed with the wall clock. */
+  private hasBeenConfirmed = false
   private readonly slow = new SlowTime()
   private readonly slowOfEntries = new SlowTime()
   private readonly uncounted = new UncountedTime()
@@ -195,13 +197,18 @@ export class LogClock {
   private believedAfter({ atMs, differenceMs }: Sample): number {
     const believedMs = this.believedDifferenceMs ?? differenceMs
     const wallMs = this.clock.currentTimeMillisUnsafe() - atMs
-    const isSteady = this.samples[0]!.atMs <= atMs - logLimits.clockSteadyMs
-    if (isSteady && this.samples.every((sample) => isNear(sample.differenceMs, differenceMs))) return differenceMs
-    if (isNear(wallMs, differenceMs)) return differenceMs
-    // If the log's time agrees with the wall clock, the database's clock is the wrong one. This agent started while
-    // that clock was wrong, and the other agents do not trust it, so this agent follows its wall clock.
-    const { timeMs } = this.state
-    if (timeMs > 0 && isNear(wallMs, timeMs - atMs)) return isNear(wallMs, believedMs) ? believedMs : wallMs
+    const isWarm = this.samples[0]!.atMs <= atMs - logLimits.clockSteadyMs
+    const isStable = isWarm && this.samples.every((sample) => isNear(sample.differenceMs, differenceMs))
+    if (isStable || isNear(wallMs, differenceMs)) {
+      this.hasBeenConfirmed = true
+      return differenceMs
+    }
+    // An agent that has started or resumed while the database's clock is wrong follows its wall clock, if only that
+    // clock agrees with the log's time. An idle log can agree with a wall clock that is behind, so a confirmed time is
+    // never set back for this reason.
+    const logMs = this.state.timeMs - atMs
+    const mayBeMisled = this.state.timeMs > 0 && (!this.hasBeenConfirmed || logMs > believedMs)
+    if (mayBeMisled && isNear(logMs, wallMs) && !isNear(logMs, believedMs)) return wallMs
     return isNear(believedMs, differenceMs) ? differenceMs : believedMs
   }
 

@@ -247,6 +247,18 @@ describe("when the database's clock jumps", () => {
     })
   )
 
+  it.effect("while this machine is suspended, the agent uses the log's time when it resumes", () =>
+    Effect.gen(function* () {
+      const { database, machine, state, logClock, now } = yield* watching
+      yield* logClock.sample
+      machine.aheadMs = DAY_MS
+      database.aheadMs = 30 * DAY_MS
+      state.timeMs = now() + DAY_MS
+      yield* logClock.sample
+      assert.strictEqual(logClock.databaseMs(), now() + DAY_MS)
+    })
+  )
+
   it.effect("because this machine was suspended, timestamps follow at once, but nothing expires early", () =>
     Effect.gen(function* () {
       const { database, machine, logClock, now } = yield* watching
@@ -257,6 +269,29 @@ describe("when the database's clock jumps", () => {
       yield* TestClock.adjust(logLimits.logClockReadMs)
       assert.strictEqual(logClock.databaseMs(), now() + DAY_MS)
       assert.strictEqual(logClock.steadyMs(), now())
+    })
+  )
+})
+
+describe("a wall clock that is behind, and that agrees with the log's time,", () => {
+  it.effect("does not replace a confirmed time while the log is idle", () =>
+    Effect.gen(function* () {
+      const { machine, state, logClock, now } = yield* watching
+      yield* logClock.sample
+      state.timeMs = now()
+      machine.aheadMs = -2 * MINUTE_MS
+      yield* TestClock.adjust(2 * MINUTE_MS)
+      assert.strictEqual(logClock.databaseMs(), now())
+    })
+  )
+
+  it.effect("is ignored by a new agent if the database agrees with the log's time too", () =>
+    Effect.gen(function* () {
+      const { machine, state, now, start } = yield* watching
+      machine.aheadMs = -logLimits.clockWrongMs - 1_000
+      state.timeMs = now() - 2_000
+      const logClock = yield* start
+      assert.strictEqual(logClock.databaseMs(), now())
     })
   )
 })
