@@ -5,7 +5,7 @@ const LOG_CLOCK = "core/log/tail/log-clock.ts"
 const LEAPS_BELIEVED = {
   file: LOG_CLOCK,
   find: "this.believedDifferenceMs = this.believedAfter(sample)",
-  replace: "this.believedDifferenceMs = look.differenceMs"
+  replace: "this.believedDifferenceMs = sample.differenceMs"
 }
 
 export const CLOCK_MUTATIONS: ReadonlyArray<Mutation> = [

@@ -254,7 +254,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       {
         file: "core/fetch/cache/read-policy.ts",
         find: "    if (this.#isAwaitedAtTail(block, key)) {\n",
-        replace: "    if (runs.length > 0) return rangesOf(runs)\n    if (this.#isAwaitedAtTail(block, key)) {\n"
+        replace: "    if (runs.length > 0) return rangesOf(runs, 0)\n    if (this.#isAwaitedAtTail(block, key)) {\n"
       },
       {
         file: "core/fetch/cache/bucket-reads.ts",

@@ -7,6 +7,9 @@ export interface Outcome {
   readonly text: string
 }
 
+/** An edit that uses a renamed variable or method throws one of these errors, and never injects its bug. */
+const STALE_EDIT = /ReferenceError|is not a function/
+
 /** `attempt` is the number of seeds that have run, including the failed one. */
 export const judgeFailure = (
   { name, caughtBy }: Mutation,
@@ -14,8 +17,9 @@ export const judgeFailure = (
   { seed, attempt }: { readonly seed: number; readonly attempt: number }
 ): Outcome => {
   const found = `${check}: ${message} (seed ${seed})`
-  if (!caughtBy.includes(check))
-    return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${found} ${JSON.stringify(facts)}\n` }
+  const details = `${found} ${JSON.stringify(facts)}\n`
+  if (STALE_EDIT.test(details)) return { isCaught: false, text: `FAILED ${name} uses an unknown name, ${details}` }
+  if (!caughtBy.includes(check)) return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${details}` }
   const hint = attempt === 1 ? "" : `HINT ${name} needed ${attempt} seeds: set its firstSeed to ${seed}\n`
   return { isCaught: true, text: `caught ${name}: ${found}\n${hint}` }
 }

@@ -43,9 +43,9 @@ const passOf = ({ kind, seeds }: Step, uncovered?: string): Execution => ({
   }[kind]
 })
 
-const mutantExecutionOf = (check: "order" | "doubled", attempt: number): Execution => {
+const mutantExecutionOf = (check: "order" | "doubled", attempt: number, message = "wrong"): Execution => {
   const mutation = { name: "bug", doc: "", edits: [], scenario: "calm", caughtBy: ["order"] } as const
-  const { isCaught, text } = judgeFailure(mutation, { check, message: "wrong" }, { seed: 7, attempt })
+  const { isCaught, text } = judgeFailure(mutation, { check, message }, { seed: 7, attempt })
   return { exit: isCaught ? 0 : 1, output: text }
 }
 
@@ -98,6 +98,7 @@ describe("a step of the release test", () => {
     ["3 of 13 seeds in 1.0 s", seedStep("seeds", "all", { from: 1, count: 13 })],
     ["13 of 13 seeds in 1.0 s", seedStep("seeds", "swarm", { from: 1, count: 13 })],
     [mutantExecutionOf("doubled", 1).output, mutationStep("bug")],
+    [mutantExecutionOf("order", 1, "ReferenceError: old is not defined").output, mutationStep("bug")],
     ["FAILED bug survives 400 seeds of calm", mutationStep("bug")],
     ["      Tests  no tests", quickStep]
   ])("fails if its runner reports %s", (output, step) => {
