@@ -203,12 +203,13 @@ export class LogClock {
       this.hasBeenConfirmed = true
       return differenceMs
     }
-    // An agent that has started or resumed while the database's clock is wrong follows its wall clock, if only that
-    // clock agrees with the log's time. An idle log can agree with a wall clock that is behind, so a confirmed time is
-    // never set back for this reason.
     const logMs = this.state.timeMs - atMs
-    const mayBeMisled = this.state.timeMs > 0 && (!this.hasBeenConfirmed || logMs > believedMs)
-    if (mayBeMisled && isNear(logMs, wallMs) && !isNear(logMs, believedMs)) return wallMs
+    if (this.state.timeMs > 0 && isNear(logMs, wallMs)) {
+      // The database's clock may be the wrong one. If this agent has started or resumed from a suspension meanwhile,
+      // its estimate is wrong too. However, an idle log can also agree with a wall clock that is behind.
+      const mayUseWallClock = !this.hasBeenConfirmed || logMs > believedMs
+      return mayUseWallClock && !isNear(logMs, believedMs) ? wallMs : believedMs
+    }
     return isNear(believedMs, differenceMs) ? differenceMs : believedMs
   }
 

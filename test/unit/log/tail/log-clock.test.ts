@@ -273,6 +273,20 @@ describe("when the database's clock jumps", () => {
   )
 })
 
+describe("when the database's clock drifts quickly", () => {
+  it.effect("a busy log follows it only within the tolerance", () =>
+    Effect.gen(function* () {
+      const { database, state, logClock, now } = yield* watching
+      for (let step = 0; step < 10; step++) {
+        database.aheadMs += logLimits.clockWrongMs / 2
+        state.timeMs = logClock.nowMs()
+        yield* logClock.sample
+      }
+      assert.strictEqual(logClock.databaseMs(), now() + logLimits.clockWrongMs)
+    })
+  )
+})
+
 describe("a wall clock that is behind, and that agrees with the log's time,", () => {
   it.effect("does not replace a confirmed time while the log is idle", () =>
     Effect.gen(function* () {
