@@ -148,8 +148,10 @@ export const SCENARIOS = {
     sequencerShare: 0.9,
     isOtherwiseWell: true,
     // Writing lists, pages and checkpoints in tiny pieces takes seconds, during which segments wait for memory. That
-    // pause would not be caused by the failure of an agent.
+    // pause would not be caused by the failure of an agent. A takeover needs a barrier, which takes several round trips
+    // at a hole in the log, so a short timeout would prevent the takeover from a distant region.
     knobs: {
+      barrierWaitMs: logLimits.barrierWaitMs,
       sequencerHomeAfterMs: 2_000,
       segmentListsPerWrite: portLimits.segmentListsPerWrite,
       indexPagesPerWrite: portLimits.indexPagesPerWrite,
