@@ -38,6 +38,8 @@ export class Mirroring {
   #wanted: "apply" | "pause" | "resume" | "promote" | undefined = "apply"
   #isMoving = false
   #isStopped = false
+  /** Whether a write that must be refused is still waiting for its result. */
+  #awaitsRefusal = false
 
   constructor(simulation: Simulation, plan: SourcePlan) {
     const { world, cluster } = simulation
@@ -157,6 +159,9 @@ export class Mirroring {
 
   #promote(): void {
     const { world } = this.#simulation
+    // A request to a vanished agent takes 30 s to time out, and its retry would be accepted after the promotion.
+    world.runUntil(world.nowMs + PROMOTE_MS_MAX, () => !this.#awaitsRefusal)
+    if (this.#awaitsRefusal) return world.fail("liveness", "a write to a mirror topic gets no final response")
     this.#wanted = "promote"
     world.runUntil(world.nowMs + PROMOTE_MS_MAX, () => this.copied.isPromoted)
     if (!this.copied.isPromoted) return world.fail("liveness", `topics are not promoted in ${PROMOTE_MS_MAX} ms`)
@@ -171,7 +176,10 @@ export class Mirroring {
     function* (this: Mirroring, actor: Actor, isOver: () => boolean) {
       while (!isOver()) {
         yield* Effect.sleep(this.#random.magnitude(...PAUSES_MS))
-        if (!isOver()) yield* writeToCopies(actor, this.copied.partitions, "refused")
+        if (isOver()) return
+        this.#awaitsRefusal = true
+        yield* writeToCopies(actor, this.copied.partitions, "refused")
+        this.#awaitsRefusal = false
       }
     }
   )
