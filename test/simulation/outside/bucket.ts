@@ -128,6 +128,8 @@ export class SimBucket implements Place {
   readonly #links: Links
   readonly #random: Prng
   readonly #interruptFrees: boolean
+  /** The position of the flipped bit in the latest corrupt response, for each process and key. */
+  readonly #lastFlippedBits = new Map<string, number>()
   /** The active outages. The latest one determines the behaviour. */
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
 
@@ -393,8 +395,29 @@ export class SimBucket implements Place {
       if (fault === "failed-after") {
         const isWrite = isPut || call.operation === "delete"
         this.#answer(call, this.#failure(call, "Unavailable", isWrite ? "indefinite" : "definite"))
-      } else this.#answer(call, damaged(outcome, fault, this.#random))
+      } else this.#answer(call, this.#damage(call, outcome, fault))
     })
+  }
+
+  /** Corrupts or truncates the response to a GET. The caller owns those bytes, so the stored object is unaffected. */
+  #damage<A>(
+    { process, key }: Call<A>,
+    outcome: Exit.Exit<A, ObjectStoreError>,
+    fault: BucketFault | undefined
+  ): Exit.Exit<A, ObjectStoreError> {
+    if ((fault !== "corrupt" && fault !== "truncated") || !Exit.isSuccess(outcome)) return outcome
+    const answer = outcome.value as Partial<ObjectBytes> | undefined
+    if (answer?.bytes === undefined || answer.bytes.length === 0) return outcome
+    const { bytes } = answer
+    if (fault === "truncated")
+      return Exit.succeed({ ...answer, bytes: bytes.subarray(0, this.#random.below(bytes.length)) } as A)
+    let bit = this.#random.below(bytes.length) * 8 + this.#random.below(8)
+    // An agent takes two equal responses for the stored bytes, so the same damage twice would be damage to the object.
+    const read = `${process.name} ${key}`
+    if (this.#lastFlippedBits.get(read) === bit) bit ^= 1
+    this.#lastFlippedBits.set(read, bit)
+    bytes[Math.floor(bit / 8)]! ^= 1 << (bit % 8)
+    return outcome
   }
 
   #answer<A>(call: Call<A>, outcome: Exit.Exit<A, ObjectStoreError>): void {
@@ -425,19 +448,3 @@ const holding = <A>(
   )
 
 const AWAY = { refuse: "refused", hang: "hang-before" } as const
-
-/** Corrupts or truncates the response to a GET. The caller owns those bytes, so the stored object is unaffected. */
-const damaged = <A>(
-  outcome: Exit.Exit<A, ObjectStoreError>,
-  fault: BucketFault | undefined,
-  random: Prng
-): Exit.Exit<A, ObjectStoreError> => {
-  if ((fault !== "corrupt" && fault !== "truncated") || !Exit.isSuccess(outcome)) return outcome
-  const answer = outcome.value as Partial<ObjectBytes> | undefined
-  if (answer?.bytes === undefined || answer.bytes.length === 0) return outcome
-  const { bytes } = answer
-  if (fault === "truncated")
-    return Exit.succeed({ ...answer, bytes: bytes.subarray(0, random.below(bytes.length)) } as A)
-  bytes[random.below(bytes.length)]! ^= 1 << random.below(8)
-  return outcome
-}
