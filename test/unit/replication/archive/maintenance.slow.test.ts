@@ -125,8 +125,16 @@ describe("trimming", () => {
     const { w, agent } = start()
     agent.stop()
     const disabled = w.start({ isEnabled: false })
-    for (const bucket of ["b1", "b2", "b3"]) assert.deepEqual(w.keys("", bucket), [claimKeyOf(1)])
+    const keys = () => ["b1", "b2", "b3"].flatMap((bucket) => w.keys("", bucket))
+    const claims = [claimKeyOf(1), claimKeyOf(1), claimKeyOf(1)]
+    // The starting agent may revoke the close mark after the deletion. The next pass then deletes that empty mark.
+    assert.deepEqual(
+      keys().filter((key) => !key.startsWith(prefixOf(1, "closed"))),
+      claims
+    )
     assert.match(w.rebuild({ existing: w.newDatabase() }), /FAILED: .*no archive/)
+    w.pass(archiveLimits.maintenanceMs)
+    assert.deepEqual(keys(), claims)
     disabled.stop()
     w.start()
     assert.deepInclude(w.check(), { timeline: 2, differences: [] })
