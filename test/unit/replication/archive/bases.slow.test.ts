@@ -58,8 +58,11 @@ it("a view responds to every query like the database, and a rebuild has the same
       }
       w.pass(random.chance(0.4) ? BASE_MS : 2_000)
     }
+    // The last entries may have to wait for the next log object.
+    w.pass(archiveLimits.trickleIntervalMs)
     const archive = w.run(openArchive(w.access()))!
     const view = w.run(openView(archive, { scratch: w.newDatabase(), pageRuns: PAGE_RUNS }))
+    assert.equal(view.state.seq, w.state.seq)
     const assertSame = (call: string, query: unknown): void => {
       const [actual, expected] = [view.store, w.log.store].map((store) => textOf(w.run(store[call](query))))
       assert.deepEqual(actual, expected, `seed ${seed}: ${call} ${JSON.stringify(query)}`)
