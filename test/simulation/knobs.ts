@@ -39,6 +39,7 @@ const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   logRowsPerRead: [1, 3],
   logBackoffMaxMs: [50],
   barriersWaiting: [1, 2],
+  // The lower value can prevent a takeover from a distant region. A scenario that limits pauses must override it.
   barrierWaitMs: [300, 2_000],
   metadataTimeoutMs: [700, 3_000],
   producerIdBlock: [1, 2],

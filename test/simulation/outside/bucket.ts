@@ -5,6 +5,7 @@
  * A PUT reads its chunks only when the upload completes, so a caller that modifies them too early corrupts the object.
  * A request that was sent continues even if its caller dies. An interrupted PUT may read its pooled chunks later, and a
  * failed or interrupted GET may write to its target later. Faults may corrupt a response, but never the stored object.
+ * A process never receives the same corrupt response twice in a row for one key.
  * The bucket may be replaced by another one with the same name, temporarily or permanently.
  */
 import { Effect, Exit } from "effect"
@@ -412,7 +413,8 @@ export class SimBucket implements Place {
     if (fault === "truncated")
       return Exit.succeed({ ...answer, bytes: bytes.subarray(0, this.#random.below(bytes.length)) } as A)
     let bit = this.#random.below(bytes.length) * 8 + this.#random.below(8)
-    // An agent takes two equal responses for the stored bytes, so the same damage twice would be damage to the object.
+    // If two responses are equal, an agent treats them as the stored bytes. Repeated corruption would therefore look
+    // like a damaged object.
     const read = `${process.name} ${key}`
     if (this.#lastFlippedBits.get(read) === bit) bit ^= 1
     this.#lastFlippedBits.set(read, bit)

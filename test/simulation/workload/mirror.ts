@@ -159,7 +159,8 @@ export class Mirroring {
 
   #promote(): void {
     const { world } = this.#simulation
-    // A request to a vanished agent takes 30 s to time out, and its retry would be accepted after the promotion.
+    // Wait for the writes that must be refused. A request to a vanished agent times out after 30 s, and the promoted
+    // topic would correctly accept its retry.
     world.runUntil(world.nowMs + PROMOTE_MS_MAX, () => !this.#awaitsRefusal)
     if (this.#awaitsRefusal) return world.fail("liveness", "a write to a mirror topic gets no final response")
     this.#wanted = "promote"

@@ -127,7 +127,7 @@ describe("trimming", () => {
     const disabled = w.start({ isEnabled: false })
     const keys = () => ["b1", "b2", "b3"].flatMap((bucket) => w.keys("", bucket))
     const claims = [claimKeyOf(1), claimKeyOf(1), claimKeyOf(1)]
-    // The starting agent may revoke the close mark after the deletion. The next pass then deletes that empty mark.
+    // The starting agent may revoke the close mark after the deletion. The next pass deletes the revoked mark.
     assert.deepEqual(
       keys().filter((key) => !key.startsWith(prefixOf(1, "closed"))),
       claims
