@@ -5,7 +5,7 @@
  * A PUT reads its chunks only when the upload completes, so a caller that modifies them too early corrupts the object.
  * A request that was sent continues even if its caller dies. An interrupted PUT may read its pooled chunks later, and a
  * failed or interrupted GET may write to its target later. Faults may corrupt a response, but never the stored object.
- * A process never receives the same corrupt response twice in a row for one key.
+ * Two successive bit flips in the responses for one process and key never affect the same bit.
  * The bucket may be replaced by another one with the same name, temporarily or permanently.
  */
 import { Effect, Exit } from "effect"
