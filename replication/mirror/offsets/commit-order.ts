@@ -67,8 +67,7 @@ export class CommitOrder {
     const sent = before?.sent.slice(now.here === undefined ? -1 : 0) ?? []
     // After a client's commit at the source, a match with an earlier candidate could be that client's reset.
     const keepsCandidates = before !== undefined && (now.there === undefined || !isChanged(before, now.there))
-    const here = latest === "here" && isAfterRead(now) ? before?.here : now.here
-    this.#known.set(key, { ...now, here, latest, sent, candidates: keepsCandidates ? before.candidates : [] })
+    this.#known.set(key, { ...now, latest, sent, candidates: keepsCandidates ? before.candidates : [] })
     return latest
   }
 
@@ -114,7 +113,7 @@ const withOffset = (offsets: ReadonlyArray<number>, offset: number, keptCount: n
 
 const isChanged = (before: Known, there: number): boolean => there !== before.there && !before.sent.includes(there)
 
-/** The source may have changed between its read and such a commit, so the next comparison must see the commit as new. */
+/** The source may have changed between its read and such a commit, so a change that the next read finds may be older. */
 const isAfterRead = ({ here, readAtMs }: Comparison): boolean =>
   here !== undefined && !here.hasMembers && here.committedAtMs > readAtMs
 
@@ -124,9 +123,11 @@ const latestOf = (before: Known | undefined, { here, there }: Comparison): Lates
   if (before === undefined) return "unknown"
   const isChangedThere = isChanged(before, there)
   if (before.here === undefined || isNewCommit(before.here, here)) return isChangedThere ? "unknown" : "here"
+  if (!isChangedThere || before.latest === "source") return before.latest
+  if (isAfterRead(before)) return "unknown"
   // Another agent may have fed a provisional translation of the same commit.
   const isProvisional = there >= before.here.translated && there < here.translated
-  return isChangedThere && !isProvisional ? "source" : before.latest
+  return isProvisional ? before.latest : "source"
 }
 
 /** The first promotion commits old offsets again, which changes only their time. */

@@ -91,9 +91,8 @@ export const feedGroups = Effect.fnUntraced(function* (
   // The newest offset of a busy group always has unpacked markers before it, so the controller waits for their pack.
   // A rollback, which has no `order`, must not wait, because it may be holding writes.
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
-  const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
-  const latest = checked.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
-  const fed = yield* feedOffsets(mirror, latest)
+  const checked = yield* checkGroups(mirror, due)
+  const fed = yield* feedOffsets(mirror, sendableOf(checked))
   const outcomes = Map.groupBy([...checked, ...fed], ({ local }) => local.groupId)
   return groups
     .map(({ group: { groupId } }): GroupSync => {
@@ -104,18 +103,48 @@ export const feedGroups = Effect.fnUntraced(function* (
     .toSorted((left, right) => (left.group < right.group ? -1 : 1))
 })
 
-/** Reads the group's offsets at the source. An outcome is pending if the source may have the later commit. */
+/** The source may change while the controller waits for a barrier, so it reads the source again after a slow check. */
+const checkGroups = Effect.fnUntraced(function* (
+  mirror: OffsetFeeder,
+  due: ReadonlyArray<LocalOffset>
+): Effect.fn.Return<ReadonlyArray<Outcome>> {
+  const startedAtMs = mirror.log.databaseMs()
+  const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
+  const isRecent = mirror.log.databaseMs() - startedAtMs <= mirrorLimits.mirrorComparisonAgeMs
+  if (isRecent || mirror.order === undefined) return checked
+  const confirmed = yield* forEachGroup(sendableOf(checked), (groupId, own) =>
+    Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) =>
+      own.map((local) => (sourceOffsetOf(local) === local.there ? { local } : waiting(local, MAY_BE_OLDER)))
+    )
+  )
+  return [...checked.filter(({ pending }) => pending !== undefined), ...confirmed]
+})
+
+const sendableOf = (outcomes: ReadonlyArray<Outcome>): ReadonlyArray<LocalOffset> =>
+  outcomes.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
+
+/** Reads the group's offsets at the source, and returns a lookup by partition. */
+const readAtSource = (
+  { log, source }: OpenMirror,
+  groupId: string
+): Effect.Effect<(local: LocalOffset) => number | undefined, Failure> =>
+  Effect.map(fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs), (offsets) => {
+    const found = offsetsByPlace(offsets)
+    return (local) => found.get(placeText({ ...local, topic: sourceTopicOf(log.state, local.state.topic) }))
+  })
+
+/** Compares the group's offsets with the source's. An outcome is pending if the source may have the later commit. */
 const checkOrder = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   groupId: string,
   own: ReadonlyArray<LocalOffset>
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
-  const { log, source, order = new CommitOrder() } = mirror
+  const { log, order = new CommitOrder() } = mirror
   const [readAtMs, outcomes] = [Math.floor(log.databaseMs()), new Array<Outcome>()]
-  const found = offsetsByPlace(yield* fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs))
+  const sourceOffsetOf = yield* readAtSource(mirror, groupId)
   if (mirror.order !== undefined) yield* log.ownBarrier
   for (const local of own) {
-    const there = found.get(placeText({ ...local, topic: sourceTopicOf(log.state, local.state.topic) }))
+    const there = sourceOffsetOf(local)
     const latest = yield* findLatestCommit({ ...mirror, order }, local, { there, readAtMs })
     if (latest === "unknown") outcomes.push(undecided(mirror, local, there!))
     else if (latest === "source") outcomes.push(waiting(local, "is older than the source's offset"))
@@ -124,8 +153,10 @@ const checkOrder = Effect.fnUntraced(function* (
   return outcomes
 })
 
+const MAY_BE_OLDER = "may be older than the source's offset"
+
 const undecided = (mirror: OffsetFeeder, local: LocalOffset, there: number): Outcome =>
-  postponed(mirror, local, mirror.order === undefined ? "may be older than the source's offset" : conflictText(there))
+  postponed(mirror, local, mirror.order === undefined ? MAY_BE_OLDER : conflictText(there))
 
 /** A command that does not send an offset repeats the problem that the controller has had with its group. */
 const postponed = ({ reportedGroups }: OffsetFeeder, local: LocalOffset, why: string): Outcome => {
