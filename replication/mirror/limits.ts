@@ -155,7 +155,7 @@ export const mirrorLimits = {
   mirrorKeysHeldMax: 1_000_000,
   /** How often committed offsets are fed to the source, and how often offset maps are paged. */
   mirrorGroupFeedMs: 1_000,
-  /** If comparing the offsets with the source's takes longer than this, the feed reads the source again before it sends. */
+  /** If the feed last read or wrote a committed offset at the source longer ago, it reads it again before it sends one. */
   mirrorComparisonAgeMs: 1_000,
   /** How long a rollback waits for the controller to feed the last offsets. Writes are not held meanwhile. */
   mirrorGroupFeedWaitMs: 5_000,

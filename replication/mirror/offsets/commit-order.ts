@@ -7,7 +7,7 @@
  *     changed since then    latest commit
  *     neither               as before
  *     only here             here
- *     only at the source    at the source
+ *     only at the source    at the source, or unknown if the commit here followed the previous read
  *     both                  unknown, until the group commits again
  *
  * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be

@@ -10,7 +10,7 @@
  * - A command sends no provisional translation, because the controller could not recognize it (commit-order.ts).
  * - An offset is marked as fed only after the source has stored its final translation, and only if it has not changed.
  */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { chunksOf } from "effect/Array"
 import { commitOffsets } from "#core/client/admin/commit-offsets.ts"
 import { type CommittedOffset, fetchOffsetsOfGroup } from "#core/client/admin/groups.ts"
@@ -50,8 +50,9 @@ export interface OffsetFeeder extends OpenMirror {
 
 interface Outcome {
   readonly local: LocalOffset
-  /** The kind of translation that the source has stored, if any, and its value. */
+  /** The kind of translation that the source has stored, if any. */
   readonly stored?: "final" | "provisional"
+  /** The translation that was sent. The source may have stored it even if the request has failed. */
   readonly there?: number
   /** The state that the offset gives its group, unless it is fed. */
   readonly pending?: Omit<GroupSync, "group">
@@ -103,22 +104,34 @@ export const feedGroups = Effect.fnUntraced(function* (
     .toSorted((left, right) => (left.group < right.group ? -1 : 1))
 })
 
-/** The source may change while the controller waits for a barrier, so it reads the source again after a slow check. */
 const checkGroups = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   due: ReadonlyArray<LocalOffset>
 ): Effect.fn.Return<ReadonlyArray<Outcome>> {
   const startedAtMs = mirror.log.databaseMs()
   const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
-  const isRecent = mirror.log.databaseMs() - startedAtMs <= mirrorLimits.mirrorComparisonAgeMs
-  if (isRecent || mirror.order === undefined) return checked
-  const confirmed = yield* forEachGroup(sendableOf(checked), (groupId, own) =>
+  if (mirror.order === undefined) return checked
+  const confirmed = yield* confirmUnchanged(mirror, sendableOf(checked), startedAtMs)
+  return [...checked.filter(({ pending }) => pending !== undefined), ...confirmed]
+})
+
+/**
+ * A client may commit at the source while the feed waits for a barrier. If the feed has not seen the source recently,
+ * it reads the offsets again. An outcome is pending if the source's offset has changed.
+ */
+const confirmUnchanged = (
+  mirror: OpenMirror,
+  offsets: ReadonlyArray<LocalOffset>,
+  seenAtMs: number
+): Effect.Effect<ReadonlyArray<Outcome>> => {
+  if (mirror.log.databaseMs() - seenAtMs <= mirrorLimits.mirrorComparisonAgeMs)
+    return Effect.succeed(offsets.map((local) => ({ local })))
+  return forEachGroup(offsets, (groupId, own) =>
     Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) =>
       own.map((local) => (sourceOffsetOf(local) === local.there ? { local } : waiting(local, MAY_BE_OLDER)))
     )
   )
-  return [...checked.filter(({ pending }) => pending !== undefined), ...confirmed]
-})
+}
 
 const sendableOf = (outcomes: ReadonlyArray<Outcome>): ReadonlyArray<LocalOffset> =>
   outcomes.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
@@ -194,10 +207,11 @@ export const feedOffsets = Effect.fnUntraced(function* (
     const round = { recreated, durableSeq: findDurableSeq(mirror.log.state) }
     return forEachGroup(offsets, (groupId, own) => sendGroup(mirror, groupId, own, round))
   }
+  const sentAtMs = mirror.log.databaseMs()
   const outcomes = yield* sendAll(due)
   yield* mirror.log.ownBarrier
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
-  yield* sendAll(overtaken)
+  yield* sendAll(sendableOf(yield* confirmUnchanged(mirror, overtaken, sentAtMs)))
   const fed = outcomes.flatMap(({ local, stored }) => (stored === "final" ? [local] : []))
   yield* passToSource(mirror, fed)
   return outcomes
@@ -251,10 +265,7 @@ const forEachGroup = (
     Effect.forEach(
       Map.groupBy(offsets, ({ groupId }) => groupId),
       ([groupId, own]) =>
-        Effect.catch(run(groupId, own), (failure) => {
-          const pending = { state: "failed", why: failureText(failure) } as const
-          return Effect.succeed(own.map((local): Outcome => ({ local, pending })))
-        }),
+        Effect.catch(run(groupId, own), (failure) => Effect.succeed(own.map((local) => failed(local, failure)))),
       { concurrency: mirrorLimits.mirrorGroupsAtOnce }
     ),
     (all) => all.flat()
@@ -302,7 +313,7 @@ const sendGroup = Effect.fnUntraced(function* (
   }
   if (sent.length === 0) return outcomes
   for (const { local, offset } of sent) order?.addSent(local, offset)
-  const codes = yield* commitOffsets(source, {
+  const request = commitOffsets(source, {
     groupId,
     offsets: sent,
     timeoutMs: mirrorLimits.mirrorRequestMs,
@@ -310,9 +321,12 @@ const sendGroup = Effect.fnUntraced(function* (
       for (const { local, offset } of sent) unconfirmed?.add(local, offset, log.databaseMs())
     }
   })
+  const codes = yield* Effect.result(request)
+  if (Result.isFailure(codes))
+    return [...outcomes, ...sent.map(({ local, offset }) => ({ ...failed(local, codes.failure), there: offset }))]
   for (const [index, { local, offset, isFinal }] of sent.entries()) {
-    const code = codes[index]!
-    if (code !== errorCodes.NONE) outcomes.push({ local, pending: refusalOf(local, code) })
+    const code = codes.success[index]!
+    if (code !== errorCodes.NONE) outcomes.push({ local, there: offset, pending: refusalOf(local, code) })
     else outcomes.push(isFinal ? { local, stored: "final", there: offset } : storedProvisionally(local, offset))
   }
   return outcomes
@@ -328,6 +342,11 @@ const offsetText = ({ offset, partition, state }: LocalOffset): string =>
 const waiting = (local: LocalOffset, why: string): Outcome => ({
   local,
   pending: { state: "waiting", why: `${offsetText(local)} ${why}` }
+})
+
+const failed = (local: LocalOffset, failure: Failure): Outcome => ({
+  local,
+  pending: { state: "failed", why: failureText(failure) }
 })
 
 const AWAITS_RECORDS = "waits for the reverse feed of its records"

@@ -5,6 +5,8 @@
 import { Effect } from "effect"
 import { assert, expect, it } from "vitest"
 import { unavailable } from "#core/log/commit-log.ts"
+import { GROUP } from "../../../log/features/transactions/transaction-driver.ts"
+import { TOPIC } from "../../../log/log-builders.ts"
 import { commitThere, join, leave, offsetsOf, sync, synced } from "./group-steps.ts"
 import { type World } from "./offsets-world.ts"
 
@@ -15,11 +17,14 @@ const cutOff = ({ mirror: { log } }: World, successes = 0) => {
   return () => Object.assign(log, { ownBarrier: Effect.void })
 }
 
-/** Makes the feed's second barrier, which follows its read of the source, take 10 s. */
-const delayBarrier = (world: World, meanwhile = () => {}) => {
+/** The feed's first barrier starts its round. These two follow its read of the source and its commit there. */
+const [AFTER_READ, AFTER_COMMIT] = [2, 3]
+
+/** Makes one of the next barriers take 10 s. */
+const delayBarrier = (world: World, number: number, meanwhile = () => {}) => {
   let count = 0
   const ownBarrier = Effect.sync(() => {
-    if (++count !== 2) return
+    if (++count !== number) return
     world.nowMs += 10_000
     meanwhile()
   })
@@ -86,7 +91,7 @@ it("keeps a reset at the source that was made during a slow barrier", async () =
   const world = await synced()
   world.commit(20)
   await world.followOffsets()
-  delayBarrier(world, () => commitThere(world, 3))
+  delayBarrier(world, AFTER_READ, () => commitThere(world, 3))
   expect(await world.feedOffsets()).toBe("waiting")
   assert.deepEqual(await sync(world), [3, 3])
 })
@@ -94,7 +99,39 @@ it("keeps a reset at the source that was made during a slow barrier", async () =
 it("feeds an offset after a slow barrier if the source has not changed", async () => {
   const world = await synced()
   world.commit(20)
-  delayBarrier(world)
+  delayBarrier(world, AFTER_READ)
   expect(await world.feedOffsets()).toBe("synced")
   assert.deepEqual(offsetsOf(world), [20, 15])
+})
+
+it.for([
+  ["keeps a reset at the source", 3, 3],
+  ["sends the newer offset at once if the source has not changed", 15, 17]
+] as const)("%s while a slow barrier follows the feed's commit", async ([, there, expected]) => {
+  const world = await synced()
+  world.commit(20)
+  delayBarrier(world, AFTER_COMMIT, () => {
+    world.commit(22)
+    commitThere(world, there)
+  })
+  await world.feedOffsets()
+  assert.deepEqual(offsetsOf(world), [22, expected])
+})
+
+it.for([
+  ["keeps a reset at the source", 3, 3],
+  ["restores the newer offset that the request has overwritten", 15, 17]
+] as const)("%s if a slow barrier follows a failed request", async ([, there, expected]) => {
+  const world = await synced()
+  world.commit(20)
+  world.source.isDelaying = true
+  delayBarrier(world, AFTER_COMMIT, () => {
+    world.source.isDelaying = false
+    world.commit(22)
+    const offsets = [{ ...world.committed!, topicId: TOPIC, partition: 0 }]
+    world.submit({ kind: "mark-fed-offsets", groups: [{ groupId: GROUP, offsets }] })
+    commitThere(world, there)
+  })
+  await world.feedOffsets()
+  assert.deepEqual(offsetsOf(world), [22, expected])
 })
