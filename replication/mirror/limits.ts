@@ -164,7 +164,7 @@ export const mirrorLimits = {
    * is older than this. It exceeds the default session timeout, so members that stopped without leaving have expired.
    */
   mirrorGroupReturnMs: 60_000,
-  /** How long a failed OffsetCommit request is expected at the source, and the number of such offsets that are tracked. */
+  /** How long the feed remembers a commit that may overwrite a newer one, and how many of each kind it remembers. */
   mirrorUnconfirmedCommitMs: 300_000,
   mirrorUnconfirmedCommitsMax: 50_000,
   /**

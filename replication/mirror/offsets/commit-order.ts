@@ -140,26 +140,45 @@ export const groupPartitionKeyOf = ({ groupId, topicId, partition }: GroupPartit
   `${topicId}/${partition}/${groupId}`
 
 /**
- * Remembers the offsets that the feed has sent to the source in a request that failed.
+ * Remembers the feed's commits that may overwrite a newer offset at the source, because Kafka has no conditional commit.
+ * Nothing in a stored offset shows who committed it, so only this list tells such a commit from a reset at the source.
  *
- * The source can still store such an offset after a newer one, because Kafka has no conditional commit. Nothing in the
- * stored offset shows who committed it, so only this list tells a delayed request from a reset at the source.
+ * - The source can store the offset of a failed request at any later time.
+ * - The last successful commit of a partition is listed until a later read shows that it is current, or has been replaced.
  */
 export class UnconfirmedCommits {
   readonly #failedAtMs = new BoundedMap<string, number>(mirrorLimits.mirrorUnconfirmedCommitsMax)
+  readonly #stored = new BoundedMap<string, StoredCommit>(mirrorLimits.mirrorUnconfirmedCommitsMax)
 
-  add(place: GroupPartition, sourceOffset: number, nowMs: number): void {
+  addFailed(place: GroupPartition, sourceOffset: number, nowMs: number): void {
     this.#failedAtMs.set(keyOf(place, sourceOffset), nowMs)
   }
 
-  has(place: GroupPartition, sourceOffset: number, nowMs: number): boolean {
-    const failedAtMs = this.#failedAtMs.get(keyOf(place, sourceOffset)) ?? -Infinity
-    return nowMs - failedAtMs < mirrorLimits.mirrorUnconfirmedCommitMs
+  addStored(place: GroupPartition, sourceOffset: number, nowMs: number): void {
+    this.#stored.set(groupPartitionKeyOf(place), { sourceOffset, storedAtMs: nowMs })
   }
 
-  delete(place: GroupPartition, sourceOffset: number): void {
+  has(place: GroupPartition, sourceOffset: number, nowMs: number): boolean {
+    const stored = this.#stored.get(groupPartitionKeyOf(place))
+    const storedAtMs = stored?.sourceOffset === sourceOffset ? stored.storedAtMs : -Infinity
+    const failedAtMs = this.#failedAtMs.get(keyOf(place, sourceOffset)) ?? -Infinity
+    return nowMs - Math.max(storedAtMs, failedAtMs) < mirrorLimits.mirrorUnconfirmedCommitMs
+  }
+
+  deleteFailed(place: GroupPartition, sourceOffset: number): void {
     this.#failedAtMs.delete(keyOf(place, sourceOffset))
   }
+
+  /** Forgets the partition's successful commit, unless the source stored it after the read. */
+  deleteStored(place: GroupPartition, readAtMs: number): void {
+    const key = groupPartitionKeyOf(place)
+    if ((this.#stored.get(key)?.storedAtMs ?? Infinity) <= readAtMs) this.#stored.delete(key)
+  }
+}
+
+interface StoredCommit {
+  readonly sourceOffset: number
+  readonly storedAtMs: number
 }
 
 const keyOf = (place: GroupPartition, sourceOffset: number): string => `${sourceOffset}/${groupPartitionKeyOf(place)}`

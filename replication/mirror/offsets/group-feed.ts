@@ -36,7 +36,7 @@ import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-top
 /** A committed offset in this cluster. */
 export interface LocalOffset extends PartitionOffset, ReadOffset {
   readonly state: PartitionState
-  /** The source's offset, as it was last read or stored. It saves repeating a provisional commit every second. */
+  /** The source's offset, as it was last read or stored. It is undefined if the source had none. */
   readonly there?: number | undefined
 }
 
@@ -92,8 +92,9 @@ export const feedGroups = Effect.fnUntraced(function* (
   // The newest offset of a busy group always has unpacked markers before it, so the controller waits for their pack.
   // A rollback, which has no `order`, must not wait, because it may be holding writes.
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
-  const checked = yield* checkGroups(mirror, due)
-  const fed = yield* feedOffsets(mirror, sendableOf(checked))
+  const readAtMs = mirror.log.databaseMs()
+  const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
+  const fed = yield* feedOffsets(mirror, sendableOf(checked), readAtMs)
   const outcomes = Map.groupBy([...checked, ...fed], ({ local }) => local.groupId)
   return groups
     .map(({ group: { groupId } }): GroupSync => {
@@ -104,32 +105,20 @@ export const feedGroups = Effect.fnUntraced(function* (
     .toSorted((left, right) => (left.group < right.group ? -1 : 1))
 })
 
-const checkGroups = Effect.fnUntraced(function* (
-  mirror: OffsetFeeder,
-  due: ReadonlyArray<LocalOffset>
-): Effect.fn.Return<ReadonlyArray<Outcome>> {
-  const startedAtMs = mirror.log.databaseMs()
-  const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
-  if (mirror.order === undefined) return checked
-  const confirmed = yield* confirmUnchanged(mirror, sendableOf(checked), startedAtMs)
-  return [...checked.filter(({ pending }) => pending !== undefined), ...confirmed]
-})
-
 /**
- * A client may commit at the source while the feed waits for a barrier. If the feed has not seen the source recently,
- * it reads the offsets again. An outcome is pending if the source's offset has changed.
+ * A client may commit at the source while the feed waits for a barrier or checks the topics. If the feed has not seen
+ * the source recently, it reads the offsets again. An outcome is pending if the source's offset has changed.
  */
 const confirmUnchanged = (
   mirror: OpenMirror,
-  offsets: ReadonlyArray<LocalOffset>,
+  groupId: string,
+  own: ReadonlyArray<LocalOffset>,
   seenAtMs: number
-): Effect.Effect<ReadonlyArray<Outcome>> => {
+): Effect.Effect<ReadonlyArray<Outcome>, Failure> => {
   if (mirror.log.databaseMs() - seenAtMs <= mirrorLimits.mirrorComparisonAgeMs)
-    return Effect.succeed(offsets.map((local) => ({ local })))
-  return forEachGroup(offsets, (groupId, own) =>
-    Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) =>
-      own.map((local) => (sourceOffsetOf(local) === local.there ? { local } : waiting(local, MAY_BE_OLDER)))
-    )
+    return Effect.succeed(own.map((local) => ({ local })))
+  return Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) =>
+    own.map((local) => (sourceOffsetOf(local) === local.there ? { local } : waiting(local, MAY_BE_OLDER)))
   )
 }
 
@@ -193,25 +182,36 @@ export const awaitFedOffsets = (mirror: OpenMirror, topics: ReadonlyArray<TopicS
 const conflictText = (there: number): string =>
   `conflicts with offset ${there} at the source, and either may be newer: the group's next commit in one of the clusters decides`
 
-/** Commits the offsets at the source, and passes those that are final to the source's ownership. */
+/**
+ * Commits the offsets at the source, and passes those that are final to the source's ownership.
+ * `readAtMs` is the time at which the source still had the offsets in their `there` fields.
+ */
 export const feedOffsets = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
-  due: ReadonlyArray<LocalOffset>
+  due: ReadonlyArray<LocalOffset>,
+  readAtMs: number
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   if (due.length === 0) return []
   const recreated = yield* findRecreated(
     mirror,
     due.map(({ state }) => state.topic)
   )
-  const sendAll = (offsets: ReadonlyArray<LocalOffset>) => {
+  const sendAll = (offsets: ReadonlyArray<LocalOffset>, seenAtMs: number) => {
     const round = { recreated, durableSeq: findDurableSeq(mirror.log.state) }
-    return forEachGroup(offsets, (groupId, own) => sendGroup(mirror, groupId, own, round))
+    return forEachGroup(
+      offsets,
+      Effect.fnUntraced(function* (groupId, own) {
+        const confirmed = yield* confirmUnchanged(mirror, groupId, own, seenAtMs)
+        const sent = yield* sendGroup(mirror, groupId, sendableOf(confirmed), round)
+        return [...confirmed.filter(({ pending }) => pending !== undefined), ...sent]
+      })
+    )
   }
   const sentAtMs = mirror.log.databaseMs()
-  const outcomes = yield* sendAll(due)
+  const outcomes = yield* sendAll(due, readAtMs)
   yield* mirror.log.ownBarrier
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
-  yield* sendAll(sendableOf(yield* confirmUnchanged(mirror, overtaken, sentAtMs)))
+  yield* sendAll(overtaken, sentAtMs)
   const fed = outcomes.flatMap(({ local, stored }) => (stored === "final" ? [local] : []))
   yield* passToSource(mirror, fed)
   return outcomes
@@ -224,7 +224,8 @@ export const feedOffsets = Effect.fnUntraced(function* (
  */
 const overtakenBy = ({ log }: OpenMirror, { local, stored, there }: Outcome): LocalOffset | undefined => {
   const current = log.state.group(local.groupId)?.offsets.get(local.topicId, local.partition)
-  if (current === undefined || current.offset < 0 || (stored === undefined && isOwnedHere(current))) return undefined
+  if (there === undefined || current === undefined || current.offset < 0) return undefined
+  if (stored === undefined && isOwnedHere(current)) return undefined
   const isSame = stored === "final" && current.offset === local.offset && current.metadata === local.metadata
   return isSame ? undefined : { ...local, ...current, there, readAtSeq: log.state.seq }
 }
@@ -303,6 +304,7 @@ const sendGroup = Effect.fnUntraced(function* (
       outcomes.push(postponed(mirror, local, AWAITS_RECORDS))
       continue
     }
+    // A provisional commit is not repeated in every round.
     if (!isFinal && local.there === offset) {
       outcomes.push(storedProvisionally(local, offset))
       continue
@@ -318,7 +320,7 @@ const sendGroup = Effect.fnUntraced(function* (
     offsets: sent,
     timeoutMs: mirrorLimits.mirrorRequestMs,
     onFailedRequest: () => {
-      for (const { local, offset } of sent) unconfirmed?.add(local, offset, log.databaseMs())
+      for (const { local, offset } of sent) unconfirmed?.addFailed(local, offset, log.databaseMs())
     }
   })
   const codes = yield* Effect.result(request)
@@ -326,8 +328,12 @@ const sendGroup = Effect.fnUntraced(function* (
     return [...outcomes, ...sent.map(({ local, offset }) => ({ ...failed(local, codes.failure), there: offset }))]
   for (const [index, { local, offset, isFinal }] of sent.entries()) {
     const code = codes.success[index]!
-    if (code !== errorCodes.NONE) outcomes.push({ local, there: offset, pending: refusalOf(local, code) })
-    else outcomes.push(isFinal ? { local, stored: "final", there: offset } : storedProvisionally(local, offset))
+    if (code !== errorCodes.NONE) {
+      outcomes.push({ local, there: offset, pending: refusalOf(local, code) })
+      continue
+    }
+    unconfirmed?.addStored(local, offset, log.databaseMs())
+    outcomes.push(isFinal ? { local, stored: "final", there: offset } : storedProvisionally(local, offset))
   }
   return outcomes
 })

@@ -49,7 +49,7 @@ export const reconcileHomes = Effect.fnUntraced(function* (
   const active = yield* findGroupsWithMembers(source, [...new Set(old.map(({ groupId }) => listed.get(groupId)!))])
   const returned = old.filter(({ groupId }) => active.has(groupId))
   yield* passUnlessRecreated(mirror, [...superseded, ...returned])
-  yield* feedOffsets(mirror, expired)
+  yield* feedOffsets(mirror, expired, found.readAtMs)
 })
 
 /** Compares all of the source's offsets, and returns the commits in this cluster that are older than the source's. */
@@ -89,7 +89,7 @@ const passUnlessRecreated = Effect.fnUntraced(function* (mirror: OpenMirror, off
 })
 
 /**
- * Feeds an offset again if a delayed request of the feed has overwritten it at the source. Returns the source's groups
+ * Feeds an offset again if an older commit of the feed has overwritten it at the source. Returns the source's groups
  * without the overwritten offsets, which must not be copied to this cluster.
  */
 export const undoDelayedCommits = Effect.fnUntraced(function* (
@@ -100,14 +100,19 @@ export const undoDelayedCommits = Effect.fnUntraced(function* (
   const { log, unconfirmed } = mirror
   const overwritten = new Map<LocalOffset, CommittedOffset>()
   for (const { local, there } of pairOffsets(mirror, topics, source)) {
-    if (there === undefined || !isFedBefore(local, source.readAtSeq)) continue
-    if (!unconfirmed.has(local, there.offset, log.databaseMs())) continue
-    if ((yield* toSourceOffset(mirror, local.state, local.offset)).offset !== there.offset)
-      overwritten.set(local, there)
+    if (there === undefined || !unconfirmed.has(local, there.offset, log.databaseMs())) {
+      unconfirmed.deleteStored(local, source.readAtMs)
+    } else if (isFedBefore(local, source.readAtSeq)) {
+      const { offset } = yield* toSourceOffset(mirror, local.state, local.offset)
+      if (offset === there.offset) unconfirmed.deleteStored(local, source.readAtMs)
+      else overwritten.set({ ...local, there: there.offset }, there)
+    }
   }
   if (overwritten.size === 0) return source
-  for (const { local, pending } of yield* feedOffsets(mirror, [...overwritten.keys()])) {
-    if (pending?.state !== "failed") unconfirmed.delete(local, overwritten.get(local)!.offset)
+  for (const { local, stored, pending } of yield* feedOffsets(mirror, [...overwritten.keys()], source.readAtMs)) {
+    if (stored === undefined && pending?.state !== "moved") continue
+    unconfirmed.deleteFailed(local, local.there!)
+    unconfirmed.deleteStored(local, source.readAtMs)
   }
   const outdated = new Set(overwritten.values())
   const groups = source.groups.map((group) =>

@@ -12,7 +12,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { checkGroupPermissions } from "#replication/mirror/source/write-permission.ts"
 import { renewCommittedOffsets } from "#replication/mirror/sync/mirror-groups.ts"
-import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
+import { feedOffsets, localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
 import { applyEffects, TOPIC } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, producerOf } from "../../../log/features/transactions/transaction-driver.ts"
@@ -80,6 +80,17 @@ describe("a group that runs in this cluster", () => {
     // A later marker does not delay the offset.
     endTransaction(world)
     assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 5, 5])
+  })
+
+  it("does not send an offset that waits for a marker, even if the source becomes its owner meanwhile", async () => {
+    const world = shifted()
+    endTransaction(world)
+    deferPack(world)
+    world.commit(20)
+    const [{ offsets }] = localOffsetsOf(world.mirror, [world.partition.topic])
+    Object.assign(world.mirror.log, { ownBarrier: passToSource(world.mirror, offsets) })
+    await Effect.runPromise(feedOffsets(world.mirror, offsets, world.nowMs))
+    assert.deepEqual(offsetsOf(world), [20, undefined])
   })
 
   it("does not send an offset that is reset while it waits for a marker", async () => {
@@ -236,6 +247,14 @@ describe("a commit of the feed that is delayed past a newer one", () => {
     Object.assign(world.source, { committed: world.source.delayed[0], isDenied: true })
     assert.deepEqual(await sync(world), [25, 15])
     world.source.isDenied = false
+    assert.deepEqual(await sync(world), [25, 20])
+  })
+
+  it("is not copied back if the source rejects the first correction with a retriable error", async () => {
+    const world = await withDelayedCommit()
+    Object.assign(world.source, { committed: world.source.delayed[0], commitError: errorCodes.REQUEST_TIMED_OUT })
+    assert.deepEqual(await sync(world), [25, 15])
+    world.source.commitError = errorCodes.NONE
     assert.deepEqual(await sync(world), [25, 20])
   })
 

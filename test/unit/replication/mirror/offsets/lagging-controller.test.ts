@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { assert, expect, it } from "vitest"
+import { ClusterError } from "#core/client/cluster.ts"
 import { unavailable } from "#core/log/commit-log.ts"
 import { GROUP } from "../../../log/features/transactions/transaction-driver.ts"
 import { TOPIC } from "../../../log/log-builders.ts"
@@ -134,4 +135,79 @@ it.for([
   })
   await world.feedOffsets()
   assert.deepEqual(offsetsOf(world), [22, expected])
+})
+
+it("keeps a reset at the source that was made during a slow check of the topics", async () => {
+  const world = await synced()
+  world.commit(20)
+  await world.followOffsets()
+  world.source.onRequest = (api) => {
+    if (api !== "Metadata") return
+    world.source.onRequest = () => {}
+    world.nowMs += 10_000
+    commitThere(world, 3)
+  }
+  expect(await world.feedOffsets()).toBe("waiting")
+  assert.deepEqual(await sync(world), [3, 3])
+})
+
+const failReads = (world: World): void => {
+  world.nowMs += 10_000
+  world.source.onRequest = (operation) => {
+    if (operation === "OffsetFetch")
+      throw new ClusterError({ reason: "GivenUp", outcome: "indefinite", operation, cause: "timeout" })
+  }
+}
+
+it.for([
+  ["the barrier", (world: World) => cutOff(world)],
+  ["the read of the source", failReads]
+] as const)("restores a reset that its own commit has overwritten, even if %s fails next", async ([, fail]) => {
+  const world = await synced()
+  join(world)
+  world.commit(20)
+  world.source.onCommit = async () => {
+    world.source.onCommit = async () => {}
+    world.commit(5)
+    await world.feedByCommand()
+    leave(world)
+    fail(world)
+  }
+  await world.feedOffsets().catch(() => undefined)
+  assert.deepEqual(offsetsOf(world), [5, 15])
+  Object.assign(world.mirror.log, { ownBarrier: Effect.void })
+  world.source.onRequest = () => {}
+  assert.deepEqual(await sync(world), [5, 5])
+})
+
+it.for([
+  ["this cluster", (world: World) => world.commit(25)],
+  ["the source", (world: World) => commitThere(world, 20)]
+] as const)("copies a reset to an offset that it has fed, after a later commit in %s", async ([, commit]) => {
+  const world = await synced()
+  world.commit(20)
+  await world.feedOffsets()
+  commit(world)
+  assert.deepEqual(await sync(world), [25, 20])
+  commitThere(world, 15)
+  assert.deepEqual(await sync(world), [20, 15])
+})
+
+it("restores a reset that its correction of an earlier commit has overwritten", async () => {
+  const world = await synced()
+  join(world)
+  world.commit(20)
+  const reset = async () => {
+    world.source.onCommit = async () => {}
+    world.commit(5)
+    await world.feedByCommand()
+    leave(world)
+  }
+  world.source.onCommit = async () => {
+    world.source.onCommit = reset
+    world.commit(22)
+  }
+  await world.feedOffsets()
+  assert.deepEqual(offsetsOf(world), [5, 17])
+  assert.deepEqual(await sync(world), [5, 5])
 })

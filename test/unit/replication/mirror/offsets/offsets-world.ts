@@ -39,6 +39,10 @@ class Source {
   /** The error with which the source rejects a commit while the group has members. */
   membersError: number = errorCodes.UNKNOWN_MEMBER_ID
   isDenied = false
+  /** The error of each commit that is not denied or rejected for the group's members. */
+  commitError: number = errorCodes.NONE
+  /** Runs before the source answers a request, which fails if this throws. */
+  onRequest: (api: string) => void = () => {}
   commits = 0
   /** If true, commits fail, and `delayed` gets the offsets that the source may still store. */
   isDelaying = false
@@ -65,7 +69,13 @@ class Source {
     viewAfter: () => Effect.succeed(this.#view),
     follow: () => {},
     request: (_broker, { api, body }) =>
-      Effect.tryPromise({ try: async () => this.#responses[api.name](body), catch: (error) => error })
+      Effect.tryPromise({
+        try: async () => {
+          this.onRequest(api.name)
+          return this.#responses[api.name](body)
+        },
+        catch: (error) => error
+      })
   } as unknown as Cluster
 
   readonly #responses = {
@@ -95,7 +105,7 @@ class Source {
       }
       await this.onCommit()
       this.commits += 1
-      const unknown = this.hasMembers || memberId !== "" ? this.membersError : 0
+      const unknown = this.hasMembers || memberId !== "" ? this.membersError : this.commitError
       const errorCode = this.isDenied ? errorCodes.GROUP_AUTHORIZATION_FAILED : unknown
       if (errorCode === 0) this.committed = { offset, metadata }
       return { topics: [{ name: "orders", partitions: [{ partitionIndex: 0, errorCode }] }] }
