@@ -174,6 +174,11 @@ export class UnconfirmedCommits {
     const key = groupPartitionKeyOf(place)
     if ((this.#stored.get(key)?.storedAtMs ?? Infinity) <= readAtMs) this.#stored.delete(key)
   }
+
+  /** Must be called while another agent is the controller, because this agent then reads nothing at the source. */
+  clearStored(): void {
+    this.#stored.clear()
+  }
 }
 
 interface StoredCommit {

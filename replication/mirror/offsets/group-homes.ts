@@ -13,6 +13,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { placeText } from "../mirrored-topic.ts"
 import { type SourceGroups } from "../source/source-groups.ts"
+import { type GroupSync } from "../status/mirror-report.ts"
 import { type CommitOrder, type UnconfirmedCommits } from "./commit-order.ts"
 import { feedOffsets, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
@@ -88,6 +89,11 @@ const passUnlessRecreated = Effect.fnUntraced(function* (mirror: OpenMirror, off
   )
 })
 
+export interface ValidGroups extends SourceGroups {
+  /** The states of the groups whose overwritten offsets could not be restored at the source, by group id. */
+  readonly unrestored: ReadonlyMap<string, GroupSync>
+}
+
 /**
  * Feeds an offset again if an older commit of the feed has overwritten it at the source. Returns the source's groups
  * without the overwritten offsets, which must not be copied to this cluster.
@@ -96,7 +102,7 @@ export const undoDelayedCommits = Effect.fnUntraced(function* (
   mirror: OpenMirror & { readonly unconfirmed: UnconfirmedCommits },
   topics: ReadonlyArray<TopicState>,
   source: SourceGroups
-): Effect.fn.Return<SourceGroups, Failure> {
+): Effect.fn.Return<ValidGroups, Failure> {
   const { log, unconfirmed } = mirror
   const overwritten = new Map<LocalOffset, CommittedOffset>()
   for (const { local, there } of pairOffsets(mirror, topics, source)) {
@@ -108,9 +114,13 @@ export const undoDelayedCommits = Effect.fnUntraced(function* (
       else overwritten.set({ ...local, there: there.offset }, there)
     }
   }
-  if (overwritten.size === 0) return source
+  const unrestored = new Map<string, GroupSync>()
+  if (overwritten.size === 0) return { ...source, unrestored }
   for (const { local, stored, pending } of yield* feedOffsets(mirror, [...overwritten.keys()], source.readAtMs)) {
-    if (stored === undefined && pending?.state !== "moved") continue
+    if (stored === undefined && pending !== undefined && pending.state !== "moved") {
+      unrestored.set(local.groupId, { group: local.groupId, ...pending })
+      continue
+    }
     unconfirmed.deleteFailed(local, local.there!)
     unconfirmed.deleteStored(local, source.readAtMs)
   }
@@ -118,7 +128,7 @@ export const undoDelayedCommits = Effect.fnUntraced(function* (
   const groups = source.groups.map((group) =>
     "_tag" in group.offsets ? group : { ...group, offsets: group.offsets.filter((each) => !outdated.has(each)) }
   )
-  return { ...source, groups }
+  return { ...source, groups, unrestored }
 })
 
 interface OffsetPair {

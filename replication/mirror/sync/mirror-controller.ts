@@ -153,6 +153,7 @@ const repeat = Effect.fnUntraced(function* (controller: Controller, { name, ever
       // again.
       controller.findings.delete(name)
       controller.order.clear()
+      controller.unconfirmed.clearStored()
       continue
     }
     const done = yield* Effect.result(round(controller))
@@ -210,7 +211,8 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
     controller,
     source.shareGroups.map(({ groupId }) => groupId)
   )
-  controller.groups = withLastSync([...groups, ...shares.groups], controller.groups)
+  const states = groups.map((each) => source.unrestored.get(each.group) ?? each)
+  controller.groups = withLastSync([...states, ...shares.groups], controller.groups)
   controller.fedShareGroups = withLastSync(shares.fedGroups, controller.fedShareGroups)
   return {
     skipped: source.areListed ? [] : [NO_GROUPS],

@@ -254,7 +254,9 @@ describe("a commit of the feed that is delayed past a newer one", () => {
     const world = await withDelayedCommit()
     Object.assign(world.source, { committed: world.source.delayed[0], commitError: errorCodes.REQUEST_TIMED_OUT })
     assert.deepEqual(await sync(world), [25, 15])
+    assert.equal(await world.followOffsets(), "waiting")
     world.source.commitError = errorCodes.NONE
+    assert.equal(await world.followOffsets(), undefined)
     assert.deepEqual(await sync(world), [25, 20])
   })
 

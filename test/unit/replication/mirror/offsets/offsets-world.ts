@@ -246,13 +246,14 @@ export class World {
     await Effect.runPromise(feedGroups(command, [this.partition.topic]))
   }
 
-  /** Copies the source's offsets once. `meanwhile` runs after they have been read. */
-  async followOffsets(meanwhile = async (): Promise<unknown> => undefined): Promise<void> {
+  /** Copies the source's offsets once. `meanwhile` runs after they have been read. Returns the state of an unrestored group. */
+  async followOffsets(meanwhile = async (): Promise<unknown> => undefined): Promise<string | undefined> {
     const topics = [this.partition.topic]
     const found = await Effect.runPromise(readSourceGroups(this.mirror, new Set(["orders"])))
     await meanwhile()
     await Effect.runPromise(reconcileHomes(this.mirror, topics, found))
     const valid = await Effect.runPromise(undoDelayedCommits(this.mirror, topics, found))
     await Effect.runPromise(syncGroups(this.mirror, topics, valid))
+    return valid.unrestored.get(GROUP)?.state
   }
 }
