@@ -154,9 +154,23 @@ const lagFor = ({ bucketSet, segmentId }: SegmentAddress): number =>
  * cannot change its placement, so an output in another bucket set also shows that the topic was undeleted.
  */
 export const showsPlacement = (state: MutableLogState, topicId: Uuid, output: SegmentAddress): boolean =>
-  !isPurged(state, topicId) &&
-  !isOldCopy(state, topicId, output, lagFor(output)) &&
-  output.createdAtMs >= (state.keptTopics.get(topicId)?.deletedAtMs ?? 0)
+  isCurrentOutput(state, topicId, output) && output.createdAtMs >= (state.keptTopics.get(topicId)?.deletedAtMs ?? 0)
+
+/**
+ * Returns whether the topic has the output's placement, or may get it. A topic that was deleted during a move has it
+ * already, and needs the moved records if it is undeleted later.
+ */
+export const fitsPlacement = (
+  state: MutableLogState,
+  { topicId, configs }: TopicState,
+  output: SegmentAddress
+): boolean =>
+  output.bucketSet === bucketSetOfTopic(configs)
+    ? isCurrentOutput(state, topicId, output)
+    : showsPlacement(state, topicId, output)
+
+const isCurrentOutput = (state: MutableLogState, topicId: Uuid, output: SegmentAddress): boolean =>
+  !isPurged(state, topicId) && !isOldCopy(state, topicId, output, lagFor(output))
 
 /**
  * Returns the region to which a topic with records in this segment must be pinned, or undefined if its placement stays.

@@ -38,7 +38,7 @@ import {
   uncoveredRangesOf
 } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
-import { isPurged, showsPlacement } from "./recovered-topics.ts"
+import { fitsPlacement, isPurged } from "./recovered-topics.ts"
 import { type Stores } from "./segment-loader.ts"
 import { listSegments, type StoredSegment } from "./unknown-segments.ts"
 import { type OffsetRange, partitionKeyOf } from "#core/log/format/partition.ts"
@@ -184,7 +184,7 @@ const findLoss = Effect.fnUntraced(function* (partsAt: PartsAt, { partition, ran
 /** Returns whether the output may replace unreadable records of the partition. */
 const isUsable = (state: MutableLogState, { partition: { topic }, ranges }: Finding, output: SegmentAddress): boolean =>
   // To replace stranded records, the topic may have to get the output's placement.
-  ranges.some(({ why }) => why !== "stranded") || showsPlacement(state, topic.topicId, output)
+  ranges.some(({ why }) => why !== "stranded") || fitsPlacement(state, topic, output)
 
 /** Limits a run to the offsets before the fork, if a log that an earlier recovery has replaced may have written it. */
 const cutAtFork = (run: LocatedRun, { untilMs }: Fork, forkOffset: number): LocatedRun =>

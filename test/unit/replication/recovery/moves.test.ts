@@ -84,12 +84,13 @@ it.live("a topic that was moved to another region is pinned there, and stays out
   })
 )
 
-const makeWorldWithDeletedTopic = Effect.tap(makeWorld(["a", "b"]), ({ backup, backupMs }) =>
+const deleteTopic = ({ backup, backupMs }) =>
   backup.append([
     { kind: "topic-kept", topicId: TOPIC, deletedAtMs: backupMs, untilMs: backupMs + 86_400_000 },
     { kind: "topic-deleted", topicId: TOPIC }
   ])
-)
+
+const makeWorldWithDeletedTopic = Effect.tap(makeWorld(["a", "b"]), deleteTopic)
 
 it.live("a topic that was undeleted and then moved comes back with its records, under the given name", () =>
   Effect.gen(function* () {
@@ -108,6 +109,18 @@ it.live("an output from before a deletion does not undelete the topic", () =>
     yield* world.putMoved(0, plain("a", "b"), { second: -1 })
     assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
     assert.isUndefined((yield* world.state).topicById(TOPIC))
+  })
+)
+
+it.live("a topic that was deleted during a move stays deleted, and gets the moved records for an undelete", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld(["a", "b"])
+    yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
+    yield* world.putMoved(0, plain("a", "b"), { second: -1 })
+    yield* Effect.andThen(deleteTopic(world), world.destroyB2)
+    assert.match(yield* world.recover(WITHOUT_B2), /offsets 0 to 1 come back[^]*agents can start now/)
+    assert.isUndefined((yield* world.state).topicById(TOPIC))
+    assert.deepEqual(yield* world.read(), ["0 a", "1 b"])
   })
 )
 

@@ -155,7 +155,8 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
   /** Reads a partition through the index, as "OFFSET VALUE". */
   const read = Effect.fnUntraced(function* (topic = "orders", number = 0) {
     const logState = yield* state
-    const partition = logState.topicByName(topic)!.partitions[number]!
+    const stored = logState.topicByName(topic) ?? logState.storedTopics().find(({ name }) => name === topic)
+    const partition = stored!.partitions[number]!
     const records: Array<string> = []
     const cursor = new RecordCursor()
     for (let offset = 0; offset < partition.highWatermark;) {
