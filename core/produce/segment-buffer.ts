@@ -21,7 +21,7 @@ import { makeLaneServices } from "./lane-services.ts"
 import { LaneRouter } from "./lanes.ts"
 import { PlacementGate } from "./placement-gate.ts"
 import { SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
-import { type IsForwarded, type SharedIds, WriteForwarding } from "./write-forwarding.ts"
+import { type IsForwarded, type ProbeSource, type SharedIds, WriteForwarding } from "./write-forwarding.ts"
 import { clientWriterOf, makeLaneChoice } from "./write-policy.ts"
 
 export class SegmentBuffer extends Context.Service<
@@ -29,6 +29,7 @@ export class SegmentBuffer extends Context.Service<
   Pick<LaneRouter, "append" | "markLost"> & {
     readonly isForwarded: IsForwarded
     readonly sharedIds: SharedIds | undefined
+    readonly probeSource: ProbeSource | undefined
   }
 >()("meridian/core/produce/SegmentBuffer") {
   static readonly layerForClients = (options: SegmentLaneOptions & InlineOptions) =>
@@ -84,5 +85,6 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
   yield* metrics.observe("segmentsInFlight", () => [{ value: inFlight().reduce((sum, count) => sum + count, 0) }])
   yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
   const { append, markLost } = router
-  return SegmentBuffer.of({ append, markLost, isForwarded, sharedIds: forwarding?.sharedIds })
+  const { sharedIds, probeSource } = forwarding ?? {}
+  return SegmentBuffer.of({ append, markLost, isForwarded, sharedIds, probeSource })
 })

@@ -23,7 +23,15 @@ export interface WriteForwarding {
   /** The router's owner runs the lane, and must stop it before the router releases its batches. */
   readonly lane: Lane & { readonly run: Effect.Effect<never> }
   readonly sharedIds: SharedIds
+  readonly probeSource: ProbeSource
 }
+
+/** Fails unless the source of the mirror partition has the batch that this cluster has at `baseOffset`. */
+export type ProbeSource = (
+  partition: PartitionState,
+  baseOffset: number,
+  batch: SegmentBatch["summary"]
+) => Effect.Effect<void, { readonly message: string }>
 
 /** Protects producers whose id a producer of a mirror's source may have too (replication/mirror/forward/shared-ids.ts). */
 export interface SharedIds {

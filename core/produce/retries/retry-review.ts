@@ -11,6 +11,8 @@
  *     only in this region, whose buckets do not return it    no response: the review fails
  *     as durable as the topic's placement requires           its result as a duplicate
  *
+ * In a mirror topic, the original is at the source. The review fails only if neither cluster can show it.
+ *
  * If the review fails, the handler must close the connection. The producer's next batch may already have succeeded, and
  * librdkafka would take that response as proof that this one is stored.
  */
@@ -59,7 +61,8 @@ export const reviewRetry = Effect.fnUntraced(function* (
   outcome: BatchOutcome,
   abandonedBefore: Abandoned
 ): Effect.fn.Return<BatchOutcome, { readonly message: string }> {
-  if (!needsReview(outcome) || isMirrored(retry.state.topic)) return outcome
+  if (!needsReview(outcome)) return outcome
+  if (isMirrored(retry.state.topic)) return yield* Effect.as(probeMirrored(services, retry, outcome), outcome)
   const reviewed = isDuplicate(outcome.result) ? outcome : yield* reviewRefusal(services, retry, outcome)
   if (!isDuplicate(reviewed.result)) return reviewed
   yield* probeOriginal(services, retry, reviewed)
@@ -107,6 +110,24 @@ const probeOriginal = Effect.fnUntraced(function* (
   const located = hasOffset ? undefined : yield* locateOriginal(services, retry, within)
   yield* probeSoleCopies(services, [inPartition(partition, located ?? within)])
 })
+
+/** Fails if the mirror's copy of a duplicate is unreachable or abandoned, and the source lacks the original. */
+const probeMirrored = (
+  services: AgentServices,
+  retry: Accepted,
+  outcome: BatchCommitResult
+): Effect.Effect<void, { readonly message: string }> => {
+  const { log, buffer } = services
+  if (outcome.result !== "duplicate") return Effect.void
+  const copy = inPartition(retry.state, enclosingRangeOf(retry, outcome))
+  const isKept = (): boolean => log.state.abandoned.lastRangeIn(copy) === undefined
+  if (isKept() && soleRegionsOf(log.state, copy).length === 0) return Effect.void
+  const here = Effect.flatMap(probeSoleCopies(services, [copy]), () =>
+    isKept() ? Effect.void : Effect.fail({ message: "the copy of a retry's original is abandoned" })
+  )
+  const atSource = buffer.probeSource?.(retry.state, outcome.baseOffset, retry.summary)
+  return atSource === undefined ? here : Effect.race(here, atSource)
+}
 
 const producerOf = ({ state, summary }: Accepted): ProducerState | undefined =>
   decidingProducerOf((key) => state.producers?.get(key), summary)

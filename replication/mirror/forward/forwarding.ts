@@ -33,6 +33,7 @@ import { forwardLimits } from "./limits.ts"
 import { ProducerClaims } from "./producer-claims.ts"
 import { makeSharedIds } from "./shared-ids.ts"
 import { notSent } from "./source-errors.ts"
+import { makeProbeSource } from "./source-probe.ts"
 import { makeSourceRoutes, type Route, type SourceRoutes } from "./source-routes.ts"
 import { keepsId, switchedProducerOf } from "./switched-producers.ts"
 import { ForwardTally } from "./reports.ts"
@@ -110,10 +111,12 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   yield* (yield* Metrics).observe("mirrorWaitingBytes", () =>
     forwarders.size + lane.bytes === 0 ? [] : [{ value: lane.bytes }]
   )
+  const clientOf = (mirror: string) => forwarders.get(mirror)?.client?.source
   return Forwarding.of({
     isForwarded,
     lane,
-    sharedIds: makeSharedIds(state, self.region, (mirror) => forwarders.get(mirror)?.client?.source),
+    sharedIds: makeSharedIds(state, self.region, clientOf),
+    probeSource: makeProbeSource(state, clientOf),
     reports: () => {
       const running = [...forwarders].filter(([, { isPaused }]) => !isPaused)
       return new Map(running.map(([name, { tally }]) => [name, tally.report(nowMs())]))

@@ -2,7 +2,7 @@
  * Goal: no command calls a topic complete if it has abandoned records that the source still has.
  * Method: scripts on simulated agents. The log abandons the segments of a pinned mirror topic.
  */
-import { assert, it } from "vitest"
+import { assert, describe, it } from "vitest"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
@@ -10,7 +10,7 @@ import { deleteMirror, endFeeds } from "../../../bin/commands/mirror/mirror.ts"
 import { abandonText } from "../../../bin/commands/region/abandon.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
-import { AT_ONCE, promote, rollBack, setUp, verify } from "./two-way-mirror.ts"
+import { AT_ONCE, promote, record, rollBack, setUp, verify } from "./two-way-mirror.ts"
 
 /** Commands go to an agent of the first region, and writes to one of the last. */
 const [commandRegion, , clientRegion] = REGIONS
@@ -216,4 +216,33 @@ it("abandon and a refused change of the placement point to the source and the mi
   }
   assert.include(refusalOf(PLACEMENT_CONFIG, "quorum"), "set meridian.placement under `settings` in the mirror file")
   assert.include(refusalOf("retention.ms", "1000"), "change it in the source cluster")
+})
+
+describe("the retry of a forwarded batch", () => {
+  const batch = { ...record("key", "value"), producerId: 0, producerEpoch: 0, baseSequence: 0 }
+  const recreate = (m: ScriptedMirror): void => {
+    m.source.topics.delete("orders")
+    m.write(m.topic("orders")[0]!, 5)
+  }
+  const withCopy = (): ScriptedMirror => {
+    const { m } = setUpPinned({ region: clientRegion })
+    assert.strictEqual(m.produce("orders", batch).error, "NONE")
+    m.pass(2_000)
+    return m
+  }
+
+  it.for([
+    ["the source", abandon],
+    ["this cluster", recreate]
+  ] as const)("is acknowledged if only %s has its original", ([, lose]) => {
+    const m = withCopy()
+    lose(m)
+    assert.include(m.produce("orders", batch), { error: "NONE", baseOffset: 3 })
+  })
+
+  it("is not acknowledged if its copy is abandoned, and the source has recreated the topic", () => {
+    const m = abandon(withCopy())
+    recreate(m)
+    assert.throws(() => m.produce("orders", batch), /closed/i)
+  })
 })
