@@ -48,6 +48,8 @@ import { type BatchSummary } from "#core/log/format/run.ts"
 
 const REFUSALS: ReadonlySet<BatchResult> = new Set(["outOfOrderSequence", "originalAtRisk", "snapshotPending"])
 
+const ABANDONED = Effect.fail({ message: "a retry's original may just have been abandoned" })
+
 export const needsReview = (outcome: BatchOutcome): outcome is BatchCommitResult =>
   "result" in outcome && (isDuplicate(outcome.result) || (REFUSALS.has(outcome.result) && !isWithheld(outcome)))
 
@@ -63,12 +65,14 @@ export const reviewRetry = Effect.fnUntraced(function* (
 ): Effect.fn.Return<BatchOutcome, { readonly message: string }> {
   if (!needsReview(outcome)) return outcome
   if (isMirrored(retry.state.topic)) return yield* Effect.as(probeMirrored(services, retry, outcome), outcome)
+  // Just before a promotion, the forwarding lane can report the duplicate of abandoned records.
+  if (outcome.result === "duplicate" && isAbandoned(services, retry, outcome)) return yield* ABANDONED
   const reviewed = isDuplicate(outcome.result) ? outcome : yield* reviewRefusal(services, retry, outcome)
   if (!isDuplicate(reviewed.result)) return reviewed
   yield* probeOriginal(services, retry, reviewed)
   const { abandoned } = services.log.state
   const isOutdated = abandoned !== abandonedBefore && abandoned.affects(retry.state)
-  return isOutdated ? yield* Effect.fail({ message: "a retry's original may just have been abandoned" }) : reviewed
+  return isOutdated ? yield* ABANDONED : reviewed
 })
 
 const reviewRefusal = Effect.fnUntraced(
@@ -120,13 +124,17 @@ const probeMirrored = (
   const { log, buffer } = services
   if (outcome.result !== "duplicate") return Effect.void
   const copy = inPartition(retry.state, enclosingRangeOf(retry, outcome))
-  const isKept = (): boolean => log.state.abandoned.lastRangeIn(copy) === undefined
-  if (isKept() && soleRegionsOf(log.state, copy).length === 0) return Effect.void
-  const here = Effect.flatMap(probeSoleCopies(services, [copy]), () =>
-    isKept() ? Effect.void : Effect.fail({ message: "the copy of a retry's original is abandoned" })
-  )
+  if (!isAbandoned(services, retry, outcome) && soleRegionsOf(log.state, copy).length === 0) return Effect.void
+  const checkKept = Effect.suspend(() => (isAbandoned(services, retry, outcome) ? ABANDONED : Effect.void))
+  const here = Effect.asVoid(Effect.all([checkKept, probeSoleCopies(services, [copy]), checkKept]))
   const atSource = buffer.probeSource?.(retry.state, outcome.baseOffset, retry.summary)
   return atSource === undefined ? here : Effect.race(here, atSource)
+}
+
+/** Returns whether some offsets of the original are abandoned, and have not expired since. */
+const isAbandoned = ({ log }: AgentServices, retry: Accepted, duplicate: BatchCommitResult): boolean => {
+  const original = inPartition(retry.state, enclosingRangeOf(retry, duplicate))
+  return original.nextOffset > retry.state.logStartOffset && log.state.abandoned.lastRangeIn(original) !== undefined
 }
 
 const producerOf = ({ state, summary }: Accepted): ProducerState | undefined =>

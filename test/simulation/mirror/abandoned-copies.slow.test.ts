@@ -2,7 +2,9 @@
  * Goal: no command calls a topic complete if it has abandoned records that the source still has.
  * Method: scripts on simulated agents. The log abandons the segments of a pinned mirror topic.
  */
+import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
+import { reviewRetry } from "#core/produce/retries/retry-review.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
@@ -244,5 +246,14 @@ describe("the retry of a forwarded batch", () => {
     const m = abandon(withCopy())
     recreate(m)
     assert.throws(() => m.produce("orders", batch), /closed/i)
+  })
+
+  it("is not acknowledged if its copy is abandoned, and the topic is promoted before the response", () => {
+    const m = abandon(withCopy())
+    assert.strictEqual(promote(m, { force: true, allowAbandoned: true }).exitCode, 0)
+    const retry = { state: m.state.topicByName("orders").partitions[0], summary: { ...batch, offsetCount: 1 } }
+    const duplicate = { result: "duplicate", baseOffset: 3, appendTimeMs: -1 } as const
+    const review = reviewRetry(m.agent, retry, duplicate, m.state.abandoned)
+    assert.match(m.run(Effect.flip(review)).message, /abandoned/)
   })
 })
