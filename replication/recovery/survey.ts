@@ -101,6 +101,8 @@ interface Finding {
   mergedOffset: number
   /** The index shows that the offsets before this one were assigned before the `Fork`. */
   forkOffset: number
+  /** The creation time of the newest stranded segment that a rewrite has written, or 0. */
+  strandedOutputMs: number
 }
 
 interface IndexCheck extends SurveyParts {
@@ -129,7 +131,7 @@ export const survey = Effect.fnUntraced(function* (
   const findings = new Map(
     partitions.map((partition): [string, Finding] => [
       partitionKeyOf({ ...partition.topic, partition: partition.partition }),
-      { partition, ranges: [], later: [], mergedOffset: 0, forkOffset: 0 }
+      { partition, ranges: [], later: [], mergedOffset: 0, forkOffset: 0, strandedOutputMs: 0 }
     ])
   )
   const checked = [...findings.values()].filter(({ partition }) => !isIntact || topics.has(partition.topic))
@@ -182,9 +184,12 @@ const findLoss = Effect.fnUntraced(function* (partsAt: PartsAt, { partition, ran
 })
 
 /** Returns whether the output may replace unreadable records of the partition. */
-const isUsable = (state: MutableLogState, { partition: { topic }, ranges }: Finding, output: SegmentAddress): boolean =>
+const isUsable = (state: MutableLogState, finding: Finding, output: SegmentAddress): boolean => {
+  // An older output is an old copy, which may have records that compaction has removed since. `region abandon` uses it.
+  if (output.createdAtMs < finding.strandedOutputMs) return false
   // To replace stranded records, the topic may have to get the output's placement.
-  ranges.some(({ why }) => why !== "stranded") || fitsPlacement(state, topic, output)
+  return finding.ranges.some(({ why }) => why !== "stranded") || fitsPlacement(state, finding.partition.topic, output)
+}
 
 /** Limits a run to the offsets before the fork, if a log that an earlier recovery has replaced may have written it. */
 const cutAtFork = (run: LocatedRun, { untilMs }: Fork, forkOffset: number): LocatedRun =>
@@ -306,8 +311,9 @@ const checkMissingPages = Effect.fnUntraced(function* (partsAt: PartsAt, partiti
  * call also finds the same stranded segments and missing index pages.
  */
 const addUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, finding: Finding) {
-  const { ranges: found, forkOffset } = yield* findUnreadable(parts, finding.partition)
+  const { ranges: found, forkOffset, strandedOutputMs } = yield* findUnreadable(parts, finding.partition)
   finding.forkOffset = forkOffset
+  finding.strandedOutputMs = strandedOutputMs
   const all = [...finding.ranges.filter(({ why }) => why === "segments"), ...found]
   const ranges: Array<Unreadable> = []
   for (const range of all.sort((left, right) => left.baseOffset - right.baseOffset)) join(ranges, range)
@@ -323,10 +329,10 @@ const isStranded = ({ state, buckets, lostSets, backupSeq }: SurveyParts, segmen
   return segment.createdAtMs <= (lostSets.get(segment.bucketSet) ?? -1)
 }
 
-/** Walks the partition's index, and returns its unreadable ranges and its `forkOffset`. */
+/** Walks the partition's index, and returns its unreadable ranges, its `forkOffset` and its `strandedOutputMs`. */
 const findUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, partition: PartitionState) {
   const { state, partsAt, isGone, backupSeq, fork, collectedUntilMs } = parts
-  let forkOffset = 0
+  let [forkOffset, strandedOutputMs] = [0, 0]
   const ranges: Array<Unreadable> = []
   // A stranded range includes the markers after it, unless they may be deleted. This saves a range per transaction.
   const continuesStranded = (segment: SegmentRef, offset: number): boolean =>
@@ -338,6 +344,7 @@ const findUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, partition
     for (const { run, nextOffset } of yield* partsAt(partition, offset)) {
       if (run !== undefined && (isStranded(parts, run.segment) || continuesStranded(run.segment, offset))) {
         join(ranges, { baseOffset: offset, nextOffset, why: "stranded", isRecoverable: false })
+        if (isOutputId(run.segment.segmentId)) strandedOutputMs = Math.max(strandedOutputMs, run.segment.createdAtMs)
       } else if (run === undefined || isGone(run.segment)) {
         const why = run === undefined ? "pages" : "segments"
         join(ranges, { baseOffset: offset, nextOffset, why, isRecoverable: false })
@@ -346,7 +353,7 @@ const findUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, partition
       offset = nextOffset
     }
   }
-  return { ranges, forkOffset }
+  return { ranges, forkOffset, strandedOutputMs }
 })
 
 const join = (ranges: Array<Unreadable>, range: Unreadable): void => {

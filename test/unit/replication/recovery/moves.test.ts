@@ -124,6 +124,23 @@ it.live("a topic that was deleted during a move stays deleted, and gets the move
   })
 )
 
+for (const [age, second, expected] of [
+  ["older", -1, false],
+  ["newer", 1, true]
+] as const) {
+  it.live(`an output that is ${age} than a stranded rewrite ${expected ? "replaces" : "does not replace"} it`, () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld([])
+      yield* world.put(0, plain("a"), { ...IN_B2, isInBackup: true, segmentId: outputIdOf(idOf("segment", 7)) })
+      yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
+      yield* world.putMoved(0, plain("a"), { second })
+      const report = yield* world.recover(WITHOUT_B2)
+      assert.include(report, "agents can start now")
+      assert.equal(report.includes("offsets 0 to 0 come back"), expected)
+    })
+  )
+}
+
 it.live("an old copy from before a topic was pinned does not unpin it", () =>
   Effect.gen(function* () {
     const world = yield* makeWorld(["a"])
