@@ -185,10 +185,12 @@ const findLoss = Effect.fnUntraced(function* (partsAt: PartsAt, { partition, ran
 
 /** Returns whether the output may replace unreadable records of the partition. */
 const isUsable = (state: MutableLogState, finding: Finding, output: SegmentAddress): boolean => {
+  // Any copy is better than a gap, which is permanent.
+  if (finding.ranges.some(({ why }) => why !== "stranded")) return true
   // An older output is an old copy, which may have records that compaction has removed since. `region abandon` uses it.
   if (output.createdAtMs < finding.strandedOutputMs) return false
   // To replace stranded records, the topic may have to get the output's placement.
-  return finding.ranges.some(({ why }) => why !== "stranded") || fitsPlacement(state, finding.partition.topic, output)
+  return fitsPlacement(state, finding.partition.topic, output)
 }
 
 /** Limits a run to the offsets before the fork, if a log that an earlier recovery has replaced may have written it. */

@@ -124,6 +124,10 @@ it.live("a topic that was deleted during a move stays deleted, and gets the move
   })
 )
 
+/** The timestamp is later than any in the index, as if compaction had removed the record that had it. */
+const BEFORE_COMPACTION = [produced("a", { timestampMs: 9 })]
+const outputId = (number: number) => outputIdOf(idOf("segment", number))
+
 for (const [age, second, expected] of [
   ["older", -1, false],
   ["newer", 1, true]
@@ -131,15 +135,40 @@ for (const [age, second, expected] of [
   it.live(`an output that is ${age} than a stranded rewrite ${expected ? "replaces" : "does not replace"} it`, () =>
     Effect.gen(function* () {
       const world = yield* makeWorld([])
-      yield* world.put(0, plain("a"), { ...IN_B2, isInBackup: true, segmentId: outputIdOf(idOf("segment", 7)) })
+      yield* world.put(0, plain("a"), { ...IN_B2, isInBackup: true, segmentId: outputId(7) })
       yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
-      yield* world.putMoved(0, plain("a"), { second })
+      yield* world.putMoved(0, expected ? plain("a") : BEFORE_COMPACTION, { second })
       const report = yield* world.recover(WITHOUT_B2)
       assert.include(report, "agents can start now")
       assert.equal(report.includes("offsets 0 to 0 come back"), expected)
     })
   )
 }
+
+it.live("an old copy from before a compaction replaces a deleted output", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
+    const key = yield* world.put(0, plain("a"), { isInBackup: true, segmentId: outputId(7) })
+    yield* world.putMoved(0, BEFORE_COMPACTION, { second: -1, segmentId: outputId(8) })
+    for (const bucket of ["b1", "b2", "b3"]) yield* world.storeOf(bucket).deleteMany([key])
+    assert.include(yield* world.recover({ ...CONSENT, freeDelayMs: 1e6 }), "agents can start now")
+    assert.deepEqual(yield* world.read(), ["0 a"])
+  })
+)
+
+it.live("an output that is older than a stranded rewrite still replaces a deleted segment", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.put(0, plain("a"), { ...IN_B2, isInBackup: true, segmentId: outputId(7) })
+    yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
+    const key = yield* world.put(-2, plain("b"), { isInBackup: true })
+    yield* world.putMoved(1, plain("b"), { second: -1, segmentId: outputId(8) })
+    for (const bucket of ["b1", "b2", "b3"]) yield* world.storeOf(bucket).deleteMany([key])
+    assert.include(yield* world.recover({ ...WITHOUT_B2, freeDelayMs: 1e6 }), "agents can start now")
+    assert.deepEqual(yield* world.read(), ["0 a", "1 b"])
+  })
+)
 
 it.live("an old copy from before a topic was pinned does not unpin it", () =>
   Effect.gen(function* () {
