@@ -71,8 +71,8 @@ export class Model {
   /** What operators have requested. A request can take effect even if it gets no response. */
   readonly requested = {
     deletedTopicIds: new Set<string>(),
-    /** The unanswered requests for automatic creation that were sent while there was no mirror. A new mirror can overtake them. */
-    creationsWithoutMirror: new Set<{ readonly topic: string; readonly untilMs: number }>(),
+    /** The unanswered requests for automatic creation. If one was pending without a mirror, a new mirror can overtake it. */
+    creations: new Set<{ readonly topic: string; readonly untilMs: number; wasWithoutMirror: boolean }>(),
     /** The topics of `mirror promote --without-source`. */
     forcedPromotions: new Set<string>(),
     logStarts: Array<Place & { readonly offset: number }>(),
@@ -252,6 +252,7 @@ export class Model {
     }
     const effects = this.timeline.append(row)
     for (const effect of effects) this.#applied(effect)
+    for (const creation of this.requested.creations) creation.wasWithoutMirror ||= !this.hasMirror
     this.#checkInline(effects)
     return effects
   }
@@ -329,9 +330,12 @@ export class Model {
   }
 
   #isIndependent(name: string): boolean {
-    const precedesMirror = this.requested.creationsWithoutMirror
+    const precedesMirror = this.requested.creations
       .values()
-      .some(({ topic, untilMs }) => topic === name && this.#swarm.world.nowMs < untilMs)
+      .some(
+        ({ topic, untilMs, wasWithoutMirror }) =>
+          wasWithoutMirror && topic === name && this.#swarm.world.nowMs < untilMs
+      )
     return (!this.hasMirror || precedesMirror) && !this.#claimedSeqs.has(name)
   }
 

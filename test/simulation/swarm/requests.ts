@@ -36,13 +36,13 @@ export const findLeader = Effect.fnUntraced(function* (
 ) {
   const { model } = swarm
   const wasAbsent = model.state.topicByName(topic) === undefined
-  const creation = { topic, untilMs: swarm.world.nowMs + CREATION_MS_MAX }
-  if (wasAbsent && allowAutoTopicCreation && !model.hasMirror) model.requested.creationsWithoutMirror.add(creation)
+  const creation = { topic, untilMs: swarm.world.nowMs + CREATION_MS_MAX, wasWithoutMirror: !model.hasMirror }
+  if (wasAbsent && allowAutoTopicCreation) model.requested.creations.add(creation)
   const sent = yield* Effect.result(
     client.ask(Metadata, 12, { topics: [{ name: topic, topicId: UUID_ZERO }], allowAutoTopicCreation })
   )
   if (Result.isFailure(sent)) return
-  model.requested.creationsWithoutMirror.delete(creation)
+  model.requested.creations.delete(creation)
   const { brokers, topics } = sent.success.answer
   // The cluster has either created the topic or protected its name.
   if (wasAbsent && allowAutoTopicCreation && swarm.has("auto-create")) swarm.coverage.observe("auto-create", topic)
