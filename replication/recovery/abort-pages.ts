@@ -8,6 +8,7 @@
 import { Effect } from "effect"
 import { encodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
+import { type TransactionStep } from "#core/log/format/run.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { AbortList, abortsStartOf, TransactionLog } from "#core/log/state/transaction-log.ts"
@@ -33,6 +34,13 @@ export const findMissingAbortPages = Effect.fnUntraced(function* (
   return { baseOffset, nextOffset: Math.min(next?.baseOffset ?? Infinity, pagedOffset) }
 })
 
+/** Returns undefined if the batch has neither records nor a marker of a transaction. */
+export const transactionStepOf = (batches: Buffer, at: number): TransactionStep | undefined => {
+  if (!batchHeader.isTransactional(batches, at) || batchHeader.recordCount(batches, at) === 0) return undefined
+  const kind = batchHeader.isControl(batches, at) ? markerOf(batches, at) : "begun"
+  return kind && { kind, producerId: batchHeader.producerId(batches, at), offset: batchHeader.baseOffset(batches, at) }
+}
+
 /** Collects the aborted transactions of an offset range from its batches, which must be added in offset order. */
 export class AbortScan {
   readonly #range: OffsetRange
@@ -50,10 +58,8 @@ export class AbortScan {
       const offset = batchHeader.lastOffset(batches, at)
       if (offset < this.#range.baseOffset || offset >= this.#range.nextOffset) return
       this.#passGaps(offset)
-      if (!batchHeader.isTransactional(batches, at) || batchHeader.recordCount(batches, at) === 0) return
-      const kind = batchHeader.isControl(batches, at) ? markerOf(batches, at) : "begun"
-      const producerId = batchHeader.producerId(batches, at)
-      if (kind !== undefined) this.#log.apply({ kind, producerId, offset: batchHeader.baseOffset(batches, at) })
+      const step = transactionStepOf(batches, at)
+      if (step !== undefined) this.#log.apply(step)
     })
   }
 

@@ -17,6 +17,7 @@ import { decodeFooter, SEGMENT_TAIL_BYTES, SegmentFormatError, type SegmentRun }
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
 import { overlap } from "./index-walk.ts"
+import { currentRangeOf, type Outdated } from "./outdated-outputs.ts"
 import { type OffsetRange, partitionKeyOf } from "#core/log/format/partition.ts"
 
 /** The fields that are needed to read a run. */
@@ -27,7 +28,7 @@ export type StoredRun = Omit<RunRef, "segment"> & {
 export interface LaterRun extends StoredRun {
   /** Whether the run has fewer records than offsets. */
   readonly isCompacted: boolean
-  /** The run as it is stored, if only its first offsets may be used. */
+  /** The run as it is stored, if only some of its offsets may be used. */
   readonly whole?: StoredRun
 }
 
@@ -40,6 +41,7 @@ export interface LocatedRun extends OffsetRange {
   readonly entry: SegmentRun
   /** The run's records from this offset on belong to another history of the log, and must not be used. */
   readonly forkOffset?: number
+  readonly outdated?: Outdated
 }
 
 /** If the batch headers are closer together than this on average, they are read with one request. */
@@ -110,7 +112,7 @@ const runsOrLength = ({ bytes, objectBytes }: ObjectBytes, requestedBytes: numbe
 /** Reads the whole run to find its exact offsets. Returns undefined if no bucket has a valid and usable copy. */
 const readRun = (
   buckets: ReadonlyArray<Bucket>,
-  { address, entry, forkOffset = Infinity }: LocatedRun
+  { address, entry, forkOffset = Infinity, outdated }: LocatedRun
 ): Effect.Effect<LaterRun | undefined, ObjectStoreError> => {
   const { byteOffset, byteLength, crc, maxTimestampMs, offsetCount } = entry
   const range = { offset: byteOffset, length: byteLength }
@@ -126,8 +128,10 @@ const readRun = (
     const place = { segment, byteOffset, byteLength, crc, baseOffset: nextOffset - offsetCount, nextOffset }
     const isCompacted = records < offsetCount
     const whole: StoredRun = { ...place, maxTimestampMs, timestampType: "create", excluded: [], isCopied: true }
-    if (nextOffset <= forkOffset) return { ...whole, isCompacted }
-    return place.baseOffset < forkOffset ? { ...whole, nextOffset: forkOffset, isCompacted, whole } : undefined
+    const current = currentRangeOf(place, bytes, outdated)
+    const usable = { baseOffset: current.baseOffset, nextOffset: Math.min(current.nextOffset, forkOffset) }
+    if (usable.baseOffset === place.baseOffset && usable.nextOffset === nextOffset) return { ...whole, isCompacted }
+    return usable.baseOffset < usable.nextOffset ? { ...whole, ...usable, isCompacted, whole } : undefined
   })
 }
 

@@ -14,7 +14,7 @@
  */
 import { Effect } from "effect"
 import { takeWhile } from "effect/Array"
-import { isOutputId, outputIdOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { outputIdOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type MutableLogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
@@ -256,7 +256,7 @@ const readPartBatches = Effect.fnUntraced(function* (refiller: Refiller, part: I
     if (bytes === undefined && !isAcceptedLoss)
       return yield* failure(partition, source, "no available bucket has a valid copy of them")
     const within = batchesWithin(bytes ?? Buffer.alloc(0), source)
-    if (source.run !== undefined && !isOldCopy(source.run, part) && !within.every((batch) => fits(batch, part))) {
+    if (source.run !== undefined && !within.every((batch) => fits(batch, part))) {
       const why = `${segmentKey(source.run.segment)} has other records at these offsets, from a log that continued from an earlier backup`
       return yield* failure(partition, source, why)
     }
@@ -280,10 +280,6 @@ const batchesWithin = (bytes: Buffer, { baseOffset, nextOffset }: Source): Reado
   batchHeader
     .splitBatches(bytes)
     .filter((batch) => batchHeader.nextOffset(batch, 0) > baseOffset && batchHeader.nextOffset(batch, 0) <= nextOffset)
-
-/** Returns whether the run precedes the rewrite of the part, and so may have records that the index has forgotten. */
-const isOldCopy = ({ segment }: LaterRun, { run }: IndexPart): boolean =>
-  run !== undefined && isOutputId(run.segment.segmentId) && segment.createdAtMs < run.segment.createdAtMs
 
 /** Returns whether the batch can belong to the part, judging by the offsets and the timestamp in the index. */
 const fits = (batch: Buffer, { run }: IndexPart): boolean =>

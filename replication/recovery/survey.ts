@@ -38,6 +38,7 @@ import {
   uncoveredRangesOf
 } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
+import { outdatedOf, type RewrittenRun } from "./outdated-outputs.ts"
 import { fitsPlacement, isPurged } from "./recovered-topics.ts"
 import { type Stores } from "./segment-loader.ts"
 import { listSegments, type StoredSegment } from "./unknown-segments.ts"
@@ -101,8 +102,7 @@ interface Finding {
   mergedOffset: number
   /** The index shows that the offsets before this one were assigned before the `Fork`. */
   forkOffset: number
-  /** The creation time of the newest stranded segment that a rewrite has written, or 0. */
-  strandedOutputMs: number
+  rewritten: ReadonlyArray<RewrittenRun>
 }
 
 interface IndexCheck extends SurveyParts {
@@ -131,7 +131,7 @@ export const survey = Effect.fnUntraced(function* (
   const findings = new Map(
     partitions.map((partition): [string, Finding] => [
       partitionKeyOf({ ...partition.topic, partition: partition.partition }),
-      { partition, ranges: [], later: [], mergedOffset: 0, forkOffset: 0, strandedOutputMs: 0 }
+      { partition, ranges: [], later: [], mergedOffset: 0, forkOffset: 0, rewritten: [] }
     ])
   )
   const checked = [...findings.values()].filter(({ partition }) => !isIntact || topics.has(partition.topic))
@@ -184,14 +184,9 @@ const findLoss = Effect.fnUntraced(function* (partsAt: PartsAt, { partition, ran
 })
 
 /** Returns whether the output may replace unreadable records of the partition. */
-const isUsable = (state: MutableLogState, finding: Finding, output: SegmentAddress): boolean => {
-  // Any copy is better than a gap, which is permanent.
-  if (finding.ranges.some(({ why }) => why !== "stranded")) return true
-  // An older output is an old copy, which may have records that compaction has removed since. `region abandon` uses it.
-  if (output.createdAtMs < finding.strandedOutputMs) return false
+const isUsable = (state: MutableLogState, { partition: { topic }, ranges }: Finding, output: SegmentAddress): boolean =>
   // To replace stranded records, the topic may have to get the output's placement.
-  return fitsPlacement(state, finding.partition.topic, output)
-}
+  ranges.some(({ why }) => why !== "stranded") || fitsPlacement(state, topic, output)
 
 /** Limits a run to the offsets before the fork, if a log that an earlier recovery has replaced may have written it. */
 const cutAtFork = (run: LocatedRun, { untilMs }: Fork, forkOffset: number): LocatedRun =>
@@ -222,10 +217,15 @@ const searchLater = Effect.fnUntraced(function* (
       if (mergedOffset > 0) added.push({ topicId, partition, mergedOffset })
       return
     }
-    const { partition, ranges } = finding
+    const { partition, ranges, rewritten } = finding
+    const index = { partition, rewritten, pageless: ranges.filter(({ why }) => why === "pages") }
     const usable = runs
       .filter(({ address }) => isUsable(state, finding, address))
       .map((run) => cutAtFork(run, fork, finding.forkOffset))
+      .map((run) => {
+        const outdated = outdatedOf(state, index, run.address)
+        return outdated === undefined ? run : { ...run, outdated }
+      })
     finding.later = yield* readCoveringRuns(search, usable, ranges)
     if (isAnyCompacted(finding.later, ranges)) {
       // If a compacted run is used, refill.ts needs the newest runs from the log start on.
@@ -313,9 +313,9 @@ const checkMissingPages = Effect.fnUntraced(function* (partsAt: PartsAt, partiti
  * call also finds the same stranded segments and missing index pages.
  */
 const addUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, finding: Finding) {
-  const { ranges: found, forkOffset, strandedOutputMs } = yield* findUnreadable(parts, finding.partition)
+  const { ranges: found, forkOffset, rewritten } = yield* findUnreadable(parts, finding.partition)
   finding.forkOffset = forkOffset
-  finding.strandedOutputMs = strandedOutputMs
+  finding.rewritten = rewritten
   const all = [...finding.ranges.filter(({ why }) => why === "segments"), ...found]
   const ranges: Array<Unreadable> = []
   for (const range of all.sort((left, right) => left.baseOffset - right.baseOffset)) join(ranges, range)
@@ -331,10 +331,13 @@ const isStranded = ({ state, buckets, lostSets, backupSeq }: SurveyParts, segmen
   return segment.createdAtMs <= (lostSets.get(segment.bucketSet) ?? -1)
 }
 
-/** Walks the partition's index, and returns its unreadable ranges, its `forkOffset` and its `strandedOutputMs`. */
+/** Walks the partition's index, and returns its unreadable ranges, its `forkOffset` and its recently rewritten runs. */
 const findUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, partition: PartitionState) {
   const { state, partsAt, isGone, backupSeq, fork, collectedUntilMs } = parts
-  let [forkOffset, strandedOutputMs] = [0, 0]
+  let forkOffset = 0
+  const rewritten: Array<RewrittenRun> = []
+  const isRecentOutput = ({ segmentId, seq, createdAtMs }: SegmentRef): boolean =>
+    isOutputId(segmentId) && seq <= backupSeq && createdAtMs > state.segments.forgottenMs
   const ranges: Array<Unreadable> = []
   // A stranded range includes the markers after it, unless they may be deleted. This saves a range per transaction.
   const continuesStranded = (segment: SegmentRef, offset: number): boolean =>
@@ -346,16 +349,17 @@ const findUnreadable = Effect.fnUntraced(function* (parts: IndexCheck, partition
     for (const { run, nextOffset } of yield* partsAt(partition, offset)) {
       if (run !== undefined && (isStranded(parts, run.segment) || continuesStranded(run.segment, offset))) {
         join(ranges, { baseOffset: offset, nextOffset, why: "stranded", isRecoverable: false })
-        if (isOutputId(run.segment.segmentId)) strandedOutputMs = Math.max(strandedOutputMs, run.segment.createdAtMs)
       } else if (run === undefined || isGone(run.segment)) {
         const why = run === undefined ? "pages" : "segments"
         join(ranges, { baseOffset: offset, nextOffset, why, isRecoverable: false })
       }
       if (run !== undefined && run.segment.seq <= fork.seq) forkOffset = nextOffset
+      if (run !== undefined && isRecentOutput(run.segment))
+        rewritten.push({ baseOffset: run.baseOffset, nextOffset, createdAtMs: run.segment.createdAtMs })
       offset = nextOffset
     }
   }
-  return { ranges, forkOffset, strandedOutputMs }
+  return { ranges, forkOffset, rewritten }
 })
 
 const join = (ranges: Array<Unreadable>, range: Unreadable): void => {

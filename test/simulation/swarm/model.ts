@@ -71,7 +71,7 @@ export class Model {
   /** What operators have requested. A request can take effect even if it gets no response. */
   readonly requested = {
     deletedTopicIds: new Set<string>(),
-    /** The unanswered requests for automatic creation. If one was pending without a mirror, a new mirror can overtake it. */
+    /** The unanswered requests for automatic creation. A new mirror can overtake one that was pending while no mirror existed. */
     creations: new Set<{ readonly topic: string; readonly untilMs: number; wasWithoutMirror: boolean }>(),
     /** The topics of `mirror promote --without-source`. */
     forcedPromotions: new Set<string>(),

@@ -4,12 +4,15 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { movedOutIdOf, outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
+import { buildMarker } from "#core/records/transaction-marker.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
+import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced } from "./recovery-world.ts"
 
@@ -145,15 +148,18 @@ for (const [age, second, expected] of [
   )
 }
 
-it.live("an old copy from before a compaction replaces a deleted output", () =>
+it.live("an old copy does not replace a deleted output, but restores the offsets after it", () =>
   Effect.gen(function* () {
     const world = yield* makeWorld([])
     yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
-    const key = yield* world.put(0, plain("a"), { isInBackup: true, segmentId: outputId(7) })
-    yield* world.putMoved(0, BEFORE_COMPACTION, { second: -1, segmentId: outputId(8) })
-    for (const bucket of ["b1", "b2", "b3"]) yield* world.storeOf(bucket).deleteMany([key])
-    assert.include(yield* world.recover({ ...CONSENT, freeDelayMs: 1e6 }), "agents can start now")
-    assert.deepEqual(yield* world.read(), ["0 a"])
+    const keys = [
+      yield* world.put(0, plain("a"), { isInBackup: true, segmentId: outputId(7) }),
+      yield* world.put(-2, plain("b"), { isInBackup: true })
+    ]
+    yield* world.putMoved(0, plain("removed", "b"), { second: -1, segmentId: outputId(8) })
+    for (const bucket of ["b1", "b2", "b3"]) yield* world.storeOf(bucket).deleteMany(keys)
+    assert.match(yield* world.recover({ ...CONSENT, freeDelayMs: 1e6 }), /0 to 0 are lost[^]*agents can start now/)
+    assert.deepEqual(yield* world.read(), ["1 b"])
   })
 )
 
@@ -169,6 +175,55 @@ it.live("an output that is older than a stranded rewrite still replaces a delete
     assert.deepEqual(yield* world.read(), ["0 a", "1 b"])
   })
 )
+
+/** Logs a compaction of the first offsets, but stores neither its output nor its index pages. */
+const planCompaction = Effect.fnUntraced(function* ({ backup }, generation: number, segmentId: string) {
+  const piece = { topicId: TOPIC, partition: 0, generation, baseOffset: 0, nextOffset: 4, inputBytes: 0, position: 0 }
+  const output = { segmentId, pieces: [piece] }
+  const plan = {
+    kind: "compact",
+    createdAtMs: backup.nowMs,
+    bucketSet: "quorum",
+    parameters: [0, 4],
+    outputs: [output]
+  }
+  const builder = new OutputBuilder(plan, output)
+  builder.add(gapBatchOf(piece))
+  builder.endPiece()
+  const take = (step) => backup.settle([{ kind: "rewrite", step: { ...step, planId: segmentId } }])
+  yield* take({ name: "planned", plan })
+  const written = { name: "written", bucket: "b1", outputs: [builder.seal(0).written] }
+  return { finish: Effect.forEach([written, { name: "sealed" }, { name: "swapped" }, { name: "ended" }], take) }
+})
+
+const PRODUCER = { producerId: 1, producerEpoch: 0 }
+const markerBatch = (outcome) => ({ ...produced(""), batch: buildMarker({ ...PRODUCER, outcome, timestampMs: 5 }) })
+const WHOLE = ["0 a", "1 payment", "3 z"]
+
+for (const [kind, end, expected, { second = -1, isPlanned = false } = {}] of [
+  ["an old copy with a committed transaction", markerBatch("committed"), WHOLE],
+  ["an old copy with an aborted transaction", markerBatch("aborted"), ["0 a"]],
+  ["an old copy that lacks a transaction's marker", produced("b"), ["0 a"]],
+  ["a newer output that lacks a marker", produced("b"), WHOLE.toSpliced(2, 0, "2 b"), { second: 1 }],
+  ["an open plan's output that lacks a marker", produced("b"), WHOLE.toSpliced(2, 0, "2 b"), { isPlanned: true }]
+] as const) {
+  it.live(`${kind} restores ${expected.length} of the records of a compacted range without index pages`, () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld([])
+      yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
+      yield* world.put(-2, plain("a", "b", "c", "d"), { isInBackup: true })
+      for (let flush = 0; flush < 2; flush += 1) yield* world.backup.flushIndex()
+      yield* (yield* planCompaction(world, 3, outputId(7))).finish
+      if (isPlanned) yield* planCompaction(world, 4, outputId(8))
+      const payment = produced("payment", { ...PRODUCER, baseSequence: 0, isTransactional: true })
+      yield* world.putMoved(0, [produced("a"), payment, end, produced("z")], { second, segmentId: outputId(8) })
+      const report = yield* world.recover(CONSENT)
+      assert.include(report, "agents can start now")
+      assert.equal(report.includes("offsets 1 to 3 are lost"), expected.length === 1)
+      assert.deepEqual(yield* world.read(), expected)
+    })
+  )
+}
 
 it.live("an old copy from before a topic was pinned does not unpin it", () =>
   Effect.gen(function* () {
