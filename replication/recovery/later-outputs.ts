@@ -110,30 +110,31 @@ const runsOrLength = ({ bytes, objectBytes }: ObjectBytes, requestedBytes: numbe
 }
 
 /** Reads the whole run to find its exact offsets. Returns undefined if no bucket has a valid and usable copy. */
-const readRun = (
+const readRun = Effect.fnUntraced(function* (
   buckets: ReadonlyArray<Bucket>,
   { address, entry, forkOffset = Infinity, outdated }: LocatedRun
-): Effect.Effect<LaterRun | undefined, ObjectStoreError> => {
+): Effect.fn.Return<LaterRun | undefined, ObjectStoreError> {
   const { byteOffset, byteLength, crc, maxTimestampMs, offsetCount } = entry
   const range = { offset: byteOffset, length: byteLength }
-  return readFirstValid(buckets, { key: segmentKey(address), range }, ({ bytes }): LaterRun | undefined => {
-    if (bytes.length !== byteLength || crc32c(bytes) !== crc) return undefined
-    let nextOffset = 0
-    let records = 0
-    batchHeader.walkBatches(bytes, (at) => {
-      nextOffset = batchHeader.nextOffset(bytes, at)
-      records += batchHeader.recordCount(bytes, at)
-    })
-    const segment = { ...address, appendTimeMs: address.createdAtMs }
-    const place = { segment, byteOffset, byteLength, crc, baseOffset: nextOffset - offsetCount, nextOffset }
-    const isCompacted = records < offsetCount
-    const whole: StoredRun = { ...place, maxTimestampMs, timestampType: "create", excluded: [], isCopied: true }
-    const current = currentRangeOf(place, bytes, outdated)
-    const usable = { baseOffset: current.baseOffset, nextOffset: Math.min(current.nextOffset, forkOffset) }
-    if (usable.baseOffset === place.baseOffset && usable.nextOffset === nextOffset) return { ...whole, isCompacted }
-    return usable.baseOffset < usable.nextOffset ? { ...whole, ...usable, isCompacted, whole } : undefined
+  const bytes = yield* readFirstValid(buckets, { key: segmentKey(address), range }, (copy) =>
+    copy.bytes.length === byteLength && crc32c(copy.bytes) === crc ? copy.bytes : undefined
+  )
+  if (bytes === undefined) return undefined
+  let nextOffset = 0
+  let records = 0
+  batchHeader.walkBatches(bytes, (at) => {
+    nextOffset = batchHeader.nextOffset(bytes, at)
+    records += batchHeader.recordCount(bytes, at)
   })
-}
+  const segment = { ...address, appendTimeMs: address.createdAtMs }
+  const place = { segment, byteOffset, byteLength, crc, baseOffset: nextOffset - offsetCount, nextOffset }
+  const isCompacted = records < offsetCount
+  const whole: StoredRun = { ...place, maxTimestampMs, timestampType: "create", excluded: [], isCopied: true }
+  const current = currentRangeOf(place, bytes, outdated)
+  const usable = { baseOffset: current.baseOffset, nextOffset: Math.min(current.nextOffset, forkOffset) }
+  if (usable.baseOffset === place.baseOffset && usable.nextOffset === nextOffset) return { ...whole, isCompacted }
+  return usable.baseOffset < usable.nextOffset ? { ...whole, ...usable, isCompacted, whole } : undefined
+})
 
 /**
  * Reads the run's accepted batches, and writes their offsets into their headers. Returns undefined if no bucket has a

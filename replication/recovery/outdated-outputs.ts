@@ -1,13 +1,15 @@
 /**
- * Keeps a recovery from using outputs that the backup had already replaced [pure]. The search for the lost log's outputs
- * also finds those of the last minutes before the backup.
+ * Keeps a recovery from using outputs that the backup had already replaced. The search for the lost log's outputs also
+ * finds those of the last minutes before the backup.
  *
- * Invariant: a recovery never brings back an aborted record that compaction has removed. The partition has forgotten its
- * transaction, so `read_committed` consumers would receive it.
+ * Invariant: a recovery never brings back an aborted record that compaction has removed. The partition no longer lists
+ * the record's transaction as aborted, so `read_committed` consumers would receive it.
  */
+import { Effect } from "effect"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { TransactionLog } from "#core/log/state/transaction-log.ts"
+import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCompacted } from "../compaction/progress.ts"
@@ -27,45 +29,77 @@ export interface Outdated {
   readonly suspect: ReadonlyArray<OffsetRange>
 }
 
-export interface IndexFindings {
+interface IndexFindings {
   readonly partition: PartitionState
   /** The runs that are young enough to have replaced an output that the search finds, in ascending order. */
   readonly rewritten: ReadonlyArray<RewrittenRun>
   readonly pageless: ReadonlyArray<OffsetRange>
 }
 
-/** Returns undefined if the output is current at all offsets of the partition. */
-export const outdatedOf = (
-  { timeMs, rewrites }: Pick<LogState, "timeMs" | "rewrites">,
+interface Parts {
+  readonly store: Pick<MetadataStore["Service"], "progress" | "noteProgress">
+  readonly state: Pick<LogState, "timeMs" | "rewrites">
+}
+
+const isPlanned = ({ rewrites }: Parts["state"], { segmentId }: SegmentAddress): boolean =>
+  rewrites.open.some(({ plan }) => plan.outputs.some((output) => output.segmentId === segmentId))
+
+const plannedNoteOf = ({ segmentId }: SegmentAddress): string => `recovery/planned/${segmentId}`
+
+/**
+ * Records which of these outputs belong to open plans, because the recovery drops those plans and may be interrupted.
+ * The note holds the log's time, which stands still until all ranges are rewritten.
+ */
+export const notePlannedOutputs = (
+  { store, state }: Parts,
+  outputs: ReadonlyArray<SegmentAddress>
+): Effect.Effect<void, MetadataError> =>
+  Effect.forEach(
+    new Set(outputs.filter((output) => isPlanned(state, output)).map(plannedNoteOf)),
+    (name) => store.noteProgress({ name, value: state.timeMs }),
+    { discard: true }
+  )
+
+/** Returns undefined if the output is newer than the backup, or belongs to a plan that was open in the backup. */
+export const findOutdated = Effect.fnUntraced(function* (
+  { store, state }: Parts,
   { partition, rewritten, pageless }: IndexFindings,
   output: SegmentAddress
-): Outdated | undefined => {
-  if (output.createdAtMs > timeMs) return undefined
-  if (rewrites.open.some(({ plan }) => plan.outputs.some(({ segmentId }) => segmentId === output.segmentId)))
-    return undefined
-  const compactedOffset = partition.rewrittenRanges.findLast(isCompacted)?.nextOffset ?? 0
-  return {
-    replaced: rewritten.filter(({ createdAtMs }) => createdAtMs > output.createdAtMs),
-    suspect: pageless.filter(({ baseOffset }) => baseOffset < compactedOffset)
-  }
-}
+): Effect.fn.Return<Outdated | undefined, MetadataError> {
+  if (output.createdAtMs > state.timeMs || isPlanned(state, output)) return undefined
+  // The ranges that an earlier recovery has rewritten do not count as compacted, but `cleanedOffset` covers them.
+  const compactedOffset = Math.max(
+    partition.rewrittenRanges.findLast(isCompacted)?.nextOffset ?? 0,
+    partition.transactions?.aborts.cleanedOffset ?? 0
+  )
+  const suspect = pageless
+    .filter(({ baseOffset }) => baseOffset < compactedOffset)
+    .map(({ baseOffset, nextOffset }) => ({ baseOffset, nextOffset: Math.min(nextOffset, compactedOffset) }))
+  if (suspect.length > 0 && (yield* store.progress(plannedNoteOf(output))) === state.timeMs) return undefined
+  return { replaced: rewritten.filter(({ createdAtMs }) => createdAtMs > output.createdAtMs), suspect }
+})
 
 /** Returns the offsets of the run that a recovery may use. There are none unless `baseOffset` is below `nextOffset`. */
 export const currentRangeOf = (run: OffsetRange, batches: Buffer, outdated: Outdated | undefined): OffsetRange => {
   const isInRun = (range: OffsetRange): boolean => overlap(range, run)
+  const suspectEnd = outdated?.suspect.findLast(isInRun)?.nextOffset ?? 0
+  const doubtful = suspectEnd > 0 ? firstDoubtfulOffsetOf(batches) : Infinity
   return {
     baseOffset: outdated?.replaced.findLast(isInRun)?.nextOffset ?? run.baseOffset,
-    nextOffset:
-      (outdated?.suspect.some(isInRun) === true ? firstUncommittedOffsetOf(batches) : undefined) ?? run.nextOffset
+    nextOffset: doubtful < suspectEnd ? doubtful : run.nextOffset
   }
 }
 
-/** Returns the start of the first transaction that has no commit marker among the batches. */
-const firstUncommittedOffsetOf = (batches: Buffer): number | undefined => {
+/**
+ * Returns the start of the first transaction that may have been aborted. That includes all transactions that are open at
+ * an abort marker, because a mirror can abort more transactions than it has offsets for markers.
+ */
+const firstDoubtfulOffsetOf = (batches: Buffer): number => {
   const log = new TransactionLog()
-  batchHeader.walkBatches(batches, (at) => {
-    const step = transactionStepOf(batches, at)
+  for (const batch of batchHeader.splitBatches(batches)) {
+    const step = transactionStepOf(batch, 0)
+    if (step?.kind === "aborted" && log.open.size > 0) break
     if (step !== undefined) log.apply(step)
-  })
-  return log.aborted.reduce((first, { firstOffset }) => Math.min(first ?? Infinity, firstOffset), log.firstOpenOffset)
+  }
+  return log.firstOpenOffset ?? Infinity
 }

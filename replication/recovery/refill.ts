@@ -42,6 +42,7 @@ import { type IndexPart, makeIndexWalker, overlap } from "./index-walk.ts"
 import { isAnyCompacted, type LaterRun, readRunBatches, type Source, sourcesOf } from "./later-outputs.ts"
 import { exactUntilText, pinnedText, restoredText } from "./ledger.ts"
 import { noteMirrorGaps } from "./mirror-gaps.ts"
+import { notePlannedOutputs } from "./outdated-outputs.ts"
 import { regionToPinOf, restoreTopic, setPin, showsPlacement, type TopicParts } from "./recovered-topics.ts"
 import { putOrReplace, type Stores } from "./segment-loader.ts"
 import { type PartitionLoss, type SurveyParts } from "./survey.ts"
@@ -62,6 +63,8 @@ export const refillAll = Effect.fnUntraced(function* (
   found: { readonly losses: ReadonlyArray<PartitionLoss>; readonly isOld: boolean }
 ): Refilling {
   const { store, state, recovery } = parts
+  const outputs = found.losses.flatMap(({ later }) => later.map(({ segment }) => segment))
+  yield* notePlannedOutputs(parts, outputs)
   yield* endPlans(parts)
   const lossOf = new Map(found.losses.map((loss) => [loss.partition, loss]))
   for (const partition of state.storedTopics().flatMap((topic) => topic.partitions)) {

@@ -38,7 +38,7 @@ import {
   uncoveredRangesOf
 } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
-import { outdatedOf, type RewrittenRun } from "./outdated-outputs.ts"
+import { findOutdated, type RewrittenRun } from "./outdated-outputs.ts"
 import { fitsPlacement, isPurged } from "./recovered-topics.ts"
 import { type Stores } from "./segment-loader.ts"
 import { listSegments, type StoredSegment } from "./unknown-segments.ts"
@@ -199,7 +199,7 @@ const cutAtFork = (run: LocatedRun, { untilMs }: Fork, forkOffset: number): Loca
 const searchLater = Effect.fnUntraced(function* (
   search: OutputSearch,
   findings: ReadonlyMap<string, Finding>,
-  { state, outputs, collectedUntilMs, fork }: SurveyParts & { readonly outputs: ReadonlyArray<SegmentAddress> }
+  { store, state, outputs, collectedUntilMs, fork }: SurveyParts & { readonly outputs: ReadonlyArray<SegmentAddress> }
 ) {
   const isOld = ({ createdAtMs }: SegmentAddress): boolean => createdAtMs <= collectedUntilMs
   const isAnyUnreadable = findings.values().some(({ ranges }) => ranges.length > 0)
@@ -219,13 +219,11 @@ const searchLater = Effect.fnUntraced(function* (
     }
     const { partition, ranges, rewritten } = finding
     const index = { partition, rewritten, pageless: ranges.filter(({ why }) => why === "pages") }
-    const usable = runs
-      .filter(({ address }) => isUsable(state, finding, address))
-      .map((run) => cutAtFork(run, fork, finding.forkOffset))
-      .map((run) => {
-        const outdated = outdatedOf(state, index, run.address)
-        return outdated === undefined ? run : { ...run, outdated }
-      })
+    const usable: Array<LocatedRun> = []
+    for (const run of runs.filter(({ address }) => isUsable(state, finding, address))) {
+      const outdated = yield* findOutdated({ store, state }, index, run.address)
+      usable.push(cutAtFork(outdated === undefined ? run : { ...run, outdated }, fork, finding.forkOffset))
+    }
     finding.later = yield* readCoveringRuns(search, usable, ranges)
     if (isAnyCompacted(finding.later, ranges)) {
       // If a compacted run is used, refill.ts needs the newest runs from the log start on.

@@ -177,8 +177,8 @@ it.live("an output that is older than a stranded rewrite still replaces a delete
 )
 
 /** Logs a compaction of the first offsets, but stores neither its output nor its index pages. */
-const planCompaction = Effect.fnUntraced(function* ({ backup }, generation: number, segmentId: string) {
-  const piece = { topicId: TOPIC, partition: 0, generation, baseOffset: 0, nextOffset: 4, inputBytes: 0, position: 0 }
+const planCompaction = Effect.fnUntraced(function* ({ backup }, generation: number, segmentId: string, nextOffset = 4) {
+  const piece = { topicId: TOPIC, partition: 0, generation, baseOffset: 0, nextOffset, inputBytes: 0, position: 0 }
   const output = { segmentId, pieces: [piece] }
   const plan = {
     kind: "compact",
@@ -200,9 +200,15 @@ const PRODUCER = { producerId: 1, producerEpoch: 0 }
 const markerBatch = (outcome) => ({ ...produced(""), batch: buildMarker({ ...PRODUCER, outcome, timestampMs: 5 }) })
 const WHOLE = ["0 a", "1 payment", "3 z"]
 
-for (const [kind, end, expected, { second = -1, isPlanned = false } = {}] of [
+for (const [kind, end, expected, { second = -1, isPlanned = false, compactedOffset = 4 } = {}] of [
   ["an old copy with a committed transaction", markerBatch("committed"), WHOLE],
   ["an old copy with an aborted transaction", markerBatch("aborted"), ["0 a"]],
+  [
+    "an old copy with an aborted transaction after the compacted offsets",
+    markerBatch("aborted"),
+    WHOLE,
+    { compactedOffset: 1 }
+  ],
   ["an old copy that lacks a transaction's marker", produced("b"), ["0 a"]],
   ["a newer output that lacks a marker", produced("b"), WHOLE.toSpliced(2, 0, "2 b"), { second: 1 }],
   ["an open plan's output that lacks a marker", produced("b"), WHOLE.toSpliced(2, 0, "2 b"), { isPlanned: true }]
@@ -213,13 +219,15 @@ for (const [kind, end, expected, { second = -1, isPlanned = false } = {}] of [
       yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
       yield* world.put(-2, plain("a", "b", "c", "d"), { isInBackup: true })
       for (let flush = 0; flush < 2; flush += 1) yield* world.backup.flushIndex()
-      yield* (yield* planCompaction(world, 3, outputId(7))).finish
+      yield* (yield* planCompaction(world, 3, outputId(7), compactedOffset)).finish
       if (isPlanned) yield* planCompaction(world, 4, outputId(8))
       const payment = produced("payment", { ...PRODUCER, baseSequence: 0, isTransactional: true })
       yield* world.putMoved(0, [produced("a"), payment, end, produced("z")], { second, segmentId: outputId(8) })
-      const report = yield* world.recover(CONSENT)
-      assert.include(report, "agents can start now")
-      assert.equal(report.includes("offsets 1 to 3 are lost"), expected.length === 1)
+      assert.equal((yield* world.recover({})).includes("offsets 1 to 3 are lost"), expected.length === 1)
+      // An interrupted recovery drops the open plan.
+      for (let appendsMax = 0; (yield* world.state).rewrites.open.length > 0; appendsMax += 1)
+        assert.include(yield* world.recover({ ...CONSENT, appendsMax }), "FAILED")
+      assert.include(yield* world.recover(CONSENT), "agents can start now")
       assert.deepEqual(yield* world.read(), expected)
     })
   )
