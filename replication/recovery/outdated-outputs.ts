@@ -7,12 +7,13 @@
  */
 import { Effect } from "effect"
 import { type OffsetRange } from "#core/log/format/partition.ts"
+import { frontierOf, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { TransactionLog } from "#core/log/state/transaction-log.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { isCompacted } from "../compaction/progress.ts"
 import { transactionStepOf } from "./abort-pages.ts"
 import { overlap } from "./index-walk.ts"
 
@@ -25,7 +26,7 @@ export interface RewrittenRun extends OffsetRange {
 export interface Outdated {
   /** The backup has a newer output for these offsets. */
   readonly replaced: ReadonlyArray<OffsetRange>
-  /** These offsets are compacted, and the index pages that would show the age of their output are deleted. */
+  /** These offsets may be compacted, and the index pages that would show the age of their output are deleted. */
   readonly suspect: ReadonlyArray<OffsetRange>
 }
 
@@ -41,22 +42,19 @@ interface Parts {
   readonly state: Pick<LogState, "timeMs" | "rewrites">
 }
 
-const isPlanned = ({ rewrites }: Parts["state"], { segmentId }: SegmentAddress): boolean =>
-  rewrites.open.some(({ plan }) => plan.outputs.some((output) => output.segmentId === segmentId))
+const plannedOutputIdsOf = ({ rewrites }: Parts["state"]): ReadonlyArray<Uuid> =>
+  rewrites.open.flatMap(({ plan }) => plan.outputs.map(({ segmentId }) => segmentId))
 
-const plannedNoteOf = ({ segmentId }: SegmentAddress): string => `recovery/planned/${segmentId}`
+const plannedNoteOf = (segmentId: Uuid): string => `recovery/planned/${segmentId}`
 
 /**
- * Records which of these outputs belong to open plans, because the recovery drops those plans and may be interrupted.
- * The note holds the log's time, which stands still until all ranges are rewritten.
+ * Records the outputs of the open plans, because the recovery drops those plans and may be interrupted. Each note holds
+ * the log's time, which stands still until all ranges are rewritten.
  */
-export const notePlannedOutputs = (
-  { store, state }: Parts,
-  outputs: ReadonlyArray<SegmentAddress>
-): Effect.Effect<void, MetadataError> =>
+export const notePlannedOutputs = ({ store, state }: Parts): Effect.Effect<void, MetadataError> =>
   Effect.forEach(
-    new Set(outputs.filter((output) => isPlanned(state, output)).map(plannedNoteOf)),
-    (name) => store.noteProgress({ name, value: state.timeMs }),
+    plannedOutputIdsOf(state),
+    (segmentId) => store.noteProgress({ name: plannedNoteOf(segmentId), value: state.timeMs }),
     { discard: true }
   )
 
@@ -66,16 +64,13 @@ export const findOutdated = Effect.fnUntraced(function* (
   { partition, rewritten, pageless }: IndexFindings,
   output: SegmentAddress
 ): Effect.fn.Return<Outdated | undefined, MetadataError> {
-  if (output.createdAtMs > state.timeMs || isPlanned(state, output)) return undefined
-  // The ranges that an earlier recovery has rewritten do not count as compacted, but `cleanedOffset` covers them.
-  const compactedOffset = Math.max(
-    partition.rewrittenRanges.findLast(isCompacted)?.nextOffset ?? 0,
-    partition.transactions?.aborts.cleanedOffset ?? 0
-  )
+  if (output.createdAtMs > state.timeMs || plannedOutputIdsOf(state).includes(output.segmentId)) return undefined
+  // A range that a move or a recovery has rewritten may have been compacted before.
+  const compactedOffset = frontierOf(partition, LAST_MERGE_GENERATION + 1)
   const suspect = pageless
     .filter(({ baseOffset }) => baseOffset < compactedOffset)
     .map(({ baseOffset, nextOffset }) => ({ baseOffset, nextOffset: Math.min(nextOffset, compactedOffset) }))
-  if (suspect.length > 0 && (yield* store.progress(plannedNoteOf(output))) === state.timeMs) return undefined
+  if (suspect.length > 0 && (yield* store.progress(plannedNoteOf(output.segmentId))) === state.timeMs) return undefined
   return { replaced: rewritten.filter(({ createdAtMs }) => createdAtMs > output.createdAtMs), suspect }
 })
 

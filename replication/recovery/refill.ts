@@ -63,8 +63,8 @@ export const refillAll = Effect.fnUntraced(function* (
   found: { readonly losses: ReadonlyArray<PartitionLoss>; readonly isOld: boolean }
 ): Refilling {
   const { store, state, recovery } = parts
-  const outputs = found.losses.flatMap(({ later }) => later.map(({ segment }) => segment))
-  yield* notePlannedOutputs(parts, outputs)
+  if (found.losses.some(({ unreadable }) => unreadable.some(({ why }) => why === "pages")))
+    yield* notePlannedOutputs(parts)
   yield* endPlans(parts)
   const lossOf = new Map(found.losses.map((loss) => [loss.partition, loss]))
   for (const partition of state.storedTopics().flatMap((topic) => topic.partitions)) {
