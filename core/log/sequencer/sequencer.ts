@@ -87,9 +87,9 @@ export class Sequencer {
     return holder !== undefined && holder.session === this.self.session && holder.name === this.self.name
   }
 
-  /** True if this agent may append: it is the sequencer of the current epoch, and `verify` is not pending. */
+  /** True if this agent may append: it is the sequencer of the current epoch, `verify` is not pending, and the log runs. */
   get isActing(): boolean {
-    return this.isHolder && this.unverifiedEpoch !== this.tail.state.epoch
+    return this.isHolder && this.unverifiedEpoch !== this.tail.state.epoch && this.tail.ended === undefined
   }
 
   /**
@@ -252,5 +252,6 @@ export class Sequencer {
     this.pipeline.end(error)
     if (this.epochRequest !== undefined) Deferred.doneUnsafe(this.epochRequest.done, Effect.succeed("not-begun"))
     this.work.openUnsafe()
+    this.emitChange()
   }
 }

@@ -60,7 +60,7 @@ const start = Effect.fnUntraced(function* ({ commitMs = 65, ...options }: AgentO
         Effect.sync(() => (inFlight.now -= 1))
       )
     })
-  const { log } = yield* agentOf(world, { ...options, store: { ...world.store, append } })
+  const { log, view } = yield* agentOf(world, { ...options, store: { ...world.store, append } })
   // The agent hands over when it stops, and test time does not advance then.
   yield* Effect.addFinalizer(() => Effect.sync(() => (isStopping = true)))
   yield* inTime(log.submit(createTopicOf("orders")))
@@ -81,7 +81,7 @@ const start = Effect.fnUntraced(function* ({ commitMs = 65, ...options }: AgentO
     }
     return fibers
   })
-  return { world, log, fates, inFlight, submit }
+  return { world, log, view, fates, inFlight, submit }
 })
 
 const assertChain = (rows: ReadonlyArray<LogRow>): void =>
@@ -208,5 +208,19 @@ it.effect("nothing is acknowledged after a lagging standby has kept the newest r
     putBack()
     const [next] = yield* submit(1)
     assert.equal((yield* inTime(Effect.flip(Fiber.join(next!)))).reason, "LogStopped")
+  })
+)
+
+it.effect("a sequencer whose log has stopped no longer acts, and tells its listeners", () =>
+  Effect.gen(function* () {
+    const { world, view, submit } = yield* start()
+    const putBack = world.snapshot()
+    yield* inTime(Fiber.joinAll(yield* submit(2)))
+    const seen: Array<boolean> = [view.isActing()]
+    view.onChange(() => seen.push(view.isActing()))
+    putBack()
+    const [next] = yield* submit(1)
+    assert.equal((yield* inTime(Effect.flip(Fiber.join(next!)))).reason, "LogStopped")
+    assert.deepEqual(seen, [true, false])
   })
 )
