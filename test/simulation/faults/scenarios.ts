@@ -466,9 +466,15 @@ export const SCENARIOS = {
     pace: 6,
     placements: "loss",
     // The remaining regions can be 140 ms apart, and a pinned topic's clients cannot use the sequencer's region
-    // instead. With a tiny queue, their agent commits under three segments a second, while the clients' retries fill
-    // four. With one row in a read, a distant agent never catches up, because the clients continue during `abandon`.
-    knobs: { ...STORAGE_KNOBS, commandsQueued: logLimits.commandsQueued, logRowsPerRead: portLimits.logRowsPerRead }
+    // instead. The limits on the work of one round trip therefore keep their production values. With a tiny queue or
+    // one command in an entry, the log commits under five segments a second, which is less than the clients' retries
+    // fill. With one row in a read, a distant agent never catches up, because the clients continue during `abandon`.
+    knobs: {
+      ...STORAGE_KNOBS,
+      commandsQueued: logLimits.commandsQueued,
+      commandsPerEntry: logLimits.commandsPerEntry,
+      logRowsPerRead: portLimits.logRowsPerRead
+    }
   },
   "placements-restore": {
     ...STORAGE,
