@@ -31,6 +31,7 @@ import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
 import { mirrorsOf, topicsOfMirror } from "../mirror/mirrors-in-log.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
 import { withoutEvacuated } from "../quorum/expected-buckets.ts"
+import { hasOutputQuorum } from "../rewrite/output-quorum.ts"
 import { bucketLimits } from "./limits.ts"
 import { findLiveSegments, listLostOffsets } from "./lost-offsets.ts"
 import {
@@ -196,6 +197,26 @@ const refuseWithDeletedTopics = (state: LogState, restorable: Restorable) => {
   return invalid(`old copies can restore lost records of these deleted topics: ${topicsText(topics)}. ${fix}`)
 }
 
+/**
+ * A plan whose outputs have a quorum is sealed after `rewritePatienceMs` at the latest, and does not read its inputs
+ * again. An abandonment would drop the plan, and so give up the records that it has saved.
+ */
+const refuseWithSavedRecords = (
+  { buckets, bucketSets }: AbandonParts,
+  rewrites: ReadonlyArray<OpenRewrite>,
+  topics: Abandonment["topics"]
+) => {
+  const isSaving = rewrites.some((rewrite) => {
+    const set = bucketSets.get(rewrite.plan.bucketSet)
+    return set !== undefined && hasOutputQuorum(rewrite, set, buckets) && coversLostOffsets(rewrite.plan, { topics })
+  })
+  return isSaving
+    ? unavailable(
+        "a move or merge has copied some of the lost records, and is about to finish: try again in two minutes"
+      )
+    : Effect.void
+}
+
 interface Evidence extends Pick<Finding, "loss" | "restorable">, Pick<Abandonment, "segmentIds"> {
   readonly contents: RegionContents
   /** The log state's seq and rewrite plans before the search for old copies. */
@@ -213,7 +234,8 @@ const draftCommand = Effect.fnUntraced(function* (
   const localSet = localSetOf(region)
   if (segmentIds.length === 0 && !state.usedLocalSets.has(localSet)) return undefined
   const settledSeq = before.open.reduce((seq, { sealedSeq }) => Math.min(seq, (sealedSeq || Infinity) - 1), before.seq)
-  const outgoing = before.open.filter(({ plan }) => plan.bucketSet !== localSet || contents.responding.length > 0)
+  const isOutgoing = ({ plan }: OpenRewrite): boolean => plan.bucketSet !== localSet || contents.responding.length > 0
+  const outgoing = before.open.filter(isOutgoing)
   const list = listLostOffsets({ store, state }, isLost, (partition, run) =>
     restorable.get(partition)?.gaps.get(run.baseOffset)
   ).pipe(Effect.mapError(unavailable))
@@ -230,6 +252,7 @@ const draftCommand = Effect.fnUntraced(function* (
   const unsealed = new Set(state.rewrites.open.flatMap(({ planId, sealedSeq }) => (sealedSeq === 0 ? [planId] : [])))
   if (outgoing.some(({ planId, plan }) => !unsealed.has(planId) && coversLostOffsets(plan, { topics })))
     return "changed"
+  yield* refuseWithSavedRecords(parts, state.rewrites.open.filter(isOutgoing), topics)
   // A move waits for an unreadable set until it is abandoned, even if only transaction markers are left to move.
   const blocksMoves =
     contents.responding.length === 0 &&

@@ -20,10 +20,10 @@ import { isOwner } from "#core/model/rendezvous.ts"
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { countFailureDomains } from "#regions/topology/topology.ts"
 import { recordMissing } from "../copies/copy-engine.ts"
 import { recordOldCopies } from "../move/old-copy-pages.ts"
 import { rewriteLimits } from "./limits.ts"
+import { hasOutputQuorum } from "./output-quorum.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { type RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
@@ -137,12 +137,11 @@ const isObsolete = ({ log }: Leader, { plan, buckets }: OpenRewrite): boolean =>
  * Returns whether a quorum and all buckets of `movesTo` have the outputs, and every other healthy bucket either has
  * them too or has been awaited for `rewritePatienceMs`.
  */
-const isWritten = (leader: Leader, { planId, plan, buckets }: OpenRewrite, nowMs: number): boolean => {
+const isWritten = (leader: Leader, rewrite: OpenRewrite, nowMs: number): boolean => {
+  const { planId, plan, buckets } = rewrite
   if (plan.joined !== undefined) return true
   const set = leader.bucketSets.get(plan.bucketSet)
-  if (set === undefined || set.moves?.to.some((name) => !buckets.includes(name)) === true) return false
-  const having = set.buckets.flatMap((name) => (buckets.includes(name) ? (leader.buckets.get(name) ?? []) : []))
-  if (countFailureDomains(having, set.failureDomain) < set.writes) return false
+  if (set === undefined || !hasOutputQuorum(rewrite, set, leader.buckets.values())) return false
   const sinceMs = leader.quorumAtMs.get(planId) ?? nowMs
   leader.quorumAtMs.set(planId, sinceMs)
   const isAwaited = leader.quorum

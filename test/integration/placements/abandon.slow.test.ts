@@ -305,6 +305,29 @@ it.effect("records are restored from the old copies of a move, and only the othe
   })
 )
 
+it.effect("records are not given up while their move has a quorum and waits for the last bucket", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ hiddenPagesKeptMs: 0, abandonRetryMs: 10 })
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, west, create, produce, read, faults, lose, abandon, catchUp } = cluster
+    yield* withLimits({ rewritePatienceMs: 120_000 })
+    yield* create("eu", `local:${WEST}`)
+    for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+    faults.get(EUROPE).add({ operation: "put", keyPrefix: "segments/", fault: { kind: "storage-full" } })
+    yield* Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": "quorum" }), catchUp)
+    yield* flushAll(cluster)
+    yield* eventually("two buckets have the move's output", () => log.state.rewrites.open[0]?.buckets.length === 2)
+    lose(WEST)
+
+    for (const isDryRun of [true, false])
+      assert.include(yield* refusalOf(abandon({ isDryRun })), "has copied some of the lost records")
+    yield* withLimits({ rewritePatienceMs: 200 })
+    yield* eventually("the move has finished", () => log.state.rewrites.open.length === 0)
+    assert.deepEqual(rangesOf(yield* abandon()).flat(), [])
+    assert.deepEqual(yield* read("eu"), [0, 1, 2])
+  })
+)
+
 it.effect("records are restored from the old copies of the last move, however often they have moved", () =>
   Effect.gen(function* () {
     yield* withLimits({ hiddenPagesKeptMs: 0, abandonRetryMs: 10 })

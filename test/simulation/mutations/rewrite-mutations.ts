@@ -3,6 +3,7 @@ import { type Mutation } from "./mutation.ts"
 
 const LEADER = "replication/rewrite/rewrite-leader.ts"
 const PLANNING = "replication/rewrite/rewrite-planning.ts"
+const QUORUM = "replication/rewrite/output-quorum.ts"
 const STATE = "core/log/features/rewrites/rewrites.ts"
 const WORKER = "replication/rewrite/rewrite-worker.ts"
 
@@ -19,7 +20,9 @@ export const REWRITE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "sealed-before-moved",
     doc: "a plan is sealed before the buckets of movesTo have its outputs",
-    edits: [{ file: LEADER, find: " || set.moves?.to.some((name) => !buckets.includes(name)) === true", replace: "" }],
+    edits: [
+      { file: QUORUM, find: "set.moves?.to.some((name) => !rewrite.buckets.includes(name)) === true", replace: "false" }
+    ],
     scenario: "storage-zones",
     caughtBy: ["moved"]
   },
