@@ -31,7 +31,6 @@ import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
 import { mirrorsOf, topicsOfMirror } from "../mirror/mirrors-in-log.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
 import { withoutEvacuated } from "../quorum/expected-buckets.ts"
-import { hasOutputQuorum } from "../rewrite/output-quorum.ts"
 import { bucketLimits } from "./limits.ts"
 import { findLiveSegments, listLostOffsets } from "./lost-offsets.ts"
 import {
@@ -44,6 +43,7 @@ import {
 import { type AbandonResponse, type ReportedLoss } from "./region-requests.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
+import { findSavingPlans, savingRefusal } from "./saving-plans.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command.ts"
 import { type AbandonRegion } from "#core/log/features/risks/feature.ts"
@@ -85,7 +85,7 @@ export const abandonRegion = Effect.fnUntraced(function* (
     const { command, loss, restorable } = finding
     if (restorable.size > 0) {
       yield* refuseWithDeletedTopics(log.state, restorable)
-      restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable))]
+      restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable, command?.abandonment.topics ?? []))]
       continue
     }
     const done = { ...finding, command: undefined, restored }
@@ -197,26 +197,6 @@ const refuseWithDeletedTopics = (state: LogState, restorable: Restorable) => {
   return invalid(`old copies can restore lost records of these deleted topics: ${topicsText(topics)}. ${fix}`)
 }
 
-/**
- * A plan whose outputs have a quorum is sealed after `rewritePatienceMs` at the latest, and does not read its inputs
- * again. An abandonment would drop the plan, and so give up the records that it has saved.
- */
-const refuseWithSavedRecords = (
-  { buckets, bucketSets }: AbandonParts,
-  rewrites: ReadonlyArray<OpenRewrite>,
-  topics: Abandonment["topics"]
-) => {
-  const isSaving = rewrites.some((rewrite) => {
-    const set = bucketSets.get(rewrite.plan.bucketSet)
-    return set !== undefined && hasOutputQuorum(rewrite, set, buckets) && coversLostOffsets(rewrite.plan, { topics })
-  })
-  return isSaving
-    ? unavailable(
-        "a move or merge has copied some of the lost records, and is about to finish: try again in two minutes"
-      )
-    : Effect.void
-}
-
 interface Evidence extends Pick<Finding, "loss" | "restorable">, Pick<Abandonment, "segmentIds"> {
   readonly contents: RegionContents
   /** The log state's seq and rewrite plans before the search for old copies. */
@@ -226,16 +206,16 @@ interface Evidence extends Pick<Finding, "loss" | "restorable">, Pick<Abandonmen
 /** Adds the lost local segments and the list of offsets. Returns undefined if nothing new is lost. */
 const draftCommand = Effect.fnUntraced(function* (
   parts: AbandonParts,
-  { loss: { region, isLost }, segmentIds, contents, restorable, before }: Evidence
+  { loss, segmentIds, contents, restorable, before }: Evidence
 ): Effect.fn.Return<AbandonRegion | "changed" | undefined, CommandRefused> {
   const { log, store } = parts
   const { state } = log
   const { abandoned } = state
+  const { region, isLost } = loss
   const localSet = localSetOf(region)
   if (segmentIds.length === 0 && !state.usedLocalSets.has(localSet)) return undefined
   const settledSeq = before.open.reduce((seq, { sealedSeq }) => Math.min(seq, (sealedSeq || Infinity) - 1), before.seq)
-  const isOutgoing = ({ plan }: OpenRewrite): boolean => plan.bucketSet !== localSet || contents.responding.length > 0
-  const outgoing = before.open.filter(isOutgoing)
+  const outgoing = before.open.filter(({ plan }) => plan.bucketSet !== localSet || contents.responding.length > 0)
   const list = listLostOffsets({ store, state }, isLost, (partition, run) =>
     restorable.get(partition)?.gaps.get(run.baseOffset)
   ).pipe(Effect.mapError(unavailable))
@@ -252,7 +232,7 @@ const draftCommand = Effect.fnUntraced(function* (
   const unsealed = new Set(state.rewrites.open.flatMap(({ planId, sealedSeq }) => (sealedSeq === 0 ? [planId] : [])))
   if (outgoing.some(({ planId, plan }) => !unsealed.has(planId) && coversLostOffsets(plan, { topics })))
     return "changed"
-  yield* refuseWithSavedRecords(parts, state.rewrites.open.filter(isOutgoing), topics)
+  if (findSavingPlans(parts, state.rewrites.open, loss, topics).length > 0) return yield* savingRefusal()
   // A move waits for an unreadable set until it is abandoned, even if only transaction markers are left to move.
   const blocksMoves =
     contents.responding.length === 0 &&

@@ -12,6 +12,7 @@ import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-c
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { movedOutIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"
+import { type LostOffsets } from "#core/log/features/risks/segment-risks.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
 import { bucketSetOfTopic, isForeignTopic, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -32,6 +33,7 @@ import { bucketLimits } from "./limits.ts"
 import { abandonmentOfGaps } from "./lost-offsets.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
 import { countLiveOffsets, findOldCopies, gapsOf, type Loss, readBatches, type Restorable } from "./restorable-runs.ts"
+import { findSavingPlans, savingRefusal } from "./saving-plans.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 
 export interface RestoreParts extends BucketAccess {
@@ -44,6 +46,8 @@ export interface RestoreParts extends BucketAccess {
 /** The restore of one partition. */
 interface Restore extends RestoreParts {
   readonly loss: Loss
+  /** The offsets of all partitions that have no old copy. */
+  readonly lostOffsets: ReadonlyArray<LostOffsets>
   readonly partition: PartitionState
   /** Has a permit for each partition that is being restored. */
   readonly turns: Semaphore.Semaphore
@@ -63,7 +67,8 @@ type Restoring<A = void> = Effect.fn.Return<A, CommandRefused>
 export const restoreRuns = Effect.fnUntraced(function* (
   parts: RestoreParts,
   loss: Loss,
-  restorable: Restorable
+  restorable: Restorable,
+  lostOffsets: ReadonlyArray<LostOffsets>
 ): Restoring<ReadonlyArray<RestoredOffsets>> {
   const topics = new Set(restorable.keys().map(({ topic }) => topic))
   const byRegion = Map.groupBy(topics, ({ configs }) => pinnedRegionOf(configs))
@@ -84,7 +89,7 @@ export const restoreRuns = Effect.fnUntraced(function* (
   const restored = yield* Effect.forEach(
     [...restorable].filter(([{ topic }]) => !isForeign(topic)),
     ([partition, { gaps }]) =>
-      restorePartition({ ...parts, loss, partition, turns, counts: new Map() }, [...gaps.keys()]),
+      restorePartition({ ...parts, loss, lostOffsets, partition, turns, counts: new Map() }, [...gaps.keys()]),
     { concurrency: bucketLimits.restoredPartitionsAtOnce }
   )
   const foreign = [...byRegion].find(([, [topic]]) => isForeign(topic!))?.[0]
@@ -223,6 +228,9 @@ const swapIn = Effect.fnUntraced(function* (
   { plan, built, buckets, gaps, rewrittenRanges }: WrittenPlan
 ): Restoring {
   const { log, partition } = restore
+  // Another plan may have saved records since the command listed them, and the steps below would drop it.
+  const saving = findSavingPlans(restore, log.state.rewrites.open, restore.loss, restore.lostOffsets)
+  if (saving.some((other) => gaps.length > 0 || sharePartition(other.plan, plan))) return yield* savingRefusal()
   // A swap since the inputs were read may have saved their records, and has changed their byte positions.
   const isCurrent = (): boolean => partition.rewrittenRanges === rewrittenRanges
   if (!isCurrent() || !(yield* recordGaps(restore, gaps)) || !isCurrent()) return

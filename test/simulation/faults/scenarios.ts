@@ -467,8 +467,8 @@ export const SCENARIOS = {
     placements: "loss",
     // The remaining regions can be 140 ms apart, and a pinned topic's clients cannot use the sequencer's region
     // instead. The limits on the work of one round trip therefore keep their production values. With a tiny queue or
-    // one command in an entry, the log commits under five segments a second, which is less than the clients' retries
-    // fill. With one row in a read, a distant agent never catches up, because the clients continue during `abandon`.
+    // one command in an entry, the log commits under five segments a second, while the clients' retries produce more.
+    // With one row in a read, a distant agent never catches up, because the clients continue during `abandon`.
     knobs: {
       ...STORAGE_KNOBS,
       commandsQueued: logLimits.commandsQueued,
