@@ -30,7 +30,7 @@ import { type BuiltOutput, OutputBuilder } from "../rewrite/output-builder.ts"
 import { type StoredRun, unfit } from "../rewrite/rewrite-kind.ts"
 import { loadStoredRuns, pieceOf } from "../rewrite/stored-runs.ts"
 import { bucketLimits } from "./limits.ts"
-import { abandonmentOfGaps } from "./lost-offsets.ts"
+import { abandonmentOfGaps, lostOffsetsOf } from "./lost-offsets.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
 import { countLiveOffsets, findOldCopies, gapsOf, type Loss, readBatches, type Restorable } from "./restorable-runs.ts"
 import { findSavingPlans, savingRefusal } from "./saving-plans.ts"
@@ -46,9 +46,11 @@ export interface RestoreParts extends BucketAccess {
 /** The restore of one partition. */
 interface Restore extends RestoreParts {
   readonly loss: Loss
-  /** The offsets of all partitions that have no old copy. */
+  /** The lost offsets, in all partitions, for which no old copy was found. */
   readonly lostOffsets: ReadonlyArray<LostOffsets>
   readonly partition: PartitionState
+  /** The ids of the plans that the restores of all partitions have open. */
+  readonly ownPlanIds: Set<string>
   /** Has a permit for each partition that is being restored. */
   readonly turns: Semaphore.Semaphore
   /** The number of offsets that were read from intact old copies, by the base offset of their lost run. */
@@ -86,10 +88,13 @@ export const restoreRuns = Effect.fnUntraced(function* (
   // Only the agents of a region handle the records that are pinned to it.
   const isForeign = (topic: TopicState): boolean => isForeignTopic(topic, parts.directory.self.region)
   const turns = yield* Semaphore.make(bucketLimits.restoredPartitionsAtOnce)
+  const ownPlanIds = new Set<string>()
   const restored = yield* Effect.forEach(
     [...restorable].filter(([{ topic }]) => !isForeign(topic)),
     ([partition, { gaps }]) =>
-      restorePartition({ ...parts, loss, lostOffsets, partition, turns, counts: new Map() }, [...gaps.keys()]),
+      restorePartition({ ...parts, loss, lostOffsets, ownPlanIds, partition, turns, counts: new Map() }, [
+        ...gaps.keys()
+      ]),
     { concurrency: bucketLimits.restoredPartitionsAtOnce }
   )
   const foreign = [...byRegion].find(([, [topic]]) => isForeign(topic!))?.[0]
@@ -228,13 +233,12 @@ const swapIn = Effect.fnUntraced(function* (
   { plan, built, buckets, gaps, rewrittenRanges }: WrittenPlan
 ): Restoring {
   const { log, partition } = restore
-  // Another plan may have saved records since the command listed them, and the steps below would drop it.
-  const saving = findSavingPlans(restore, log.state.rewrites.open, restore.loss, restore.lostOffsets)
-  if (saving.some((other) => gaps.length > 0 || sharePartition(other.plan, plan))) return yield* savingRefusal()
+  if (hasSavingPlan(restore, gaps)) return yield* savingRefusal()
   // A swap since the inputs were read may have saved their records, and has changed their byte positions.
   const isCurrent = (): boolean => partition.rewrittenRanges === rewrittenRanges
   if (!isCurrent() || !(yield* recordGaps(restore, gaps)) || !isCurrent()) return
   const planId = restore.entropy.uuid()
+  restore.ownPlanIds.add(planId)
   // Other plans for the partition would wait for the lost segments until they expire.
   const others = log.state.rewrites.open.filter((other) => sharePartition(other.plan, plan))
   // The steps are submitted together, so that no worker starts to write the output too.
@@ -252,7 +256,19 @@ const swapIn = Effect.fnUntraced(function* (
     if (waitedMs >= bucketLimits.restoreStepMs) return yield* cannotRestore(restore, "no agent has completed its plan")
     yield* Effect.sleep(bucketLimits.restorePollMs)
   }
+  restore.ownPlanIds.delete(planId)
 })
+
+/**
+ * Returns whether another plan has saved lost records since the command listed them. A damaged old copy leaves gaps
+ * that the list does not have.
+ */
+const hasSavingPlan = (restore: Restore, gaps: ReadonlyArray<OffsetRange>): boolean => {
+  const { log, loss, lostOffsets, ownPlanIds, partition } = restore
+  const topics = [...lostOffsets, ...lostOffsetsOf(gaps.map((gap) => ({ ...gap, partition })))]
+  const others = log.state.rewrites.open.filter(({ planId }) => !ownPlanIds.has(planId))
+  return findSavingPlans(restore, others, loss, topics).length > 0
+}
 
 /** Records an abandonment that lists the gaps, but no segment. Returns false if the log refuses it. */
 const recordGaps = Effect.fnUntraced(function* (

@@ -1,9 +1,9 @@
 /**
- * Finds the rewrite plans that have copied lost records in time, and only wait to be sealed and swapped [pure].
+ * Finds the rewrite plans that copied lost records before the loss, and only wait to be sealed and swapped [pure].
  * `meridian region abandon` drops open plans, so it must let these finish first.
  */
 import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
-import { sharePartition } from "#core/log/features/rewrites/format.ts"
+import { type RewritePlan, sharePartition } from "#core/log/features/rewrites/format.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { coversLostOffsets, type LostOffsets } from "#core/log/features/risks/segment-risks.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
@@ -18,19 +18,18 @@ export const findSavingPlans = (
   topics: ReadonlyArray<LostOffsets>
 ): ReadonlyArray<OpenRewrite> => {
   const isResponding = loss.buckets.some(({ region }) => region === loss.region)
-  const stuck = new Set<OpenRewrite>()
+  const saving: Array<OpenRewrite> = []
+  const blocked: Array<RewritePlan> = []
   for (const rewrite of open) {
-    const { plan } = rewrite
+    const { plan, sealedSeq } = rewrite
     const set = bucketSets.get(plan.bucketSet)
-    const isWritten = plan.joined !== undefined || (set !== undefined && hasOutputQuorum(rewrite, set, buckets))
-    // The plans of a partition are sealed in order, so a plan that needs the lost segments blocks the later ones.
-    if (!isWritten || stuck.values().some((earlier) => sharePartition(earlier.plan, plan))) stuck.add(rewrite)
+    const isWritten = sealedSeq > 0 || (set !== undefined && hasOutputQuorum(rewrite, set, buckets))
+    const readsLost = plan.joined === undefined && coversLostOffsets(plan, { topics })
+    // The plans of a partition are sealed in order, so a plan that still needs the lost segments blocks the later ones.
+    if ((readsLost && !isWritten) || blocked.some((earlier) => sharePartition(earlier, plan))) blocked.push(plan)
+    else if (readsLost && (isResponding || plan.bucketSet !== localSetOf(loss.region))) saving.push(rewrite)
   }
-  return open.filter((rewrite) => {
-    const { plan } = rewrite
-    const hasCopies = plan.joined === undefined && (isResponding || plan.bucketSet !== localSetOf(loss.region))
-    return hasCopies && !stuck.has(rewrite) && coversLostOffsets(plan, { topics })
-  })
+  return saving
 }
 
 export const savingRefusal = (): CommandRefused =>

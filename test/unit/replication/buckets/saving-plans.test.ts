@@ -30,6 +30,8 @@ it.each([
   ["waits for a plan with a quorum", [moveOf(0, QUORUM)], [0]],
   ["waits for consecutive plans with a quorum", [moveOf(0, QUORUM), moveOf(10, QUORUM)], [0, 1]],
   ["waits despite a stuck plan of another partition", [moveOf(0, [], { partition: 1 }), moveOf(0, QUORUM)], [1]],
+  ["waits for a plan behind a slow one that needs no lost offsets", [moveOf(20, []), moveOf(0, QUORUM)], [1]],
+  ["waits for a sealed plan that no longer has a quorum", [{ ...moveOf(0, ["east"]), sealedSeq: 7 }], [0]],
   ["does not wait for a plan without a quorum", [moveOf(0, ["east"])], []],
   ["does not wait for a plan behind a stuck one", [moveOf(0, []), moveOf(10, QUORUM)], []],
   ["does not wait for a plan of other offsets", [moveOf(20, QUORUM)], []],
