@@ -29,7 +29,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["local", "async", "region-loss"],
-    firstSeed: 84,
+    firstSeed: 6613,
     caughtBy: ["acknowledged-lost"]
   },
   {

@@ -100,7 +100,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 11,
+    firstSeed: 12,
     caughtBy: ["doubled"]
   },
   {
@@ -192,7 +192,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 27,
+    firstSeed: 33,
     caughtBy: ["one-writer"]
   },
   {

@@ -30,7 +30,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "retries-restored-twice",
     doc: "a recovery does not recognize the retry of a batch that it has restored",
     edits: [{ file: "replication/recovery/retries.ts", find: "left.crc === right.crc", replace: "false" }],
-    firstSeed: 2,
+    firstSeed: 5,
     ...OF_ACCOUNTING
   },
   {
@@ -44,7 +44,8 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "gaps-without-consent",
     doc: "--accept alone gives records up",
     edits: [{ file: RECOVER, find: "flags.accept && !isStopped", replace: "flags.accept" }],
-    ...OF_ACCOUNTING
+    ...OF_ACCOUNTING,
+    firstSeed: 7
   },
   {
     name: "moved-segments-skipped",

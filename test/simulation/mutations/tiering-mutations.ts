@@ -108,7 +108,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a missing copy is forgotten when its segment is old, whether it has moved or not",
     edits: [{ file: TIERING, find: "createdAtMs < movedMs)", replace: "createdAtMs < movedMs || movedMs >= 0)" }],
     scenario: "zones",
-    firstSeed: 7,
+    firstSeed: 9,
     caughtBy: ["healed"]
   },
   {
