@@ -43,7 +43,7 @@ import {
 import { type AbandonResponse, type ReportedLoss } from "./region-requests.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
-import { findSavingPlans, savingRefusal } from "./saving-plans.ts"
+import { examineOpenPlans, findSavingPlans, savingRefusal } from "./saving-plans.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command.ts"
 import { type AbandonRegion } from "#core/log/features/risks/feature.ts"
@@ -85,7 +85,7 @@ export const abandonRegion = Effect.fnUntraced(function* (
     const { command, loss, restorable } = finding
     if (restorable.size > 0) {
       yield* refuseWithDeletedTopics(log.state, restorable)
-      restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable, command?.abandonment.topics ?? []))]
+      restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable))]
       continue
     }
     const done = { ...finding, command: undefined, restored }
@@ -221,6 +221,7 @@ const draftCommand = Effect.fnUntraced(function* (
   ).pipe(Effect.mapError(unavailable))
   const firstList = yield* list
   if (firstList.topics.length > 0) yield* Effect.mapError(checkEvacuatedBuckets(parts, region), invalid)
+  yield* examineOpenPlans({ store, state }, loss)
   // The region may have come back during the search, or an empty bucket may have received its first segments.
   const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
   // Unresponsive buckets make that check slow, and the sequencer refuses a list that is older than the last index flush.
@@ -232,7 +233,7 @@ const draftCommand = Effect.fnUntraced(function* (
   const unsealed = new Set(state.rewrites.open.flatMap(({ planId, sealedSeq }) => (sealedSeq === 0 ? [planId] : [])))
   if (outgoing.some(({ planId, plan }) => !unsealed.has(planId) && coversLostOffsets(plan, { topics })))
     return "changed"
-  if (findSavingPlans(parts, state.rewrites.open, loss, topics).length > 0) return yield* savingRefusal()
+  if (findSavingPlans(parts, state.rewrites.open, loss).length > 0) return yield* savingRefusal()
   // A move waits for an unreadable set until it is abandoned, even if only transaction markers are left to move.
   const blocksMoves =
     contents.responding.length === 0 &&

@@ -178,13 +178,13 @@ export interface Gap extends OffsetRange {
 export const abandonmentOfGaps = (
   gaps: ReadonlyArray<Gap>,
   fields: Pick<Abandonment, "region" | "abandonedAtMs" | "isJoined">
-): Abandonment => ({ ...fields, segmentIds: [], localThroughMs: -1, topics: lostOffsetsOf(gaps) })
-
-export const lostOffsetsOf = (gaps: ReadonlyArray<Gap>): Abandonment["topics"] =>
-  Array.from(
+): Abandonment => {
+  const topics = Array.from(
     Map.groupBy(gaps, ({ partition }) => partition.topic),
     ([{ topicId, name }, ofTopic]) => ({ topicId, name, ranges: ofTopic.map((gap) => lostRangeOf(gap.partition, gap)) })
   )
+  return { ...fields, segmentIds: [], localThroughMs: -1, topics }
+}
 
 const lostRangeOf = ({ partition }: PartitionState, { baseOffset, nextOffset }: OffsetRange): LostRange => ({
   partition,

@@ -12,7 +12,6 @@ import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-c
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { movedOutIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"
-import { type LostOffsets } from "#core/log/features/risks/segment-risks.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
 import { bucketSetOfTopic, isForeignTopic, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -30,10 +29,10 @@ import { type BuiltOutput, OutputBuilder } from "../rewrite/output-builder.ts"
 import { type StoredRun, unfit } from "../rewrite/rewrite-kind.ts"
 import { loadStoredRuns, pieceOf } from "../rewrite/stored-runs.ts"
 import { bucketLimits } from "./limits.ts"
-import { abandonmentOfGaps, lostOffsetsOf } from "./lost-offsets.ts"
+import { abandonmentOfGaps } from "./lost-offsets.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
 import { countLiveOffsets, findOldCopies, gapsOf, type Loss, readBatches, type Restorable } from "./restorable-runs.ts"
-import { findSavingPlans, savingRefusal } from "./saving-plans.ts"
+import { examineOpenPlans, findSavingPlans, savingRefusal } from "./saving-plans.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 
 export interface RestoreParts extends BucketAccess {
@@ -46,8 +45,6 @@ export interface RestoreParts extends BucketAccess {
 /** The restore of one partition. */
 interface Restore extends RestoreParts {
   readonly loss: Loss
-  /** The lost offsets, in all partitions, for which no old copy was found. */
-  readonly lostOffsets: ReadonlyArray<LostOffsets>
   readonly partition: PartitionState
   /** The ids of the plans that the restores of all partitions have open. */
   readonly ownPlanIds: Set<string>
@@ -69,8 +66,7 @@ type Restoring<A = void> = Effect.fn.Return<A, CommandRefused>
 export const restoreRuns = Effect.fnUntraced(function* (
   parts: RestoreParts,
   loss: Loss,
-  restorable: Restorable,
-  lostOffsets: ReadonlyArray<LostOffsets>
+  restorable: Restorable
 ): Restoring<ReadonlyArray<RestoredOffsets>> {
   const topics = new Set(restorable.keys().map(({ topic }) => topic))
   const byRegion = Map.groupBy(topics, ({ configs }) => pinnedRegionOf(configs))
@@ -92,9 +88,7 @@ export const restoreRuns = Effect.fnUntraced(function* (
   const restored = yield* Effect.forEach(
     [...restorable].filter(([{ topic }]) => !isForeign(topic)),
     ([partition, { gaps }]) =>
-      restorePartition({ ...parts, loss, lostOffsets, ownPlanIds, partition, turns, counts: new Map() }, [
-        ...gaps.keys()
-      ]),
+      restorePartition({ ...parts, loss, ownPlanIds, partition, turns, counts: new Map() }, [...gaps.keys()]),
     { concurrency: bucketLimits.restoredPartitionsAtOnce }
   )
   const foreign = [...byRegion].find(([, [topic]]) => isForeign(topic!))?.[0]
@@ -233,7 +227,7 @@ const swapIn = Effect.fnUntraced(function* (
   { plan, built, buckets, gaps, rewrittenRanges }: WrittenPlan
 ): Restoring {
   const { log, partition } = restore
-  if (hasSavingPlan(restore, gaps)) return yield* savingRefusal()
+  yield* refuseWithSavingPlans(restore)
   // A swap since the inputs were read may have saved their records, and has changed their byte positions.
   const isCurrent = (): boolean => partition.rewrittenRanges === rewrittenRanges
   if (!isCurrent() || !(yield* recordGaps(restore, gaps)) || !isCurrent()) return
@@ -259,16 +253,13 @@ const swapIn = Effect.fnUntraced(function* (
   restore.ownPlanIds.delete(planId)
 })
 
-/**
- * Returns whether another plan has saved lost records since the command listed them. A damaged old copy leaves gaps
- * that the list does not have.
- */
-const hasSavingPlan = (restore: Restore, gaps: ReadonlyArray<OffsetRange>): boolean => {
-  const { log, loss, lostOffsets, ownPlanIds, partition } = restore
-  const topics = [...lostOffsets, ...lostOffsetsOf(gaps.map((gap) => ({ ...gap, partition })))]
+/** Another plan may have saved lost records since the command checked that. */
+const refuseWithSavingPlans = Effect.fnUntraced(function* (restore: Restore): Restoring {
+  const { log, store, loss, ownPlanIds } = restore
+  yield* examineOpenPlans({ store, state: log.state }, loss)
   const others = log.state.rewrites.open.filter(({ planId }) => !ownPlanIds.has(planId))
-  return findSavingPlans(restore, others, loss, topics).length > 0
-}
+  if (findSavingPlans(restore, others, loss).length > 0) return yield* savingRefusal()
+})
 
 /** Records an abandonment that lists the gaps, but no segment. Returns false if the log refuses it. */
 const recordGaps = Effect.fnUntraced(function* (

@@ -1,21 +1,49 @@
 /**
- * Finds the rewrite plans that copied lost records before the loss, and only wait to be sealed and swapped [pure].
+ * Finds the rewrite plans that copied lost records before the loss, and only wait to be sealed and swapped.
  * `meridian region abandon` drops open plans, so it must let these finish first.
+ *
+ * The index decides whether a plan has lost inputs. The command's list of lost offsets cannot, because it omits the
+ * offsets that have old copies, and a restore may still find those copies damaged.
  */
+import { Effect } from "effect"
 import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
-import { type RewritePlan, sharePartition } from "#core/log/features/rewrites/format.ts"
+import { type RewritePlan, sharePartition, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
-import { coversLostOffsets, type LostOffsets } from "#core/log/features/risks/segment-risks.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
+import { type IndexSource, walkPages } from "../garbage-collection/page-walk.ts"
 import { hasOutputQuorum } from "../rewrite/output-quorum.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
 import { type Loss } from "./restorable-runs.ts"
 
+/** Adds the open plans to `loss.hasLostInputs`. The inputs of a plan do not change, so they are read only once. */
+export const examineOpenPlans = Effect.fnUntraced(function* (
+  source: IndexSource,
+  { hasLostInputs, isLost }: Loss
+): Effect.fn.Return<void, CommandRefused> {
+  const { state } = source
+  const plans = state.rewrites.open
+    .map(({ plan }) => plan)
+    .filter((plan) => plan.joined === undefined && !hasLostInputs.has(plan))
+  const inputs = plans.flatMap((plan) =>
+    [...spansOf(plan).values()].flatMap((span) => {
+      const partition = state.storedTopicById(span.topicId)?.partitions[span.partition]
+      return partition === undefined ? [] : [{ ...span, partition, plan }]
+    })
+  )
+  const found = new Set<RewritePlan>()
+  yield* walkPages(source, inputs, {
+    take: (runs, { plan }) => {
+      if (runs.some(({ segment }) => isLost(segment))) found.add(plan)
+    }
+  }).pipe(Effect.mapError(unavailable))
+  for (const plan of plans) hasLostInputs.set(plan, found.has(plan))
+})
+
+/** Considers only the plans that `examineOpenPlans` has seen. */
 export const findSavingPlans = (
   { buckets, bucketSets }: Pick<BucketAccess, "buckets" | "bucketSets">,
   open: ReadonlyArray<OpenRewrite>,
-  loss: Pick<Loss, "region" | "buckets">,
-  topics: ReadonlyArray<LostOffsets>
+  loss: Pick<Loss, "region" | "buckets" | "hasLostInputs">
 ): ReadonlyArray<OpenRewrite> => {
   const isResponding = loss.buckets.some(({ region }) => region === loss.region)
   const saving: Array<OpenRewrite> = []
@@ -24,7 +52,7 @@ export const findSavingPlans = (
     const { plan, sealedSeq } = rewrite
     const set = bucketSets.get(plan.bucketSet)
     const isWritten = sealedSeq > 0 || (set !== undefined && hasOutputQuorum(rewrite, set, buckets))
-    const readsLost = plan.joined === undefined && coversLostOffsets(plan, { topics })
+    const readsLost = loss.hasLostInputs.get(plan) === true
     // The plans of a partition are sealed in order, so a plan that still needs the lost segments blocks the later ones.
     if ((readsLost && !isWritten) || blocked.some((earlier) => sharePartition(earlier, plan))) blocked.push(plan)
     else if (readsLost && (isResponding || plan.bucketSet !== localSetOf(loss.region))) saving.push(rewrite)

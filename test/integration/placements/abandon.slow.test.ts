@@ -54,6 +54,13 @@ const changeTopic = ({ log }, name, changes) =>
     (configs) => new Map([...configs, ...Object.entries(changes)])
   )
 
+/** Changes the last byte of the run in all buckets. */
+const damageRun = Effect.fnUntraced(function* (stores, { segment, byteOffset, byteLength }) {
+  const damaged = Buffer.from((yield* stores[1].store.get(segmentKey(segment))).bytes)
+  damaged[byteOffset + byteLength - 1] ^= 1
+  for (const { store } of stores) yield* store.replace(segmentKey(segment), [damaged])
+})
+
 it.effect("consumers wait at lost offsets until the command has run, and then pass them", () =>
   Effect.gen(function* () {
     const cluster = yield* startWithRisks()
@@ -328,6 +335,67 @@ it.effect("records are not given up while their move has a quorum and waits for 
   })
 )
 
+/**
+ * The three records of "eu" have moved to us-west-2, and the old copy of the last one is damaged. They are moving back,
+ * but only the bucket of us-west-2 accepts the output. `giveQuorum` lets us-east-1 accept it too.
+ */
+const startMovingBack = Effect.fnUntraced(function* () {
+  // Each record stays a run of its own, so a restore reaches the damaged copy only with its third plan.
+  yield* withLimits({ hiddenPagesKeptMs: 0, abandonRetryMs: 10, mergeRunBytes: 1 })
+  const cluster = yield* startAsyncCluster({ isRewriting: true })
+  const { log, west, create, produce, stores, faults, catchUp } = cluster
+  yield* create("eu", "quorum")
+  for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+  const [partition] = log.state.topicByName("eu").partitions
+  const lastRun = partition.run(2)
+  yield* changeTopic(cluster, "eu", { "meridian.placement": `local:${WEST}` })
+  yield* flushAll(cluster)
+  const isMoved = () => log.state.moves.misplacedOf(partition).length + log.state.rewrites.swapped.length === 0
+  yield* eventually("the records have moved", isMoved)
+  yield* damageRun(stores, lastRun)
+
+  yield* withLimits({ rewritePatienceMs: 120_000 })
+  const [acceptInEast] = [EAST, EUROPE].map((region) =>
+    faults.get(region).add({ operation: "put", keyPrefix: "segments/", fault: { kind: "storage-full" } })
+  )
+  yield* Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": "quorum" }), catchUp)
+  const outputCopies = (count) =>
+    eventually(`${count} buckets have the move's output`, () => log.state.rewrites.open[0]?.buckets.length === count)
+  yield* outputCopies(1)
+  const expectSaved = Effect.gen(function* () {
+    yield* withLimits({ rewritePatienceMs: 200 })
+    yield* eventually("the move has finished", () => log.state.rewrites.open.length === 0)
+    assert.isEmpty(rangesOf(yield* cluster.abandon()).flat())
+    assert.deepEqual(yield* cluster.read("eu"), [0, 1, 2])
+  })
+  return { ...cluster, giveQuorum: Effect.andThen(Effect.sync(acceptInEast), outputCopies(2)), expectSaved }
+})
+
+it.effect("a move with a quorum is awaited although its records have old copies, which may be damaged", () =>
+  Effect.gen(function* () {
+    const { giveQuorum, lose, abandon, expectSaved } = yield* startMovingBack()
+    yield* giveQuorum
+    lose(WEST)
+    for (const isDryRun of [true, false])
+      assert.include(yield* refusalOf(abandon({ isDryRun })), "has copied some of the lost records")
+    yield* expectSaved
+  })
+)
+
+it.effect("a restore does not drop a move that has reached a quorum since the command started", () =>
+  Effect.gen(function* () {
+    const { giveQuorum, stores, lose, abandon, expectSaved } = yield* startMovingBack()
+    const bringBack = lose(WEST)
+    // The region returns briefly while the restore writes its first output.
+    const flap = yield* Effect.cached(
+      Effect.all([Effect.sync(bringBack), giveQuorum, Effect.sync(() => lose(WEST))], { discard: true })
+    )
+    const buckets = stores.map((bucket) => ({ ...bucket, store: { ...bucket.store, put: () => flap } }))
+    assert.include(yield* refusalOf(abandon({ buckets })), "has copied some of the lost records")
+    yield* expectSaved
+  })
+)
+
 it.effect("records are restored from the old copies of the last move, however often they have moved", () =>
   Effect.gen(function* () {
     yield* withLimits({ hiddenPagesKeptMs: 0, abandonRetryMs: 10 })
@@ -396,13 +464,11 @@ it.effect("a damaged old copy counts as lost, in the dry run and in the restore"
     yield* create("eu", "quorum")
     for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
     const [partition] = log.state.topicByName("eu").partitions
-    const { segment, byteOffset, byteLength } = partition.run(1)
+    const run = partition.run(1)
     yield* place(`local:${WEST}`)
     yield* flushAll(cluster)
     yield* eventually("the records have moved", () => log.state.moves.misplacedOf(partition).length === 0)
-    const damaged = Buffer.from((yield* stores[1].store.get(segmentKey(segment))).bytes)
-    damaged[byteOffset + byteLength - 1] ^= 1
-    for (const { store } of stores) yield* store.replace(segmentKey(segment), [damaged])
+    yield* damageRun(stores, run)
     lose(WEST)
 
     const expected = [["eu/0 1-1 (1)"], [{ name: "eu", offsetCount: 2 }], undefined]

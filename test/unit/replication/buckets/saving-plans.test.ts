@@ -9,7 +9,7 @@ const bucketSets = new Map([
 ])
 const topicId = "1".repeat(32)
 const loss = { region: "west", buckets: buckets.filter(({ region }) => region !== "west") }
-const lost = [{ topicId, name: "eu", ranges: [{ partition: 0, baseOffset: 0, nextOffset: 20, offsetCount: 20 }] }]
+const LOST_OFFSETS = 20
 
 /** Returns a plan that moves ten offsets, and whose output is in the `written` buckets. */
 const moveOf = (baseOffset, written, { partition = 0, bucketSet = "quorum" } = {}) => {
@@ -37,6 +37,8 @@ it.each([
   ["does not wait for a plan of other offsets", [moveOf(20, QUORUM)], []],
   ["does not wait for a plan whose output is lost", [moveOf(0, ["west"], { bucketSet: "local=west" })], []]
 ])("the command %s", (_name, open, expected) => {
-  const saving = findSavingPlans({ buckets, bucketSets }, open, loss, lost)
+  const readsLost = ({ outputs: [{ pieces }] }) => pieces[0].baseOffset < LOST_OFFSETS
+  const hasLostInputs = new WeakMap(open.map(({ plan }) => [plan, readsLost(plan)]))
+  const saving = findSavingPlans({ buckets, bucketSets }, open, { ...loss, hasLostInputs })
   expect(saving.map((rewrite) => open.indexOf(rewrite))).toEqual(expected)
 })
