@@ -221,10 +221,10 @@ const draftCommand = Effect.fnUntraced(function* (
   ).pipe(Effect.mapError(unavailable))
   const firstList = yield* list
   if (firstList.topics.length > 0) yield* Effect.mapError(checkEvacuatedBuckets(parts, region), invalid)
-  yield* examineOpenPlans({ store, state }, loss)
   // The region may have come back during the search, or an empty bucket may have received its first segments.
   const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
-  // Unresponsive buckets make that check slow, and the sequencer refuses a list that is older than the last index flush.
+  yield* examineOpenPlans({ store, state }, loss)
+  // Unresponsive buckets make those checks slow, and the sequencer refuses a list that is older than the last index flush.
   const { seenSeq, topics, isJoined, oldestLocalMs, newestLocalMs } = yield* list
   // A rewrite may have moved runs into a lost segment after the search had passed them.
   if (segmentsOfRewrites(state.rewrites).some((segment) => segment.seq > settledSeq && isLost(segment)))

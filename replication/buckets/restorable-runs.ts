@@ -13,7 +13,6 @@
 import { Effect } from "effect"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
-import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
@@ -47,8 +46,8 @@ export interface Loss {
   readonly listings: BoundedMap<string, Listing>
   /** The sets whose segments are probed one by one, because a listing is in flight or has failed. */
   readonly unlistedSets: Set<string>
-  /** Caches whether an open plan reads a lost segment (saving-plans.ts). */
-  readonly hasLostInputs: WeakMap<RewritePlan, boolean>
+  /** Caches whether each open plan reads a lost segment, by its id (saving-plans.ts). */
+  readonly hasLostInputs: Map<Uuid, boolean>
   /** Collects the topics that may have old copies which cannot be restored. */
   readonly partlyUsable: Set<Uuid>
   /** Only a dry run has it, because a restore reads the records anyway. */
@@ -77,7 +76,7 @@ export const makeLoss = (loss: Omit<Loss, "existing" | "listings" | "unlistedSet
   existing: new BoundedMap(bucketLimits.oldSegmentsRemembered),
   listings: new BoundedMap(bucketLimits.oldListingsRemembered),
   unlistedSets: new Set(),
-  hasLostInputs: new WeakMap()
+  hasLostInputs: new Map()
 })
 
 export interface RestorablePartition {

@@ -10,36 +10,37 @@ import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.t
 import { type RewritePlan, sharePartition, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type IndexSource, walkPages } from "../garbage-collection/page-walk.ts"
 import { hasOutputQuorum } from "../rewrite/output-quorum.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
 import { type Loss } from "./restorable-runs.ts"
 
-/** Adds the open plans to `loss.hasLostInputs`. The inputs of a plan do not change, so they are read only once. */
+/** Updates `loss.hasLostInputs`. The inputs of a plan do not change, so they are read only once. */
 export const examineOpenPlans = Effect.fnUntraced(function* (
   source: IndexSource,
   { hasLostInputs, isLost }: Loss
 ): Effect.fn.Return<void, CommandRefused> {
   const { state } = source
-  const plans = state.rewrites.open
-    .map(({ plan }) => plan)
-    .filter((plan) => plan.joined === undefined && !hasLostInputs.has(plan))
-  const inputs = plans.flatMap((plan) =>
+  const openIds = new Set(state.rewrites.open.map(({ planId }) => planId))
+  for (const planId of hasLostInputs.keys()) if (!openIds.has(planId)) hasLostInputs.delete(planId)
+  const added = state.rewrites.open.filter(({ planId }) => !hasLostInputs.has(planId))
+  const inputs = added.flatMap(({ planId, plan }) =>
     [...spansOf(plan).values()].flatMap((span) => {
       const partition = state.storedTopicById(span.topicId)?.partitions[span.partition]
-      return partition === undefined ? [] : [{ ...span, partition, plan }]
+      return partition === undefined || plan.joined !== undefined ? [] : [{ ...span, partition, planId }]
     })
   )
-  const found = new Set<RewritePlan>()
+  const found = new Set<Uuid>()
   yield* walkPages(source, inputs, {
-    take: (runs, { plan }) => {
-      if (runs.some(({ segment }) => isLost(segment))) found.add(plan)
+    take: (runs, { planId }) => {
+      if (runs.some(({ segment }) => isLost(segment))) found.add(planId)
     }
   }).pipe(Effect.mapError(unavailable))
-  for (const plan of plans) hasLostInputs.set(plan, found.has(plan))
+  for (const { planId } of added) hasLostInputs.set(planId, found.has(planId))
 })
 
-/** Considers only the plans that `examineOpenPlans` has seen. */
+/** A plan that `examineOpenPlans` has not seen yet counts as one with lost inputs. */
 export const findSavingPlans = (
   { buckets, bucketSets }: Pick<BucketAccess, "buckets" | "bucketSets">,
   open: ReadonlyArray<OpenRewrite>,
@@ -49,10 +50,10 @@ export const findSavingPlans = (
   const saving: Array<OpenRewrite> = []
   const blocked: Array<RewritePlan> = []
   for (const rewrite of open) {
-    const { plan, sealedSeq } = rewrite
+    const { planId, plan, sealedSeq } = rewrite
     const set = bucketSets.get(plan.bucketSet)
     const isWritten = sealedSeq > 0 || (set !== undefined && hasOutputQuorum(rewrite, set, buckets))
-    const readsLost = loss.hasLostInputs.get(plan) === true
+    const readsLost = loss.hasLostInputs.get(planId) ?? plan.joined === undefined
     // The plans of a partition are sealed in order, so a plan that still needs the lost segments blocks the later ones.
     if ((readsLost && !isWritten) || blocked.some((earlier) => sharePartition(earlier, plan))) blocked.push(plan)
     else if (readsLost && (isResponding || plan.bucketSet !== localSetOf(loss.region))) saving.push(rewrite)

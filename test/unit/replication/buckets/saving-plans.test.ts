@@ -22,7 +22,8 @@ const moveOf = (baseOffset, written, { partition = 0, bucketSet = "quorum" } = {
     inputBytes: 1,
     position: 1
   }
-  return { plan: { kind: "move", bucketSet, outputs: [{ pieces: [piece] }] }, buckets: written, sealedSeq: 0 }
+  const planId = `${partition}/${baseOffset}`
+  return { planId, plan: { kind: "move", bucketSet, outputs: [{ pieces: [piece] }] }, buckets: written, sealedSeq: 0 }
 }
 const QUORUM = ["east", "west"]
 
@@ -38,7 +39,12 @@ it.each([
   ["does not wait for a plan whose output is lost", [moveOf(0, ["west"], { bucketSet: "local=west" })], []]
 ])("the command %s", (_name, open, expected) => {
   const readsLost = ({ outputs: [{ pieces }] }) => pieces[0].baseOffset < LOST_OFFSETS
-  const hasLostInputs = new WeakMap(open.map(({ plan }) => [plan, readsLost(plan)]))
+  const hasLostInputs = new Map(open.map(({ planId, plan }) => [planId, readsLost(plan)]))
   const saving = findSavingPlans({ buckets, bucketSets }, open, { ...loss, hasLostInputs })
   expect(saving.map((rewrite) => open.indexOf(rewrite))).toEqual(expected)
+})
+
+it("the command waits for a plan with a quorum whose inputs it has not examined", () => {
+  const open = [moveOf(20, QUORUM)]
+  expect(findSavingPlans({ buckets, bucketSets }, open, { ...loss, hasLostInputs: new Map() })).toEqual(open)
 })
