@@ -40,6 +40,11 @@ export type ClientTrait =
    */
   | "reusesSequences"
   /**
+   * The producer assumes that a batch with an unknown outcome was appended. It stops for good if the next batch is out of
+   * order.
+   */
+  | "stopsAtSequenceGap"
+  /**
    * While its cached group coordinator is down, the client does not send TxnOffsetCommit. It looks for another
    * coordinator only when one of its connections changes state.
    */
@@ -84,6 +89,11 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
     library: "librdkafka",
     software: librdkafka(/2\.\d\d\./),
     traits: ["deadlocksInValidation", "waitsForDeadCoordinator", "sendsOneBatchPerRequest", "acceptsBrokerAliases"]
+  },
+  {
+    library: "librdkafka",
+    software: librdkafka(/(1|2\.[0-2])\./),
+    traits: ["stopsAtSequenceGap", "waitsForDeadCoordinator", "sendsOneBatchPerRequest"]
   },
   {
     library: "librdkafka",

@@ -34,6 +34,7 @@ import {
   senderOf
 } from "./produced-batch.ts"
 import { LostBatches } from "./retries/lost-batches.ts"
+import { SequenceGaps } from "./retries/sequence-gaps.ts"
 
 export interface Lane {
   /** Adds the batches, in order and synchronously. The lane must resolve each of them once. */
@@ -120,6 +121,7 @@ const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
 export class LaneRouter {
   readonly #shared: RouterState
   readonly #flights = new Map<string, Flight>()
+  readonly #gaps = new SequenceGaps()
 
   constructor(options: RouterOptions) {
     this.#shared = { ...options, lost: new LostBatches(), appends: new Set(), arrivals: 0 }
@@ -196,6 +198,10 @@ export class LaneRouter {
     if (routed.isDeferred || result === "declined" || (result === "outOfOrderSequence" && isBehindDeferred(routed))) {
       this.#holdAgain(routed)
       return false
+    }
+    if (result === "outOfOrderSequence" && this.#gaps.excuses(routed.batch, this.#shared.state)) {
+      this.#shared.lost.impliedAcks.noteFailure(routed.batch)
+      routed.outcome = behindLost()
     }
     if (result === "accepted" && producerOf(routed) < 0)
       flight.acceptedArrival = Math.max(flight.acceptedArrival, arrival)

@@ -2,6 +2,7 @@
 import { Schema } from "effect"
 import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type Client } from "#core/model/client-libraries.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type ProducerWindow } from "./producer-window.ts"
@@ -9,6 +10,8 @@ import { type ProducerWindow } from "./producer-window.ts"
 export interface ClientBatch extends SegmentBatch {
   /** The window of the connection that brought the batch. It is undefined if the client does not await a response. */
   readonly window?: ProducerWindow | undefined
+  /** The library that sent the batch. The batches of a mirror have none. */
+  readonly client?: Client
 }
 
 /**

@@ -179,6 +179,7 @@ const admitTopic = (admission: Admission, data: TopicData): Array<PartitionRespo
       crc: deriveCrcOfBatches(verdict.batch),
       summary: summaryOf(verdict, rules, admission),
       sender: context,
+      client: context.client,
       window: request.acks === 0 ? undefined : window,
       state,
       partitionResponses,

@@ -8,7 +8,7 @@
  * - If the partition has no state for the producer, it accepts any first sequence number. It would accept the second
  *   batch, and the retried first batch would then be out of order forever.
  * - If the partition has state for the producer, it returns "out of order". That error is fatal for clients that assume
- *   that a batch with an unknown outcome was appended (librdkafka up to 2.0).
+ *   that a batch with an unknown outcome was appended (librdkafka before 2.3).
  *
  * A producer that gives up on the lost batch either continues with a new epoch, or gets "out of order" once
  * `produceLimits.lostBatchHeldMs` has passed.

@@ -3,6 +3,7 @@
 // Method: three agents in one process, produced in one region and read in another.
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
@@ -92,6 +93,23 @@ describe("idempotent producers", () => {
       }
       assert.strictEqual(await sender(eu, 7)(0, 4, 2), errorCodes.DUPLICATE_SEQUENCE_NUMBER, "in other batches")
       assert.strictEqual(await sender(eu, 7)(0, 5, 2), errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER, "not all of it")
+    })
+  )
+
+  it.live.each([
+    { version: "2.2.0", first: errorCodes.NOT_ENOUGH_REPLICAS },
+    { version: "2.3.0", first: errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER }
+  ])("only librdkafka before 2.3 may retry once after each gap in its sequences (%o)", ({ version, first }) =>
+    withRegions(async ([east]) => {
+      await east.request(ApiVersions, 3, { clientSoftwareName: "librdkafka", clientSoftwareVersion: version })
+      await east.createTopic("t")
+      const send = sender(east, 7)
+      const { OUT_OF_ORDER_SEQUENCE_NUMBER: fatal } = errorCodes
+      assert.strictEqual(await send(0, 0), "at 0")
+      assert.deepEqual([await send(0, 2), await send(0, 3)], [first, first], "two batches overtake another")
+      assert.deepEqual([await send(0, 1), await send(0, 2)], ["at 1", "at 2"])
+      assert.deepEqual([await send(0, 4), await send(0, 4)], [first, fatal], "a batch never arrives")
+      assert.strictEqual(await send(0, 2, 2), fatal, "a batch overlaps the stored ones")
     })
   )
 
