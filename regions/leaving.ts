@@ -88,12 +88,17 @@ const redirectClients = Effect.fnUntraced(function* (parts: Parts) {
     areAllGone = yield* isAlone
   }
   membership.refuseClients()
-  if (areAllGone) yield* Effect.timeoutOption(endConnections(parts, 0), regionLimits.leaveAloneMs)
-  else {
-    // Most clients move by themselves. Clients that keep sending requests are disconnected between two requests.
-    yield* Effect.timeoutOption(endConnections(parts, regionLimits.leaveQuietMs), regionLimits.leavePatienceMs)
-    yield* endConnections(parts, 0)
-  }
+  const finishAlone = Effect.timeoutOption(endConnections(parts, 0), regionLimits.leaveAloneMs)
+  // The other agents may still stop. Without a sequencer, the requests in flight could then never complete.
+  const allGone = Effect.repeat(Effect.delay(isAlone, regionLimits.leaveCheckMs), { until: (isGone) => isGone })
+  if (areAllGone) yield* finishAlone
+  else yield* Effect.raceFirst(awaitClientsMoved(parts), Effect.andThen(allGone, finishAlone))
+})
+
+/** Most clients move by themselves. Clients that keep sending requests are disconnected between two requests. */
+const awaitClientsMoved = Effect.fnUntraced(function* (parts: Parts) {
+  yield* Effect.timeoutOption(endConnections(parts, regionLimits.leaveQuietMs), regionLimits.leavePatienceMs)
+  yield* endConnections(parts, 0)
 })
 
 const endConnections = Effect.fnUntraced(function* ({ agent }: Parts, quietMs: number) {

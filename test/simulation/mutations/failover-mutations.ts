@@ -9,12 +9,12 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "regions/leaving.ts",
-        find: "    yield* endConnections(parts, 0)\n",
-        replace: "    yield* endConnections(parts, regionLimits.leaveQuietMs)\n"
+        find: "  yield* endConnections(parts, 0)\n",
+        replace: "  yield* endConnections(parts, regionLimits.leaveQuietMs)\n"
       }
     ],
     scenario: "stops",
-    firstSeed: 440,
+    firstSeed: 544,
     caughtBy: ["led-away"]
   },
   {
