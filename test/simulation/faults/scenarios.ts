@@ -9,6 +9,7 @@ import { limits } from "#core/model/limits.ts"
 import { type Knobs } from "../knobs.ts"
 import { type Prng } from "../engine/prng.ts"
 import { migrationScenariosOf } from "../migration/plan.ts"
+import { EARLY_UPGRADE } from "../placements/plan.ts"
 import { type Mix } from "./generate.ts"
 import { type Scenario } from "./scenario.ts"
 import { SCRUB_KNOBS, STORAGE_KNOBS } from "./storage-knobs.ts"
@@ -101,9 +102,10 @@ export const SCENARIOS = {
     activeMs: [10_000, 20_000],
     clocks: "slightly-wrong",
     isLedAway: true,
-    // Small values of these limit an agent to about two commits a second. It would then need longer than its shutdown
-    // deadline to complete the requests that it has already accepted.
-    knobs: { commandsQueued: logLimits.commandsQueued, segmentBatchesMax: limits.segmentBatchesMax }
+    // Small values of the two limits allow an agent about two commits a second. It would then need longer than its
+    // shutdown deadline to complete the requests that it has already accepted. So could an operator's change that waits
+    // for the archive's first base, which follows the format upgrade.
+    knobs: { commandsQueued: logLimits.commandsQueued, segmentBatchesMax: limits.segmentBatchesMax, ...EARLY_UPGRADE }
   },
   freezes: {
     doc: "agents freeze, many far past every lease and timeout",
