@@ -10,6 +10,7 @@ import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
 import { type AbandonResponse } from "#replication/buckets/region-requests.ts"
 import { INLINE } from "../checkers/timeline.ts"
 import type { Fault } from "../faults/fault.ts"
+import type { SimBucket } from "../outside/bucket.ts"
 import type { Stored } from "./model.ts"
 import { contentsAtSource, nameOf, namesIn, type SentRecord } from "./records.ts"
 import type { Swarm } from "./swarm.ts"
@@ -35,10 +36,20 @@ export class Losses {
   #withoutOriginal: ReadonlyArray<Stored> = []
   /** The keys of the segments that were committed before the backup. */
   #knownSegments: ReadonlySet<string> = new Set()
+  /** The keys of the garbage that was deleted from each bucket. A PUT that completes later leaves an orphan (decision 30). */
+  readonly #deletedGarbage = new Map<SimBucket, Set<string>>()
   #regionLostAtMs = Infinity
 
   constructor(swarm: Swarm) {
     this.#swarm = swarm
+  }
+
+  /** Is called for each deletion that takes effect, even if the bucket does not have the objects yet. */
+  deleting(bucket: SimBucket, keys: ReadonlyArray<string>): void {
+    const deleted = this.#deletedGarbage.get(bucket) ?? new Set()
+    const living = new Set(this.#swarm.model.timeline.references.living().map(({ effect }) => segmentKey(effect)))
+    for (const key of keys) if (!living.has(key)) deleted.add(key)
+    this.#deletedGarbage.set(bucket, deleted)
   }
 
   regionLost(): void {
@@ -57,9 +68,11 @@ export class Losses {
   databaseLost(backupSeq: number, away: string | undefined, isArchived: boolean): void {
     const { model } = this.#swarm
     const { timeline } = model
+    // The restored log may refer to deleted segments again.
+    this.#deletedGarbage.clear()
     this.#markDurable()
     model.excuseReplaced()
-    const available = this.#findSurviving(away)
+    const available = this.#findCommitted((key) => this.#survives(key, away))
     const isOnlyInLostRow = (seq: number): boolean => seq > backupSeq && !this.#survives(timeline.packKeyOf(seq))
     const seqOf = new Map(timeline.references.segments.values().map(({ effect, seq }) => [segmentKey(effect), seq]))
     this.#knownSegments = new Set(seqOf.keys().filter((key) => seqOf.get(key)! <= backupSeq))
@@ -192,7 +205,7 @@ export class Losses {
     const mayBeUnreachable = plan.faults.some(({ schedule }) => schedule.some(({ fault }) => CUTS_OFF.has(fault.kind)))
     if (isHasty) this.#swarm.count("abandonments of a region that is not lost")
     const unreachable = isHasty && mayBeUnreachable ? region : undefined
-    const surviving = this.#findSurviving(unreachable)
+    const surviving = this.#findCommitted((key) => this.#hasRegularCopy(key, unreachable))
     const listed = topics.flatMap(({ topicId, ranges }) =>
       ranges.flatMap(({ partition, baseOffset, nextOffset }) =>
         model.stored({ topicId, partition }).filter(({ offset }) => baseOffset <= offset && offset < nextOffset)
@@ -238,7 +251,9 @@ export class Losses {
   /** Returns whether only a replaced log has committed the surviving copies. No command knows about those segments. */
   #hasOnlyOrphans(record: SentRecord, lostRegion: string | undefined): boolean {
     const keys = this.#swarm.model.timeline.references.segments.values().map(({ effect }) => segmentKey(effect))
-    return !keys.some((key) => this.#committed.get(key)?.includes(nameOf(record)) && this.#survives(key, lostRegion))
+    return !keys.some(
+      (key) => this.#committed.get(key)?.includes(nameOf(record)) && this.#hasRegularCopy(key, lostRegion)
+    )
   }
 
   /** Returns whether a move into a local set has read none of the surviving segments that have the record. */
@@ -247,7 +262,7 @@ export class Losses {
     const sets = keys.map((key) => parseSegmentKey(key)!.bucketSet)
     const isReplaced = (index: number, next = sets[index + 1]): boolean =>
       next !== undefined && (next === sets[index] || regionOfLocalSet(next) === undefined)
-    return keys.every((key, index) => isReplaced(index) || !this.#survives(key, lostRegion))
+    return keys.every((key, index) => isReplaced(index) || !this.#hasRegularCopy(key, lostRegion))
   }
 
   /** A producer that retries after the loss still has its record. Returns true if the record is lost nevertheless. */
@@ -284,8 +299,18 @@ export class Losses {
     )
   }
 
-  /** Returns the names of the records that a surviving bucket has in a committed segment. */
-  #findSurviving(lostRegion?: string): ReadonlySet<string> {
+  /** Returns whether a surviving bucket has a copy that did not arrive after the segment's deletion as garbage. */
+  #hasRegularCopy(key: string, lostRegion = this.#swarm.cluster.lostRegion): boolean {
+    return this.#swarm.cluster.buckets.some(
+      (bucket) =>
+        bucket.region !== lostRegion &&
+        bucket.stored(key) !== undefined &&
+        this.#deletedGarbage.get(bucket)?.has(key) !== true
+    )
+  }
+
+  /** Returns the names of the records in the committed segments that are available. */
+  #findCommitted(isAvailable: (key: string) => boolean): ReadonlySet<string> {
     const { model } = this.#swarm
     const accepted = Map.groupBy(model.stored(), ({ written }) => written.segmentKey)
     for (const { effect } of model.timeline.references.segments.values()) {
@@ -298,6 +323,6 @@ export class Losses {
           : accepted.get(key)?.map(({ record }) => nameOf(record))
       if (names !== undefined) this.#committed.set(key, names)
     }
-    return new Set([...this.#committed].flatMap(([key, names]) => (this.#survives(key, lostRegion) ? names : [])))
+    return new Set([...this.#committed].flatMap(([key, names]) => (isAvailable(key) ? names : [])))
   }
 }

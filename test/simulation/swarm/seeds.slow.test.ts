@@ -12,7 +12,7 @@ import { FEATURE_NAMES } from "./registry.ts"
 
 const SEEDS = [1020, 1033, 2011, 480131, 541029, 541111]
 /** These seeds run only if MERIDIAN_TEST_SCALE is above 1. */
-const FURTHER_SEEDS = [1005, 2058, 2100, 3005, 4126, 4149, 5086, 445463798]
+const FURTHER_SEEDS = [1005, 2058, 2100, 3005, 4126, 4149, 5086, 66624991, 445463798]
 const RUNS = [...SEEDS, ...(scaled(1) > 1 ? FURTHER_SEEDS : [])].map((seed) => ({ seed, scenario: "swarm" as const }))
 const PAIRS = ["forward + promote", "mirror + region-loss", "local + transactions", "transactions + move"]
 

@@ -170,6 +170,7 @@ export class Swarm {
           written.put(put)
           model.bodies.set(put.key, put.body)
         },
+        deleting: ({ keys }) => this.losses.deleting(bucket, keys),
         deleted: ({ key }) => {
           if (key.startsWith("segments/")) coverage.observe("garbage-collection")
         }
