@@ -25,9 +25,12 @@ export const COMPACTION_MUTATIONS: ReadonlyArray<Mutation> = [
     find: "partition.logStartOffset) < last.pass.endOffset ? last : undefined",
     replace: "partition.logStartOffset) < 0 ? last : undefined"
   }),
-  of("compaction-lag-ignored", "records are compacted however young they are", {
-    file: "replication/compaction/planner.ts",
-    find: "minLagMs === 0 ? Infinity",
-    replace: "minLagMs >= 0 ? Infinity"
-  })
+  {
+    ...of("compaction-lag-ignored", "records are compacted however young they are", {
+      file: "replication/compaction/planner.ts",
+      find: "minLagMs === 0 ? Infinity",
+      replace: "minLagMs >= 0 ? Infinity"
+    }),
+    firstSeed: 6
+  }
 ]

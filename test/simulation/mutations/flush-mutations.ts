@@ -27,7 +27,7 @@ export const FLUSH_MUTATIONS: ReadonlyArray<Mutation> = [
           '      const work = delegation?.perform(task, locally, onWritten) ?? locally\n      const isLast = task.kind === "pages" && progress === flush.tasks.at(-1)\n      progress.written = yield* (isLast ? Effect.as(Effect.forkDetach(Effect.ignore(work)), 0) : work)\n'
       }
     ),
-    firstSeed: 7
+    firstSeed: 10
   },
   {
     ...mutation("indexed-after-failed-share", "the sequencer appends `indexed` although a share has failed", {
@@ -50,13 +50,16 @@ export const FLUSH_MUTATIONS: ReadonlyArray<Mutation> = [
     find: '    if (reply.kind === "done") return reply\n',
     replace: "    if (reply.kind) return { result: 0, ...reply }\n"
   }),
-  mutation(
-    "lagging-delegate-works",
-    "a delegate performs a task although it has not applied the task's window",
-    { file: TASK_SERVER, find: "    if (before !== undefined) return failed(before)\n", replace: "" },
-    { file: TASK_SERVER, find: "after === undefined ?", replace: "after !== null ?" },
-    AGENTS_LAG,
-    withScenario({ knobs: { logPollUpdatedMs: 3_000, delegatedRunsMin: 0 } }),
-    WITHOUT_FAULTS
-  )
+  {
+    ...mutation(
+      "lagging-delegate-works",
+      "a delegate performs a task although it has not applied the task's window",
+      { file: TASK_SERVER, find: "    if (before !== undefined) return failed(before)\n", replace: "" },
+      { file: TASK_SERVER, find: "after === undefined ?", replace: "after !== null ?" },
+      AGENTS_LAG,
+      withScenario({ knobs: { logPollUpdatedMs: 3_000, delegatedRunsMin: 0 } }),
+      WITHOUT_FAULTS
+    ),
+    firstSeed: 6
+  }
 ]
