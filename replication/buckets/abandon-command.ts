@@ -224,7 +224,7 @@ const draftCommand = Effect.fnUntraced(function* (
   // The region may have come back during the search, or an empty bucket may have received its first segments.
   const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
   yield* examineOpenPlans({ store, state }, loss)
-  // Unresponsive buckets make those checks slow, and the sequencer refuses a list that is older than the last index flush.
+  // The sequencer refuses a list that is older than the last index flush, and the preceding checks can be slow.
   const { seenSeq, topics, isJoined, oldestLocalMs, newestLocalMs } = yield* list
   // A rewrite may have moved runs into a lost segment after the search had passed them.
   if (segmentsOfRewrites(state.rewrites).some((segment) => segment.seq > settledSeq && isLost(segment)))
@@ -291,7 +291,6 @@ const responseOf = (
     )
     .map(({ name }) => name)
   const deletedTopics = deletedTopicsOf(state, restorable)
-  const isResponding = loss.buckets.some((bucket) => bucket.region === region)
   const pinnedTopics = pinnedTopicsOf(state, region)
   const pinnedMirrorTopics = pinnedTopics.filter((name) => isMirrored(state.topicByName(name)))
   const mirrors = mirrorsWith(state, [...recorded, ...pending])
@@ -299,7 +298,7 @@ const responseOf = (
     region,
     losses: [...recorded, ...pending],
     keptSegments,
-    isResponding,
+    isResponding: loss.isResponding,
     restored,
     unusableOldCopies: [...new Set(moved)],
     ...(unverifiedOldCopies.length > 0 && { unverifiedOldCopies }),

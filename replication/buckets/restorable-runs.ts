@@ -40,6 +40,8 @@ export interface Loss {
   readonly isLost: IsLost
   /** The buckets that are expected to respond. */
   readonly buckets: ReadonlyArray<Bucket>
+  /** Whether the abandoned region has one of those buckets. */
+  readonly isResponding: boolean
   /** Caches whether an old segment still exists, because many partitions share one. */
   readonly existing: BoundedMap<Uuid, boolean>
   /** The latest listings, by the key after which they start. */
@@ -71,8 +73,11 @@ export interface Verification {
   readonly skipped: Set<string>
 }
 
-export const makeLoss = (loss: Omit<Loss, "existing" | "listings" | "unlistedSets" | "hasLostInputs">): Loss => ({
+export const makeLoss = (
+  loss: Pick<Loss, "region" | "isLost" | "buckets" | "partlyUsable" | "verification">
+): Loss => ({
   ...loss,
+  isResponding: loss.buckets.some(({ region }) => region === loss.region),
   existing: new BoundedMap(bucketLimits.oldSegmentsRemembered),
   listings: new BoundedMap(bucketLimits.oldListingsRemembered),
   unlistedSets: new Set(),

@@ -44,9 +44,8 @@ export const examineOpenPlans = Effect.fnUntraced(function* (
 export const findSavingPlans = (
   { buckets, bucketSets }: Pick<BucketAccess, "buckets" | "bucketSets">,
   open: ReadonlyArray<OpenRewrite>,
-  loss: Pick<Loss, "region" | "buckets" | "hasLostInputs">
+  loss: Pick<Loss, "region" | "isResponding" | "hasLostInputs">
 ): ReadonlyArray<OpenRewrite> => {
-  const isResponding = loss.buckets.some(({ region }) => region === loss.region)
   const saving: Array<OpenRewrite> = []
   const blocked: Array<RewritePlan> = []
   for (const rewrite of open) {
@@ -56,7 +55,7 @@ export const findSavingPlans = (
     const readsLost = loss.hasLostInputs.get(planId) ?? plan.joined === undefined
     // The plans of a partition are sealed in order, so a plan that still needs the lost segments blocks the later ones.
     if ((readsLost && !isWritten) || blocked.some((earlier) => sharePartition(earlier, plan))) blocked.push(plan)
-    else if (readsLost && (isResponding || plan.bucketSet !== localSetOf(loss.region))) saving.push(rewrite)
+    else if (readsLost && (loss.isResponding || plan.bucketSet !== localSetOf(loss.region))) saving.push(rewrite)
   }
   return saving
 }

@@ -301,8 +301,7 @@ const quiet = Effect.fnUntraced(function* ({ quiet: moment, sequencer }: State) 
 
 const leave = (state: State): Effect.Effect<void> =>
   Effect.suspend(() => {
-    const { tail, sequencer } = state
-    if (!sequencer.isActing || tail.ended !== undefined) return Effect.void
+    if (!state.sequencer.isActing) return Effect.void
     const successor = successorOnLeaving(successorsOf(state))
     if (successor === undefined) return Effect.void
     return Effect.asVoid(Effect.timeoutOption(handOver(state, successor), logLimits.handOverMs))

@@ -18,7 +18,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import { ImpliedAcks } from "./implied-acks.ts"
 import { produceLimits } from "../limits.ts"
-import { keyOf, type ProducedBatch } from "../produced-batch.ts"
+import { expectedSequenceOf, keyOf, type ProducedBatch } from "../produced-batch.ts"
 
 interface Lost {
   readonly producerEpoch: number
@@ -29,9 +29,9 @@ interface Lost {
 }
 
 /** Returns whether the log has all batches before this one, which means that the lost batch was committed after all. */
-const isInOrder = ({ topicId, partition, summary }: ProducedBatch, state: LogState): boolean => {
-  const { producerId, producerEpoch, baseSequence } = summary
-  const expected = state.topicById(topicId)?.partitions[partition]?.expectedSequence(producerId, producerEpoch)
+const isInOrder = (batch: ProducedBatch, state: LogState): boolean => {
+  const { baseSequence } = batch.summary
+  const expected = expectedSequenceOf(batch, state)
   return expected !== undefined && (expected === baseSequence || isSequenceAfter(expected, baseSequence))
 }
 

@@ -13,7 +13,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { produceLimits } from "../limits.ts"
-import { type ClientBatch, keyOf } from "../produced-batch.ts"
+import { type ClientBatch, expectedSequenceOf, keyOf } from "../produced-batch.ts"
 
 interface Gap {
   readonly producerEpoch: number
@@ -29,9 +29,8 @@ export class SequenceGaps {
   /** Returns whether a batch that the sequencer has found out of order gets a retriable error instead. */
   excuses(batch: ClientBatch, state: LogState): boolean {
     if (batch.client?.traits.has("stopsAtSequenceGap") !== true) return false
-    const { producerId, producerEpoch, baseSequence } = batch.summary
-    const partition = state.topicById(batch.topicId)?.partitions[batch.partition]
-    const expected = partition?.expectedSequence(producerId, producerEpoch)
+    const { producerEpoch, baseSequence } = batch.summary
+    const expected = expectedSequenceOf(batch, state)
     if (expected === undefined || !isSequenceAfter(baseSequence, expected)) return false
     const key = keyOf(batch)
     const known = this.#gaps.get(key)

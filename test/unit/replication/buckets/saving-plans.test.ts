@@ -8,7 +8,7 @@ const bucketSets = new Map([
   ["local=west", { name: "local=west", buckets: ["west"], writes: 1, failureDomain: "region" }]
 ])
 const topicId = "1".repeat(32)
-const loss = { region: "west", buckets: buckets.filter(({ region }) => region !== "west") }
+const loss = { region: "west", isResponding: false }
 const LOST_OFFSETS = 20
 
 /** Returns a plan that moves ten offsets, and whose output is in the `written` buckets. */
