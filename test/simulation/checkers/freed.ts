@@ -5,6 +5,7 @@
  */
 import { decodeSegmentList } from "#core/log/format/segment-list.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type SegmentList } from "#core/ports/metadata-store.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
 import { foundAtMsOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { readTasks, replaceTasks } from "#replication/garbage-collection/tasks.ts"
@@ -71,10 +72,10 @@ export class Freed {
   }
 
   checkAtEnd(): void {
-    const { world } = this.#simulation
+    const { world, scrubbing } = this.#simulation
     let left = this.#waitUntilFreed()
-    if (left.length > 0 && left.length === this.#countLateLists()) {
-      this.#startAudit()
+    if (left.length > 0 && !scrubbing.isLaterLogKnown && left.length === this.lateLists().length) {
+      this.startAudit()
       left = this.#waitUntilFreed()
     }
     if (left.length === 0 || world.failure !== undefined) return
@@ -92,18 +93,17 @@ export class Freed {
     }
   }
 
-  /** Counts the garbage lists whose write arrived after their task was due. Only an audit is sure to find them. */
-  #countLateLists(): number {
-    const { cluster, listed, scrubbing } = this.#simulation
-    if (scrubbing.isLaterLogKnown) return 0
+  /** Returns the garbage lists whose write arrived after their task was due. Only an audit is sure to find them. */
+  lateLists(): ReadonlyArray<SegmentList> {
+    const { cluster, listed } = this.#simulation
     const { database, settings } = cluster
     return listed
       .garbageLists()
-      .filter((list) => (database.writtenAtMs(list) ?? 0) >= foundAtMsOf(list) + settings.freeDelayMs).length
+      .filter((list) => (database.writtenAtMs(list) ?? 0) >= foundAtMsOf(list) + settings.freeDelayMs)
   }
 
   /** Deletes the record of the previous audit, so that the next one is due without a week of simulated time. */
-  #startAudit(): void {
+  startAudit(): void {
     const { world, cluster } = this.#simulation
     const { database } = cluster
     const queue = { store: database.truth, shard: 0 }

@@ -8,7 +8,8 @@
  *   offsets.
  * - Every segment is accounted for (accounted.ts).
  * - No object that the new log refers to is deleted, nor any rewrite output that only the lost log knows.
- * - At the end, merging, compaction, garbage collection and repair have completed.
+ * - At the end, merging, compaction, garbage collection and repair have completed. A garbage list whose write arrived
+ *   after its task may need an audit (freed.ts).
  */
 import { Effect } from "effect"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
@@ -32,6 +33,7 @@ import { streamOf } from "../engine/prng.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { type Schedule } from "../faults/fault.ts"
 import { Injector } from "../faults/inject.ts"
+import { keyOfList } from "../outside/database.ts"
 import { recordKeyOf } from "../placements/residency.ts"
 import { type Simulation } from "../simulation.ts"
 import { type Actor, RETRY_MS_MAX } from "../workload/actor.ts"
@@ -135,9 +137,10 @@ export class Restore {
     this.#simulation.freed.liveInDatabase = () => this.#now.references.living()
     // The operator restarts the agents with the short delay, so the run does not wait minutes for garbage collection.
     Object.assign(cluster.settings, FREE_SETTINGS)
+    const recoveredLists = new Set(this.#simulation.listed.garbageLists().map(keyOfList))
     for (const release of releases) release()
     if (world.failure === undefined) this.#work()
-    if (world.failure === undefined) this.#settle()
+    if (world.failure === undefined) this.#settle(recoveredLists)
     this.#checkTransactions(recovery)
     // Restart the agents, so that they cannot serve the reads from their caches.
     for (const agent of cluster.agents) agent.kill("reset")()
@@ -337,16 +340,38 @@ export class Restore {
     simulation.killClients()
   }
 
-  #settle(): void {
+  /** `recoveredLists` must be deleted by the first audit after the recovery, so they do not get a second one. */
+  #settle(recoveredLists: ReadonlySet<string>): void {
+    const { world, freed, listed } = this.#simulation
+    let left = this.#waitUntilSettled()
+    if (left === undefined) return
+    const late = freed.lateLists().filter((list) => !recoveredLists.has(keyOfList(list)))
+    if (late.length > 0 && late.length === listed.garbageLists().length && this.#workLeft() === undefined) {
+      freed.startAudit()
+      left = this.#waitUntilSettled()
+    }
+    if (left === undefined || world.failure !== undefined) return
+    world.fail("restored", `work is left after ${SETTLE_MS_MAX} ms`, { left })
+  }
+
+  /** Returns what is left when the time is up. */
+  #waitUntilSettled(): string | undefined {
     const { world } = this.#simulation
     const untilMs = world.nowMs + SETTLE_MS_MAX
-    for (let left = this.#left(); left !== undefined && world.failure === undefined; left = this.#left()) {
-      if (world.nowMs > untilMs) return world.fail("restored", `work is left after ${SETTLE_MS_MAX} ms`, { left })
+    for (;;) {
+      const left = this.#workLeft() ?? this.#garbageLeft()
+      if (left === undefined || world.failure !== undefined || world.nowMs > untilMs) return left
       world.runUntil(world.nowMs + LOOK_MS)
     }
   }
 
-  #left(): string | undefined {
+  #garbageLeft(): string | undefined {
+    const { plan, listed } = this.#simulation
+    const [key] = plan.awaitsUpkeep ? listed.keys("garbage") : []
+    return key === undefined ? undefined : `${key} is still in a garbage list`
+  }
+
+  #workLeft(): string | undefined {
     const { cluster, listed, scrubbing } = this.#simulation
     const { state, references } = this.#now
     const { open, swapped, unlisted } = state.rewrites
@@ -359,7 +384,7 @@ export class Restore {
     if (state.residentRuns + open.length + swapped.length + unlisted.length > 0) return "runs in memory, or a plan"
     if (mergeBacklogBytes(state, cluster.settings.mergeDelayMs) > 0) return "runs are not merged"
     const living = new Set(references.living().map(({ effect }) => segmentKey(effect)))
-    const inLists = [...listed.keys("live"), ...listed.keys("garbage")]
+    const inLists = listed.keys("live")
     const garbage = inLists.find((key) => !living.has(key))
     if (garbage !== undefined) return `${garbage} is not freed`
     const closedMs = state.segments.forgottenMs - 2 * LOOK_MS

@@ -122,7 +122,8 @@ interface Call {
   readonly end: (outcome: Exit.Exit<unknown, MetadataError>) => void
 }
 
-const keyOf = ({ bucketSet, periodMs, throughSeq }: SegmentList): string => `${bucketSet} ${periodMs} ${throughSeq}`
+export const keyOfList = ({ bucketSet, periodMs, throughSeq }: SegmentList): string =>
+  `${bucketSet} ${periodMs} ${throughSeq}`
 
 export class SimDatabase {
   readonly #world: World
@@ -249,7 +250,7 @@ export class SimDatabase {
 
   /** Returns when an agent's latest write of the list arrived, by the database's clock. */
   writtenAtMs(list: SegmentList): number | undefined {
-    return this.#listsWrittenAtMs.get(keyOf(list))
+    return this.#listsWrittenAtMs.get(keyOfList(list))
   }
 
   /** Returns the client through which a process accesses the database. */
@@ -419,7 +420,7 @@ export class SimDatabase {
     const write = (some: ReadonlyArray<SegmentList>) =>
       this.#call(process, "writeSegmentLists", () => {
         if (this.isFirstWindowUnlisted && some.every(({ throughSeq }) => throughSeq === 1)) return Exit.void
-        for (const list of some) this.#listsWrittenAtMs.set(keyOf(list), this.clock.currentTimeMillisUnsafe())
+        for (const list of some) this.#listsWrittenAtMs.set(keyOfList(list), this.clock.currentTimeMillisUnsafe())
         return this.#runTruth(this.truth.writeSegmentLists(some))
       })
     return this.#writeInParts("writeSegmentLists", lists, write)
