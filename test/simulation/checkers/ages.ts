@@ -64,23 +64,19 @@ export class Ages {
 /**
  * Returns the spread between the lowest and the highest clock error that lasted long enough for agents to trust it.
  *
- * Errors that are too short for any agent to observe are ignored, so the periods before and after them count as one.
+ * An agent may miss the short errors, so the history counts both with and without them.
  */
 const persistentErrorMs = (all: ReadonlyArray<ClockErrorSince>, nowMs: number): number => {
-  const errors = all.filter(({ atMs }, index) => (all[index + 1]?.atMs ?? nowMs) - atMs >= DOUBT_MS)
+  const long = all.filter(({ atMs }, index) => (all[index + 1]?.atMs ?? nowMs) - atMs >= DOUBT_MS)
   let mostMs = 0
   let leastMs = 0
-  for (const first of errors.keys()) {
-    let most = -Infinity
-    let least = Infinity
-    for (let last = first; last < errors.length; last++) {
-      most = Math.max(most, errors[last]!.aheadMs)
-      least = Math.min(least, errors[last]!.aheadMs)
-      const untilMs = errors[last + 1]?.atMs ?? nowMs
-      if (untilMs - errors[first]!.atMs < logLimits.clockSteadyMs - DOUBT_MS) continue
-      mostMs = Math.max(mostMs, least)
-      leastMs = Math.min(leastMs, most)
-      break
+  for (const errors of [all, long]) {
+    for (const first of errors.keys()) {
+      const trustedAtMs = errors[first]!.atMs + logLimits.clockSteadyMs - DOUBT_MS
+      if (trustedAtMs > nowMs) break
+      const aheadMs = errors.slice(first).flatMap((error) => (error.atMs < trustedAtMs ? error.aheadMs : []))
+      mostMs = Math.max(mostMs, Math.min(...aheadMs))
+      leastMs = Math.min(leastMs, Math.max(...aheadMs))
     }
   }
   return mostMs - leastMs

@@ -9,7 +9,7 @@
  * - Every segment is accounted for (accounted.ts).
  * - No object that the new log refers to is deleted, nor any rewrite output that only the lost log knows.
  * - At the end, merging, compaction, garbage collection and repair have completed. A garbage list whose write arrived
- *   after its task may need an audit (freed.ts).
+ *   after its task was due may need an audit (freed.ts).
  */
 import { Effect } from "effect"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
