@@ -24,7 +24,7 @@ async function withKafkajs({ name, bootstrap, tls, mechanism, secret }: Applicat
   const oauthBearerProvider = async () => ({ value: await token(secret) })
   const sasl = { mechanism: mechanism?.toLowerCase(), username, password: secret, oauthBearerProvider } as SASLOptions
   const kafka = new Kafka({
-    brokers: [bootstrap],
+    brokers: bootstrap.split(","),
     ssl: tls ?? false,
     ...(mechanism === undefined ? {} : { sasl }),
     // The defaults do not fit the tests. One second is too short for a handshake on a busy machine, and the default
@@ -55,7 +55,7 @@ async function withPlatformatic({ name, bootstrap, tls, mechanism, secret }: App
     mechanism === "OAUTHBEARER" ? { token: () => token(secret), authBytesValidator } : { username, password: secret }
   const options = {
     clientId: name,
-    bootstrapBrokers: [bootstrap],
+    bootstrapBrokers: bootstrap.split(","),
     connectTimeout: 30_000,
     retries: 30,
     ...(tls === undefined ? {} : { tls }),
@@ -66,6 +66,12 @@ async function withPlatformatic({ name, bootstrap, tls, mechanism, secret }: App
   await probe.metadata({ topics: [] }).finally(() => probe.close())
   const producer = new Producer({ ...options, idempotent: true, serializers: stringSerializers })
   const consumer = new Consumer({ ...options, groupId: name, deserializers: stringDeserializers })
+  // A reset during authentication emits two errors, and the library listens only for the first one.
+  for (const client of [producer, consumer]) {
+    for (const event of ["client:broker:connect", "client:broker:failed"] as const) {
+      client.on(event, ({ connection }) => connection.on("error", () => {}))
+    }
+  }
   const read = async (): Promise<void> => {
     const records = await consumer.consume({ topics: [name], mode: "earliest", maxWaitTime: 500 })
     for await (const { value, offset } of records) console.log(`${name} READ ${value} ${offset}`)

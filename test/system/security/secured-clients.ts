@@ -1,9 +1,9 @@
 /**
  * Runs Java, librdkafka, franz-go, kafkajs and @platformatic/kafka against three secured regions.
  *
- * Each application knows the address of one region, and has only the permissions that it needs to produce and to
- * consume in a group. It runs continuously. Whatever happens to the cluster, it must see no error, and must read the
- * written records in order.
+ * Each application belongs to one region, and has only the permissions that it needs to produce and to consume in a
+ * group. It runs continuously. Whatever happens to the cluster, it must see no error, and must read the written records
+ * in order.
  */
 import { strict as assert } from "node:assert"
 import { X509Certificate } from "node:crypto"
@@ -22,7 +22,11 @@ import {
   connectForSasl,
   createUser
 } from "../../compat/security/secured-broker.ts"
-import { type SecuredPlayground, startSecuredPlayground } from "../../compat/security/secured-playground.ts"
+import {
+  type SecuredPlayground,
+  guestAddressOf,
+  startSecuredPlayground
+} from "../../compat/security/secured-playground.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import {
   type Application,
@@ -177,7 +181,7 @@ async function startWorking(
 
 /** Starts one application for each library and method, and rotates their bootstrap addresses through the regions. */
 function startEach(
-  { agents }: SecuredPlayground,
+  cluster: SecuredPlayground,
   clients: ReadonlyArray<SecuredClient>,
   prefix: string,
   secrets: Secrets
@@ -185,8 +189,14 @@ function startEach(
   return clients.flatMap(({ library, start }, first) =>
     (Object.entries(secrets) as Array<[Method, string]>).map(([method, secret], index) => {
       const protocol = method === "PLAINTEXT" ? method : method === "mTLS" ? "SSL" : "SASL_SSL"
-      const bootstrap = addressOf(agents[(first + index) % agents.length]!, protocol)
-      return start({ name: `${prefix}-${library}-${method}`, bootstrap, method, secret })
+      const region = (first + index) % cluster.agents.length
+      const addresses = [addressOf(cluster.agents[region]!, protocol)]
+      // This library can discard the brokers that it has discovered (docs/clients.md#connect-a-client). No region is
+      // lost while applications use plaintext.
+      if (library === "platformatic" && protocol !== "PLAINTEXT") {
+        addresses.push(guestAddressOf(cluster, region, protocol))
+      }
+      return start({ name: `${prefix}-${library}-${method}`, bootstrap: addresses.join(","), method, secret })
     })
   )
 }
