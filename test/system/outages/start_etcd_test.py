@@ -64,6 +64,11 @@ class StartEtcd(unittest.TestCase):
             expected = "new" if case == ("a", (EMPTY, EMPTY), None) else "wait"
             self.assertEqual(start(region, disks=disks, file=file), [expected], case)
 
+    def test_the_other_nodes_join_a_new_cluster_one_after_the_other(self):
+        self.assertEqual(start("b", members="a"), ["add", "existing"])
+        self.assertEqual(start("c", members="a"), ["wait"])
+        self.assertEqual(start("c", members="ab"), ["add", "existing"])
+
     def test_a_replaced_node_joins_with_a_new_identity(self):
         for region in "ab":
             self.assertEqual(start(region, disks=(DOWN, DOWN), members="abc"), [f"remove {region}", "add", "existing"])

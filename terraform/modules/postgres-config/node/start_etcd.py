@@ -68,6 +68,10 @@ def replace_member(via: str, members: list[dict]) -> list[str] | None:
             return None
     if REGION in regions:
         return regions
+    # A single member can accept two concurrent additions. Both nodes would then wait for each other during their
+    # start, so they join in a fixed order. etcd refuses the second addition until the first node has started.
+    if len(regions) == 1 and REGION != min(ADDRESSES.keys() - regions):
+        return None
     is_added = request(via, "etcd", "/v3/cluster/member/add", {"peerURLs": [PEER_URLS[REGION]]})
     return [*regions, REGION] if is_added else None
 
