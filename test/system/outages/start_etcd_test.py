@@ -15,7 +15,7 @@ SCRIPT = Path(__file__).parents[3] / "terraform/modules/postgres-config/node/sta
 EMPTY, USED, DOWN = {"empty": True}, {"empty": False}, None
 
 
-def start(region, *, disks=(EMPTY, EMPTY), members=(), file=None, has_majority=True):
+def start(region, *, disks=(EMPTY, EMPTY), members=(), unstarted=(), file=None, has_majority=True):
     """Returns the node's requests to change the members, and then "new", "existing" or "wait". The founder is "a"."""
     steps = []
     disk_states = dict(zip((other for other in "abc" if other != region), disks))
@@ -25,6 +25,7 @@ def start(region, *, disks=(EMPTY, EMPTY), members=(), file=None, has_majority=T
             return disk_states[address]
         if path.endswith("list"):
             listed = [{"ID": name, "name": name, "peerURLs": [f"https://{name}:1"]} for name in members]
+            listed += [{"ID": name, "peerURLs": [f"https://{name}:1"]} for name in unstarted]
             return {"members": listed} if listed else None
         steps.append(f"remove {body['ID']}" if path.endswith("remove") else "add")
         return {"header": {}} if has_majority else None
@@ -68,6 +69,10 @@ class StartEtcd(unittest.TestCase):
         self.assertEqual(start("b", members="a"), ["add", "existing"])
         self.assertEqual(start("c", members="a"), ["wait"])
         self.assertEqual(start("c", members="ab"), ["add", "existing"])
+
+    def test_a_node_that_was_added_but_has_not_started_keeps_its_member(self):
+        for region in "bc":
+            self.assertEqual(start(region, members="a", unstarted=region), ["existing"])
 
     def test_a_replaced_node_joins_with_a_new_identity(self):
         for region in "ab":

@@ -68,9 +68,10 @@ def replace_member(via: str, members: list[dict]) -> list[str] | None:
             return None
     if REGION in regions:
         return regions
-    # A single member can accept two concurrent additions. Both nodes would then wait for each other during their
-    # start, so they join in a fixed order. etcd refuses the second addition until the first node has started.
-    if len(regions) == 1 and REGION != min(ADDRESSES.keys() - regions):
+    # A cluster with one member can accept two concurrent additions, after which both new members hang at startup. The
+    # nodes therefore join in alphabetical order. etcd refuses the second addition until the first node has started.
+    if len(regions) == 1 and (first := min(ADDRESSES.keys() - regions)) != REGION:
+        print(f"the node in {first} must join the new cluster first", flush=True)
         return None
     is_added = request(via, "etcd", "/v3/cluster/member/add", {"peerURLs": [PEER_URLS[REGION]]})
     return [*regions, REGION] if is_added else None
