@@ -70,8 +70,10 @@ const addPartition = (hash: Hash, partition: PartitionLog): void => {
   add(hash, [residentOffset, highWatermark, runCount])
   if (partition.trailingMarkers > 0) add(hash, [partition.trailingMarkers])
   for (let index = 0; index < partition.runCount; index += 1) add(hash, partition.run(index))
-  for (const [producerId, state] of partition.producers?.entries() ?? [])
-    add(hash, [producerId, copyOfProducerState(state)])
+  for (const [producerId, state] of partition.producers?.entries() ?? []) {
+    const { firstSequence, ...others } = copyOfProducerState(state)
+    add(hash, firstSequence > 0 ? [producerId, others, firstSequence] : [producerId, others])
+  }
   if (partition.rewrittenRanges.length > 0) hash.update(bytesOf(rewrittenRangesField, partition.rewrittenRanges))
   const { transactions } = partition
   if (transactions === undefined) return

@@ -24,7 +24,7 @@ export const writeProducers = (
   { timeMs, producerTimeMs }: Pick<StateScalars, "timeMs" | "producerTimeMs">
 ): void => {
   writer.varint(producers!.size)
-  for (const [producerId, { epoch, owner, seenMs, batches, acceptedCount }] of producers!.entries()) {
+  for (const [producerId, { epoch, owner, seenMs, batches, acceptedCount, firstSequence }] of producers!.entries()) {
     writer.varint(producerId)
     writeEpochAndOwner(writer, epoch, owner)
     writer.varint(producerTimeMs - seenMs)
@@ -36,7 +36,8 @@ export const writeProducers = (
       const appendTimeMs = batches[at + 3]!
       writer.varint(appendTimeMs < 0 ? 0 : timeMs - appendTimeMs + 1)
     }
-    writer.varint(acceptedCount)
+    // Without batches, the count is 0. So is the first sequence below format level 6.
+    writer.varint(batches.length === 0 ? firstSequence : acceptedCount)
   }
 }
 
@@ -80,7 +81,10 @@ const readProducer = (reader: EntryReader, highWatermark: number, bounds: Produc
   }
   // The copy has no spare capacity.
   state.batches = state.batches.slice()
-  state.acceptedCount = version === 1 ? remembered : readAcceptedCount(reader, { count, remembered })
+  if (version === 1) state.acceptedCount = remembered
+  else if (count > 0) state.acceptedCount = readAcceptedCount(reader, { count, remembered })
+  else state.firstSequence = reader.varint("producer's first sequence")
+  if (state.firstSequence > SEQUENCE_MAX) reader.fail(`invalid first sequence ${state.firstSequence}`)
   return state
 }
 

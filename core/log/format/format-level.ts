@@ -66,6 +66,8 @@ export const FEATURE_LEVELS = {
    * `originalAtRisk`, `LogState.pagedRisks`, `EndTransaction.checkedSeq`, and the abandonment of single local segments.
    */
   lostCopies: 6,
+  /** A partition waits for the deferred batch of a producer that it has forgotten. */
+  awaitedBatches: 6,
   /** A snapshot records which of its topics were mirror topics. */
   snapshotMirrors: 6,
   /** Topics without `meridian.inline` can be written inline, and more inline runs may wait for their pack. */

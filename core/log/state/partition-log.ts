@@ -10,7 +10,7 @@
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { expectedSequence, isDeferredFirstBatch, type ProducerClaim } from "./producer-states.ts"
+import { expectedSequence, mustAwait, type ProducerClaim } from "./producer-states.ts"
 import { type Issuer, withinTrackingLimit } from "./producer-id-ranges.ts"
 import { ProducerTable } from "./producer-table.ts"
 import { type Captures } from "./captures.ts"
@@ -26,6 +26,7 @@ const NOTHING_EXCLUDED: ReadonlyArray<number> = []
 /** The state of the whole log that a partition needs to commit a run. */
 export interface CommitContext {
   readonly segment: SegmentRef
+  readonly formatLevel: number
   readonly producerTimeMs: number
   readonly expirationMs: number
   readonly issuer: Issuer
@@ -191,12 +192,12 @@ export class PartitionLog implements PartitionState {
   }
 
   /** Updates the producer states for one of the run's excluded batches. */
-  noteExcluded(run: CommittedRun, excludedAt: number, { producerTimeMs, totals }: CommitContext): void {
+  noteExcluded(run: CommittedRun, excludedAt: number, at: CommitContext): void {
     const { index, result } = run.excluded[excludedAt]!
     const batch = run.batches[index]!
-    if (!isDeferredFirstBatch(batch, result)) return
+    if (!mustAwait(at, batch, result)) return
     this.beforeChange()
-    this.producersToChange().expectFirstBatch(batch, producerTimeMs, totals)
+    this.producersToChange().expectFirstBatch(batch, at.producerTimeMs, at.totals)
   }
 
   claimProducer(claim: ProducerClaim, producerTimeMs: number, totals: Tally<ProducerOwner>): void {

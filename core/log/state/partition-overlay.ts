@@ -1,6 +1,7 @@
 /** A partition as it would be after further batches [pure]. It is part of a state overlay (base-overlay.ts). */
 import { type PartitionLog } from "./partition-log.ts"
 import {
+  awaitBatch,
   type AcceptedBatch,
   copyOfProducerState,
   expectedSequence,
@@ -80,10 +81,11 @@ export class PartitionOverlay {
     if (this.producer(marker.producerId) !== undefined) raiseEpoch(this.producerToChange(marker), marker.producerEpoch)
   }
 
-  /** See `isDeferredFirstBatch`. */
-  expectFirstBatch(producer: ProducerIdentity): void {
+  /** See `mustAwait`. */
+  expectFirstBatch(batch: BatchSummary): void {
     this.rememberDeferred()
-    this.producerToChange(producer)
+    const isNew = this.producer(batch.producerId) === undefined
+    awaitBatch(this.producerToChange(batch), batch, isNew)
   }
 
   private rememberDeferred(): void {

@@ -6,6 +6,7 @@
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { logLimits } from "../limits.ts"
 import { type BatchResult, isDeferred } from "../format/batch-result.ts"
+import { hasFeature } from "../format/format-level.ts"
 import { SEQUENCES } from "#core/records/batch-header.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type OffsetRange, type TopicPartition } from "../format/partition.ts"
@@ -36,6 +37,8 @@ export interface ProducerState {
    * append time (or -1).
    */
   batches: Array<number>
+  /** The sequence that must come next while there are no batches. It is 0 unless `awaitBatch` has set it. */
+  firstSequence: number
 }
 
 export interface AcceptedBatch {
@@ -151,6 +154,7 @@ export const sequenceResult = (state: ProducerState, batch: BatchSummary): Batch
   if (batch.producerEpoch > state.epoch) return batch.baseSequence === 0 ? "accepted" : "outOfOrderSequence"
   const lastSequence = lastAcceptedSequence(state)
   if (batch.baseSequence === nextSequenceOf(lastSequence)) return "accepted"
+  if (precedesAwaited(state, batch)) return "accepted"
   if (state.owner === SOURCE_OWNER && !isAcceptedBefore(state, lastSequence, batch)) return "unverifiable"
   return isAcceptedBefore(state, lastSequence, batch) ? "duplicateWithoutOffset" : "outOfOrderSequence"
 }
@@ -165,9 +169,9 @@ export const isAhead = (state: ProducerState, batch: Pick<BatchSummary, "produce
 export const expectedSequence = (state: ProducerState, producerEpoch: number): number | undefined =>
   state.epoch !== producerEpoch || state.batches.length === 0 ? undefined : nextSequenceOf(lastAcceptedSequence(state))
 
-/** Returns the last sequence that was accepted in the producer's current epoch, or -1 if there is none. */
+/** Returns the sequence before the next one in the producer's current epoch, or -1 if it starts at 0. */
 export const lastAcceptedSequence = (state: ProducerState | undefined): number =>
-  state?.batches.at(1 - NUMBERS_PER_BATCH) ?? -1
+  state?.batches.at(1 - NUMBERS_PER_BATCH) ?? (state?.firstSequence ?? 0) - 1
 
 /** Returns the sequences of a producer's last transaction, or undefined if the partition has forgotten its batches. */
 export const transactionRangeOf = (state: ProducerState | undefined): SequenceRange | undefined => {
@@ -178,12 +182,21 @@ export const transactionRangeOf = (state: ProducerState | undefined): SequenceRa
 }
 
 /**
- * Returns whether a producer's first batch was refused only for the moment. The partition must then expect that batch.
- * It accepts any first sequence from an unknown producer, so the producer's second batch could otherwise overtake the
- * retry.
+ * Returns whether a partition that does not know the producer must wait for the retry of this refused batch. It accepts
+ * any first sequence from an unknown producer, so the next batch could otherwise overtake the retry. librdkafka would
+ * take that acknowledgement for one of both batches. A sequence above 0 belongs to a producer that was forgotten.
  */
-export const isDeferredFirstBatch = (batch: BatchSummary, result: BatchResult): boolean =>
-  isDeferred(result) && batch.baseSequence === 0
+export const mustAwait = (log: { readonly formatLevel: number }, batch: BatchSummary, result: BatchResult): boolean =>
+  isDeferred(result) && (batch.baseSequence === 0 || (batch.baseSequence > 0 && hasFeature(log, "awaitedBatches")))
+
+/** Sets the first sequence of a state that was just created, or that awaits a later batch. */
+export const awaitBatch = (state: ProducerState, batch: BatchSummary, isNew: boolean): void => {
+  if (isNew || precedesAwaited(state, batch)) state.firstSequence = batch.baseSequence
+}
+
+/** An earlier batch may have failed on its way, so the awaited batch need not be the producer's first. */
+const precedesAwaited = ({ epoch, firstSequence }: ProducerState, batch: BatchSummary): boolean =>
+  firstSequence > 0 && epoch === batch.producerEpoch && isSequenceAfter(firstSequence, batch.baseSequence)
 
 /** Starts a later epoch, whose first sequence must be 0. A transaction marker can do this without a batch. */
 export const raiseEpoch = (state: ProducerState, epoch: number): void => {
@@ -194,6 +207,7 @@ export const startEpoch = (state: ProducerState, epoch: number): void => {
   state.epoch = epoch
   state.acceptedCount = 0
   state.batches.length = 0
+  state.firstSequence = 0
 }
 
 export const rememberBatch = (state: ProducerState, batch: AcceptedBatch, seenMs: number): void => {
@@ -218,6 +232,7 @@ export const rememberBatch = (state: ProducerState, batch: AcceptedBatch, seenMs
     batches[last + 3] = appendTimeMs
   }
   state.acceptedCount = countAccepted(state.acceptedCount, batch.offsetCount)
+  state.firstSequence = 0
   state.seenMs = seenMs
 }
 
@@ -226,7 +241,8 @@ export const newProducerState = (epoch: number, owner?: ProducerOwner): Producer
   epoch,
   seenMs: 0,
   acceptedCount: 0,
-  batches: []
+  batches: [],
+  firstSequence: 0
 })
 
 export const copyOfProducerState = (state: ProducerState): ProducerState => ({
@@ -234,5 +250,6 @@ export const copyOfProducerState = (state: ProducerState): ProducerState => ({
   epoch: state.epoch,
   seenMs: state.seenMs,
   acceptedCount: state.acceptedCount,
-  batches: state.batches.slice()
+  batches: state.batches.slice(),
+  firstSequence: state.firstSequence
 })

@@ -12,6 +12,7 @@ import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { logLimits } from "../limits.ts"
 import {
+  awaitBatch,
   type AcceptedBatch,
   copyOfProducerState,
   expectedSequence,
@@ -106,9 +107,11 @@ export class ProducerTable {
     known.seenMs = seenMs
   }
 
-  /** See `isDeferredFirstBatch`. */
+  /** See `mustAwait`. */
   expectFirstBatch(batch: BatchSummary, seenMs: number, totals: Tally<ProducerOwner>): void {
-    if (this.find(batch.producerId) === undefined) this.create(batch.producerId, batch, totals).seenMs = seenMs
+    const known = this.find(batch.producerId)
+    const state = known ?? Object.assign(this.create(batch.producerId, batch, totals), { seenMs })
+    awaitBatch(state, batch, known === undefined)
   }
 
   /** Forgets a producer id that will never be used again. */
@@ -206,8 +209,19 @@ export class ProducerTable {
     this.forget(firstOfOwner!, totals)
   }
 
-  private insert(producerId: number, { owner, epoch, seenMs, acceptedCount, batches }: ProducerState): Producer {
-    const producer = { owner, epoch, seenMs, acceptedCount, batches, producerId, older: undefined, newer: undefined }
+  private insert(producerId: number, state: ProducerState): Producer {
+    const { owner, epoch, seenMs, acceptedCount, batches, firstSequence } = state
+    const producer = {
+      owner,
+      epoch,
+      seenMs,
+      acceptedCount,
+      batches,
+      firstSequence,
+      producerId,
+      older: undefined,
+      newer: undefined
+    }
     this.link(producer)
     this.count += 1
     this.index?.byId.set(producerId, producer)

@@ -56,6 +56,7 @@ export const commitRuns = (
   state.passTime(segment.appendTimeMs)
   const at = {
     segment,
+    formatLevel: state.formatLevel,
     producerTimeMs: state.producerTimeMs,
     expirationMs: expirationMsOf(state),
     issuer: state,

@@ -194,6 +194,27 @@ describe.each([1, 2] as const)("a pending snapshot, in transaction protocol %i,"
     )
   })
 
+  /** Returns the results of the sequences, after "late" was held back at a sequence above 0 and the snapshot is taken. */
+  const resultsAfter = (heldSequence: number, sequences: ReadonlyArray<number>): ReadonlyArray<string> => {
+    const { state, early, late } = setUp()
+    if (protocol === 1) late.add()
+    assert.equal(late.produce(heldSequence), "snapshotPending")
+    assert.equal(digest(restored(encodeCheckpoint(state))), digest(state))
+    early.end("committed")
+    return late.sendAll(sequences.map((sequence) => late.commands.produce(sequence)))
+  }
+
+  // In protocol 2, each transaction starts at sequence 0.
+  const retried = protocol === 1 ? "accepted" : "outOfOrderSequence"
+
+  it("does not let the next batch of a forgotten producer overtake the batch that was held back", () => {
+    assert.deepEqual(resultsAfter(7, [8, 7, 8]), ["outOfOrderSequence", retried, retried])
+  })
+
+  it("accepts a forgotten producer's earlier batch that had not reached the sequencer", () => {
+    assert.deepEqual(resultsAfter(8, [9, 7, 8]), ["outOfOrderSequence", retried, retried])
+  })
+
   it.each([1, 2, 3])("cuts none of many overlapping transactions, seed %i", (seed) => {
     const random = randomOf(seed)
     const state = stateWithTransactions()
