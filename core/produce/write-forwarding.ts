@@ -13,6 +13,7 @@ import { type Retry } from "#core/records/compare-records.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type Lane } from "./lanes.ts"
 import { type BatchOutcome } from "./produced-batch.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 
 /** Returns whether the topic is a mirror topic of a mirror with `forward: true`. */
@@ -26,10 +27,10 @@ export interface WriteForwarding {
   readonly probeSource: ProbeSource
 }
 
-/** Fails unless the source of the mirror partition has the batch that this cluster has at `baseOffset`. */
+/** Fails unless the source of the mirror partition has the batch, whose copy in this cluster is `within` these offsets. */
 export type ProbeSource = (
   partition: PartitionState,
-  baseOffset: number,
+  within: OffsetRange,
   batch: SegmentBatch["summary"]
 ) => Effect.Effect<void, { readonly message: string }>
 

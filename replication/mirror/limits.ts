@@ -153,6 +153,9 @@ export const mirrorLimits = {
    */
   mirrorKeysPerResponse: 100_000,
   mirrorKeysHeldMax: 1_000_000,
+  /** How far the source is searched for a retry's original whose offset is unknown, and the size of each fetch. */
+  mirrorProbeOffsets: 10_000,
+  mirrorProbeBytes: 4 * MiB,
   /** How often committed offsets are fed to the source, and how often offset maps are paged. */
   mirrorGroupFeedMs: 1_000,
   /** If the feed last read or wrote a committed offset at the source longer ago, it reads it again before it sends one. */

@@ -66,7 +66,9 @@ export const reviewRetry = Effect.fnUntraced(function* (
   if (!needsReview(outcome)) return outcome
   if (isMirrored(retry.state.topic)) return yield* Effect.as(probeMirrored(services, retry, outcome), outcome)
   // Just before a promotion, the forwarding lane can report the duplicate of abandoned records.
-  if (outcome.result === "duplicate" && isAbandoned(services, retry, outcome)) return yield* ABANDONED
+  if (isDuplicate(outcome.result) && isAbandoned(services, retry, enclosingRangeOf(retry, outcome))) {
+    if (isAbandoned(services, retry, yield* narrowRangeOf(services, retry, outcome))) return yield* ABANDONED
+  }
   const reviewed = isDuplicate(outcome.result) ? outcome : yield* reviewRefusal(services, retry, outcome)
   if (!isDuplicate(reviewed.result)) return reviewed
   yield* probeOriginal(services, retry, reviewed)
@@ -106,35 +108,44 @@ const probeOriginal = Effect.fnUntraced(function* (
   duplicate: BatchCommitResult
 ) {
   const { state: partition } = retry
-  const hasOffset = duplicate.baseOffset >= 0
-  const isApplied = hasOffset && duplicate.baseOffset < partition.highWatermark
+  const isApplied = duplicate.baseOffset >= 0 && duplicate.baseOffset < partition.highWatermark
   if (!isApplied && placementOf(partition.topic.configs).kind !== "quorum") yield* services.log.lease.renew
   const within = inPartition(partition, enclosingRangeOf(retry, duplicate))
   if (soleRegionsOf(services.log.state, within).length === 0) return
-  const located = hasOffset ? undefined : yield* locateOriginal(services, retry, within)
-  yield* probeSoleCopies(services, [inPartition(partition, located ?? within)])
+  yield* probeSoleCopies(services, [inPartition(partition, yield* narrowRangeOf(services, retry, duplicate))])
 })
 
 /** Fails if the mirror's copy of a duplicate is unreachable or abandoned, and the source lacks the original. */
-const probeMirrored = (
+const probeMirrored = Effect.fnUntraced(function* (
   services: AgentServices,
   retry: Accepted,
   outcome: BatchCommitResult
-): Effect.Effect<void, { readonly message: string }> => {
+): Effect.fn.Return<void, { readonly message: string }> {
   const { log, buffer } = services
-  if (outcome.result !== "duplicate") return Effect.void
-  const copy = inPartition(retry.state, enclosingRangeOf(retry, outcome))
-  if (!isAbandoned(services, retry, outcome) && soleRegionsOf(log.state, copy).length === 0) return Effect.void
-  const checkKept = Effect.suspend(() => (isAbandoned(services, retry, outcome) ? ABANDONED : Effect.void))
+  if (!isDuplicate(outcome.result)) return
+  const within = inPartition(retry.state, enclosingRangeOf(retry, outcome))
+  if (!isAbandoned(services, retry, within) && soleRegionsOf(log.state, within).length === 0) return
+  const narrowed = yield* Effect.orElseSucceed(narrowRangeOf(services, retry, outcome), () => within)
+  const copy = inPartition(retry.state, narrowed)
+  const checkKept = Effect.suspend(() => (isAbandoned(services, retry, copy) ? ABANDONED : Effect.void))
   const here = Effect.asVoid(Effect.all([checkKept, probeSoleCopies(services, [copy]), checkKept]))
-  const atSource = buffer.probeSource?.(retry.state, outcome.baseOffset, retry.summary)
-  return atSource === undefined ? here : Effect.race(here, atSource)
-}
+  const atSource = buffer.probeSource?.(retry.state, copy, retry.summary)
+  yield* atSource === undefined ? here : Effect.race(here, atSource)
+})
 
-/** Returns whether some offsets of the original are abandoned, and have not expired since. */
-const isAbandoned = ({ log }: AgentServices, retry: Accepted, duplicate: BatchCommitResult): boolean => {
-  const original = inPartition(retry.state, enclosingRangeOf(retry, duplicate))
-  return original.nextOffset > retry.state.logStartOffset && log.state.abandoned.lastRangeIn(original) !== undefined
+/** Returns whether some of the offsets are abandoned, and have not expired since. */
+const isAbandoned = ({ log }: AgentServices, { state }: Accepted, range: OffsetRange): boolean =>
+  range.nextOffset > state.logStartOffset && log.state.abandoned.lastRangeIn(inPartition(state, range)) !== undefined
+
+/** Works like `enclosingRangeOf`, but searches the stored batches if the duplicate has no offset. */
+const narrowRangeOf = (
+  services: AgentServices,
+  retry: Accepted,
+  duplicate: BatchCommitResult
+): Effect.Effect<OffsetRange, SegmentUnreadable | IndexPageUnreadable> => {
+  const within = enclosingRangeOf(retry, duplicate)
+  if (duplicate.baseOffset >= 0) return Effect.succeed(within)
+  return Effect.map(locateOriginal(services, retry, within), (located) => located ?? within)
 }
 
 const producerOf = ({ state, summary }: Accepted): ProducerState | undefined =>

@@ -226,9 +226,11 @@ describe("the retry of a forwarded batch", () => {
     m.source.topics.delete("orders")
     m.write(m.topic("orders")[0]!, 5)
   }
-  const withCopy = (): ScriptedMirror => {
+  /** After five later batches, the log no longer knows the offset of the first one. */
+  const withCopy = (laterCount = 0): ScriptedMirror => {
     const { m } = setUpPinned({ region: clientRegion })
-    assert.strictEqual(m.produce("orders", batch).error, "NONE")
+    for (let baseSequence = 0; baseSequence <= laterCount; baseSequence++)
+      assert.strictEqual(m.produce("orders", { ...batch, baseSequence }).error, "NONE")
     m.pass(2_000)
     return m
   }
@@ -242,18 +244,36 @@ describe("the retry of a forwarded batch", () => {
     assert.include(m.produce("orders", batch), { error: "NONE", baseOffset: 3 })
   })
 
-  it("is not acknowledged if its copy is abandoned, and the source has recreated the topic", () => {
-    const m = abandon(withCopy())
-    recreate(m)
-    assert.throws(() => m.produce("orders", batch), /closed/i)
+  it.for([
+    ["the source", abandon],
+    ["this cluster", recreate]
+  ] as const)("is reported as a duplicate without an offset if only %s has its original", ([, lose]) => {
+    const m = withCopy(5)
+    lose(m)
+    assert.include(m.produce("orders", batch), { error: "DUPLICATE_SEQUENCE_NUMBER" })
   })
 
-  it("is not acknowledged if its copy is abandoned, and the topic is promoted before the response", () => {
-    const m = abandon(withCopy())
-    assert.strictEqual(promote(m, { force: true, allowAbandoned: true }).exitCode, 0)
-    const retry = { state: m.state.topicByName("orders").partitions[0], summary: { ...batch, offsetCount: 1 } }
-    const duplicate = { result: "duplicate", baseOffset: 3, appendTimeMs: -1 } as const
-    const review = reviewRetry(m.agent, retry, duplicate, m.state.abandoned)
-    assert.match(m.run(Effect.flip(review)).message, /abandoned/)
-  })
+  it.for([0, 5])(
+    "is not acknowledged if its copy is abandoned, and the source has recreated the topic (%i later batches)",
+    (laterCount) => {
+      const m = abandon(withCopy(laterCount))
+      recreate(m)
+      assert.throws(() => m.produce("orders", batch), /closed/i)
+    }
+  )
+
+  it.for([
+    ["duplicate", 3, 0],
+    ["duplicateWithoutOffset", -1, 5]
+  ] as const)(
+    "is not acknowledged as %s if its copy is abandoned, and the topic is promoted first",
+    ([result, baseOffset, laterCount]) => {
+      const m = abandon(withCopy(laterCount))
+      assert.strictEqual(promote(m, { force: true, allowAbandoned: true }).exitCode, 0)
+      const retry = { state: m.state.topicByName("orders").partitions[0], summary: { ...batch, offsetCount: 1 } }
+      const duplicate = { result, baseOffset, appendTimeMs: -1 }
+      const review = reviewRetry(m.agent.mirrors.services, retry, duplicate, m.state.abandoned)
+      assert.match(m.run(Effect.flip(review)).message, /abandoned/)
+    }
+  )
 })
