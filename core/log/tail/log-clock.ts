@@ -37,6 +37,9 @@ import { backoff } from "#core/log/retry.ts"
  */
 const SLOW_LEAD_MS = 1_000
 
+/** The time between samples while an agent waits to see whether the log advances with its wall clock. */
+const DOUBT_SAMPLE_MS = 1_000
+
 /**
  * A clock that starts at the log state's time and advances at half the normal speed. It is used while the database's
  * clock is behind the log state's time.
@@ -102,6 +105,8 @@ export class LogClock {
   private believedDifferenceMs: number | undefined
   /** Whether the database's clock has ever been stable for 10 minutes, or has agreed with the wall clock. */
   private hasBeenConfirmed = false
+  /** The log state's time at the previous sample, if it agreed with the wall clock and not with an unconfirmed estimate. */
+  private agreeingTimeMs: number | undefined
   private readonly slow = new SlowTime()
   private readonly slowOfEntries = new SlowTime()
   private readonly uncounted = new UncountedTime()
@@ -197,6 +202,8 @@ export class LogClock {
   private believedAfter({ atMs, differenceMs }: Sample): number {
     const believedMs = this.believedDifferenceMs ?? differenceMs
     const wallMs = this.clock.currentTimeMillisUnsafe() - atMs
+    const { agreeingTimeMs = Infinity } = this
+    this.agreeingTimeMs = undefined
     const isWarm = this.samples[0]!.atMs <= atMs - logLimits.clockSteadyMs
     const isStable = isWarm && this.samples.every((sample) => isNear(sample.differenceMs, differenceMs))
     if (isStable || isNear(wallMs, differenceMs)) {
@@ -206,9 +213,12 @@ export class LogClock {
     const logMs = this.state.timeMs - atMs
     if (this.state.timeMs > 0 && isNear(logMs, wallMs)) {
       // The database's clock may be the wrong one. If this agent has started or resumed from a suspension meanwhile,
-      // its estimate is wrong too. However, an idle log can also agree with a wall clock that is behind.
-      const mayUseWallClock = !this.hasBeenConfirmed || logMs > believedMs
-      return mayUseWallClock && !isNear(logMs, believedMs) ? wallMs : believedMs
+      // its estimate is wrong too. However, an idle log can also agree with a wall clock that is behind, and times that
+      // are too early would make records and offsets expire early. The estimate goes back only if the log has advanced.
+      if (isNear(logMs, believedMs)) return believedMs
+      if (logMs > believedMs || this.state.timeMs > agreeingTimeMs) return wallMs
+      if (!this.hasBeenConfirmed) this.agreeingTimeMs = this.state.timeMs
+      return believedMs
     }
     return isNear(believedMs, differenceMs) ? differenceMs : believedMs
   }
@@ -224,7 +234,8 @@ export class LogClock {
       if (isWrong && !isReported) yield* logEvent("clock.skewed", { aheadMs })
       if (isReported && !isWrong) yield* logEvent("clock.in_sync", { aheadMs })
       isReported = isWrong
-      if (failures === 0) yield* Effect.sleep(logLimits.logClockReadMs)
+      const pauseMs = this.agreeingTimeMs === undefined ? logLimits.logClockReadMs : DOUBT_SAMPLE_MS
+      if (failures === 0) yield* Effect.sleep(pauseMs)
       else yield* backoff(failures)
     }
   })

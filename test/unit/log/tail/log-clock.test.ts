@@ -240,8 +240,10 @@ describe("when the database's clock jumps", () => {
         state.timeMs = 0
         const logClock = yield* start
         assert.strictEqual(logClock.databaseMs(), now() + aheadMs, "nothing else is known before the log is read")
-        state.timeMs = now() - 1_000
-        yield* logClock.sample
+        for (const ageMs of [1_000, 500]) {
+          state.timeMs = now() - ageMs
+          yield* logClock.sample
+        }
         assert.strictEqual(logClock.databaseMs(), now())
       }
     })
@@ -288,6 +290,17 @@ describe("when the database's clock drifts quickly", () => {
 })
 
 describe("a wall clock that is behind, and that agrees with the log's time,", () => {
+  it.effect("is not used by a new agent while the log is idle", () =>
+    Effect.gen(function* () {
+      const { machine, state, now, start } = yield* watching
+      machine.aheadMs = -30 * DAY_MS
+      const logClock = yield* start
+      state.timeMs = now() + machine.aheadMs
+      yield* Effect.all([logClock.sample, logClock.sample])
+      assert.strictEqual(logClock.databaseMs(), now())
+    })
+  )
+
   it.effect("does not replace a confirmed time while the log is idle", () =>
     Effect.gen(function* () {
       const { machine, state, logClock, now } = yield* watching
