@@ -485,6 +485,12 @@ export const logLimits = {
   residentJumpsMax: 8_192,
   /** The number of steps of carry-overs that an offset map distinguishes. */
   detoursMax: 32,
+  /** The partitions of groups for which the log lists offsets that were sent to a mirror's source. */
+  offsetWritePlacesMax: 100_000,
+  /** A feed has fewer failed rounds than this while the first of them is listed. */
+  offsetWritesPerPlaceMax: 320,
+  /** How long a write stays listed if no mirror checks it. By default, Kafka keeps an idle group's offsets equally long. */
+  offsetWriteKeptMs: 7 * 86_400_000,
 
   // --- Snapshots ---
   /**

@@ -167,16 +167,15 @@ export const mirrorLimits = {
    * is older than this. It exceeds the default session timeout, so members that stopped without leaving have expired.
    */
   mirrorGroupReturnMs: 60_000,
-  /** How long the feed remembers a commit that may overwrite a newer one, and how many of each kind it remembers. */
+  /** How long the source may still store an offset whose request has had no response (offsets/sent-offsets.ts). */
   mirrorUnconfirmedCommitMs: 300_000,
-  mirrorUnconfirmedCommitsMax: 50_000,
   /**
    * The number of offsets whose last comparison with the source a controller keeps, and its own commits for each. An
    * agent remembers its first read of equally many offsets (offsets/durable-markers.ts).
    */
   mirrorComparedOffsetsMax: 100_000,
   mirrorSentOffsetsKept: 16,
-  /** The number of offsets in one command that marks them as fed. The metadata of each can have 4 KiB. */
+  /** The number of offsets in one command that lists them or marks them as fed. The metadata of each can have 4 KiB. */
   mirrorOffsetsMarkedAtOnce: 256,
   /** The number of translations of old offsets that an agent remembers. */
   mirrorTranslationsKept: 50_000,

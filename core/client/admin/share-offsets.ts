@@ -20,6 +20,11 @@ interface GroupRequest {
   readonly timeoutMs: number
 }
 
+interface GroupWrite extends GroupRequest {
+  /** Called for each request that fails, because the coordinator may still store its offsets later. */
+  readonly onFailedRequest?: () => void
+}
+
 /** Returns the group's start offsets in these topics. The list is empty if the group does not exist. */
 export const fetchStartOffsets = (
   cluster: Cluster,
@@ -53,7 +58,7 @@ export const fetchStartOffsets = (
 /** Creates the group if necessary. After a failure, some of the offsets may be stored. */
 export const alterStartOffsets = (
   cluster: Cluster,
-  { groupId, timeoutMs }: GroupRequest,
+  { groupId, timeoutMs, onFailedRequest }: GroupWrite,
   offsets: ReadonlyArray<PartitionOffset>
 ): Effect.Effect<"stored" | "has-members", ClusterError> => {
   const operation = AlterShareGroupOffsets.name
@@ -62,14 +67,21 @@ export const alterStartOffsets = (
   return atCoordinator(
     cluster,
     { type: "group", key: groupId, operation, timeoutMs },
-    Effect.fnUntraced(function* (coordinator) {
-      const response = yield* cluster.request(coordinator, { api: AlterShareGroupOffsets, body, items: offsets.length })
-      if (response.errorCode === errorCodes.NON_EMPTY_GROUP) return "has-members" as const
-      const results = response.responses.flatMap(({ partitions }) => partitions)
-      yield* checkErrorCode(firstErrorOf([response, ...results]), operation)
-      if (results.length < offsets.length) return yield* unavailable(operation, "the response lacks a partition")
-      return "stored" as const
-    })
+    Effect.fnUntraced(
+      function* (coordinator) {
+        const response = yield* cluster.request(coordinator, {
+          api: AlterShareGroupOffsets,
+          body,
+          items: offsets.length
+        })
+        if (response.errorCode === errorCodes.NON_EMPTY_GROUP) return "has-members" as const
+        const results = response.responses.flatMap(({ partitions }) => partitions)
+        yield* checkErrorCode(firstErrorOf([response, ...results]), operation)
+        if (results.length < offsets.length) return yield* unavailable(operation, "the response lacks a partition")
+        return "stored" as const
+      },
+      Effect.tapError(() => Effect.sync(() => onFailedRequest?.()))
+    )
   )
 }
 

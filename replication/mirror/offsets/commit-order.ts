@@ -22,7 +22,8 @@
  */
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type GroupCommit } from "#core/log/features/groups/group-log.ts"
-import { type CommittedOffset, type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
+import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
+import { type GroupPartition, groupPartitionKeyOf } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -133,57 +134,3 @@ const latestOf = (before: Known | undefined, { here, there }: Comparison): Lates
 /** The first promotion commits old offsets again, which changes only their time. */
 const isNewCommit = (before: LocalCommit, now: LocalCommit): boolean =>
   now.offset !== before.offset || (before.isTwoWay && now.committedAtMs !== before.committedAtMs)
-
-export type GroupPartition = Pick<PartitionOffset, "topicId" | "partition"> & { readonly groupId: string }
-
-export const groupPartitionKeyOf = ({ groupId, topicId, partition }: GroupPartition): string =>
-  `${topicId}/${partition}/${groupId}`
-
-/**
- * Remembers the feed's commits that may overwrite a newer offset at the source, because Kafka has no conditional commit.
- * Nothing in a stored offset shows who committed it, so only this list tells such a commit from a reset at the source.
- *
- * - The source can store the offset of a failed request at any later time.
- * - The last successful commit of a partition is listed until a later read shows that it is current, or has been replaced.
- */
-export class UnconfirmedCommits {
-  readonly #failedAtMs = new BoundedMap<string, number>(mirrorLimits.mirrorUnconfirmedCommitsMax)
-  readonly #stored = new BoundedMap<string, StoredCommit>(mirrorLimits.mirrorUnconfirmedCommitsMax)
-
-  addFailed(place: GroupPartition, sourceOffset: number, nowMs: number): void {
-    this.#failedAtMs.set(keyOf(place, sourceOffset), nowMs)
-  }
-
-  addStored(place: GroupPartition, sourceOffset: number, nowMs: number): void {
-    this.#stored.set(groupPartitionKeyOf(place), { sourceOffset, storedAtMs: nowMs })
-  }
-
-  has(place: GroupPartition, sourceOffset: number, nowMs: number): boolean {
-    const stored = this.#stored.get(groupPartitionKeyOf(place))
-    const storedAtMs = stored?.sourceOffset === sourceOffset ? stored.storedAtMs : -Infinity
-    const failedAtMs = this.#failedAtMs.get(keyOf(place, sourceOffset)) ?? -Infinity
-    return nowMs - Math.max(storedAtMs, failedAtMs) < mirrorLimits.mirrorUnconfirmedCommitMs
-  }
-
-  deleteFailed(place: GroupPartition, sourceOffset: number): void {
-    this.#failedAtMs.delete(keyOf(place, sourceOffset))
-  }
-
-  /** Forgets the partition's successful commit, unless the source stored it after the read. */
-  deleteStored(place: GroupPartition, readAtMs: number): void {
-    const key = groupPartitionKeyOf(place)
-    if ((this.#stored.get(key)?.storedAtMs ?? Infinity) <= readAtMs) this.#stored.delete(key)
-  }
-
-  /** Must be called while another agent is the controller, because this agent then reads nothing at the source. */
-  clearStored(): void {
-    this.#stored.clear()
-  }
-}
-
-interface StoredCommit {
-  readonly sourceOffset: number
-  readonly storedAtMs: number
-}
-
-const keyOf = (place: GroupPartition, sourceOffset: number): string => `${sourceOffset}/${groupPartitionKeyOf(place)}`

@@ -11,6 +11,7 @@ import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
 import { type HeldPack, unpackedMarkersOf } from "#core/log/features/inline/inline-runs.ts"
+import { type GroupPartition, groupPartitionKeyOf } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
@@ -18,7 +19,6 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { decodeFooter } from "#core/segment/segment-format.ts"
 import { mirrorLimits } from "../limits.ts"
 import { awaitCondition } from "../ownership/holds.ts"
-import { type GroupPartition, groupPartitionKeyOf } from "./commit-order.ts"
 
 export interface ReadOffset extends GroupPartition, Pick<CommittedOffset, "offset" | "committedAtMs"> {
   /** The seq of the log state from which the offset was read. The offset was committed in that entry or before it. */

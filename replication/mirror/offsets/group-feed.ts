@@ -8,14 +8,16 @@
  * - The commits have no member id, so the source itself rejects them while the group has members there.
  * - An offset is not fed to another topic of the same name, or over a commit that may be later (source-checks.ts).
  * - A command sends no provisional translation, because the controller could not recognize it (commit-order.ts).
+ * - The log lists each commit before it is sent, so that a delayed one cannot pass for a reset (sent-offsets.ts).
  * - An offset is marked as fed only after the source has stored its final translation, and only if it has not changed.
  */
 import { Effect, Result } from "effect"
 import { chunksOf } from "effect/Array"
 import { commitOffsets } from "#core/client/admin/commit-offsets.ts"
-import { type CommittedOffset, fetchOffsetsOfGroup } from "#core/client/admin/groups.ts"
+import { fetchOffsetsOfGroup } from "#core/client/admin/groups.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
+import { type WriteStep } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -27,8 +29,9 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
-import { CommitOrder, type UnconfirmedCommits } from "./commit-order.ts"
+import { CommitOrder } from "./commit-order.ts"
 import { awaitDurableMarkers, findDurableSeq, noteRead, type ReadOffset } from "./durable-markers.ts"
+import { noteWrites, type OffsetWriter, writeOf } from "./sent-offsets.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
@@ -40,9 +43,8 @@ export interface LocalOffset extends PartitionOffset, ReadOffset {
   readonly there?: number | undefined
 }
 
-/** The mirror's controller has the first two fields, because it keeps reading the source's offsets (group-homes.ts). */
-export interface OffsetFeeder extends OpenMirror {
-  readonly unconfirmed?: UnconfirmedCommits
+export interface OffsetFeeder extends OpenMirror, OffsetWriter {
+  /** Only the mirror's controller has it, because it keeps reading the source's offsets (group-homes.ts). */
   readonly order?: CommitOrder
   /** A command does not know the order of commits, and leaves most groups to the controller. This is its last report. */
   readonly reportedGroups?: ReadonlyMap<string, GroupSync>
@@ -56,6 +58,15 @@ interface Outcome {
   readonly there?: number
   /** The state that the offset gives its group, unless it is fed. */
   readonly pending?: Omit<GroupSync, "group">
+  /** True if the request has failed, so that the source may store the translation at any time. */
+  readonly mayBeDelayed?: boolean
+}
+
+/** An offset that is about to be sent, with its translation. */
+interface Commit {
+  readonly local: LocalOffset
+  readonly offset: number
+  readonly isFinal: boolean
 }
 
 /** Returns the offsets of the selected groups in those of the topics that are synced in both directions. */
@@ -93,7 +104,10 @@ export const feedGroups = Effect.fnUntraced(function* (
   // A rollback, which has no `order`, must not wait, because it may be holding writes.
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
   const readAtMs = mirror.log.databaseMs()
-  const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
+  const checked = yield* forEachGroup(
+    due.map((local) => ({ local })),
+    (groupId, own) => checkOrder(mirror, groupId, own)
+  )
   const fed = yield* feedOffsets(mirror, sendableOf(checked), readAtMs)
   const outcomes = Map.groupBy([...checked, ...fed], ({ local }) => local.groupId)
   return groups
@@ -106,20 +120,16 @@ export const feedGroups = Effect.fnUntraced(function* (
 })
 
 /**
- * A client may commit at the source while the feed waits for a barrier or checks the topics. If the feed has not seen
- * the source recently, it reads the offsets again. An outcome is pending if the source's offset has changed.
+ * A client may commit at the source while the feed waits for the log or checks the topics. If the feed has not seen the
+ * source recently, it reads the offsets again. The result tells whether the source's offset has changed.
  */
-const confirmUnchanged = (
+const findChanged = (
   mirror: OpenMirror,
   groupId: string,
-  own: ReadonlyArray<LocalOffset>,
   seenAtMs: number
-): Effect.Effect<ReadonlyArray<Outcome>, Failure> => {
-  if (mirror.log.databaseMs() - seenAtMs <= mirrorLimits.mirrorComparisonAgeMs)
-    return Effect.succeed(own.map((local) => ({ local })))
-  return Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) =>
-    own.map((local) => (sourceOffsetOf(local) === local.there ? { local } : waiting(local, MAY_BE_OLDER)))
-  )
+): Effect.Effect<(local: LocalOffset) => boolean, Failure> => {
+  if (mirror.log.databaseMs() - seenAtMs <= mirrorLimits.mirrorComparisonAgeMs) return Effect.succeed(() => false)
+  return Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) => (local) => sourceOffsetOf(local) !== local.there)
 }
 
 const sendableOf = (outcomes: ReadonlyArray<Outcome>): ReadonlyArray<LocalOffset> =>
@@ -139,13 +149,13 @@ const readAtSource = (
 const checkOrder = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   groupId: string,
-  own: ReadonlyArray<LocalOffset>
+  own: ReadonlyArray<Outcome>
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const { log, order = new CommitOrder() } = mirror
   const [readAtMs, outcomes] = [Math.floor(log.databaseMs()), new Array<Outcome>()]
   const sourceOffsetOf = yield* readAtSource(mirror, groupId)
   if (mirror.order !== undefined) yield* log.ownBarrier
-  for (const local of own) {
+  for (const { local } of own) {
     const there = sourceOffsetOf(local)
     const latest = yield* findLatestCommit({ ...mirror, order }, local, { there, readAtMs })
     if (latest === "unknown") outcomes.push(undecided(mirror, local, there!))
@@ -196,22 +206,10 @@ export const feedOffsets = Effect.fnUntraced(function* (
     mirror,
     due.map(({ state }) => state.topic)
   )
-  const sendAll = (offsets: ReadonlyArray<LocalOffset>, seenAtMs: number) => {
-    const round = { recreated, durableSeq: findDurableSeq(mirror.log.state) }
-    return forEachGroup(
-      offsets,
-      Effect.fnUntraced(function* (groupId, own) {
-        const confirmed = yield* confirmUnchanged(mirror, groupId, own, seenAtMs)
-        const sent = yield* sendGroup(mirror, groupId, sendableOf(confirmed), round)
-        return [...confirmed.filter(({ pending }) => pending !== undefined), ...sent]
-      })
-    )
-  }
   const sentAtMs = mirror.log.databaseMs()
-  const outcomes = yield* sendAll(due, readAtMs)
-  yield* mirror.log.ownBarrier
+  const outcomes = yield* sendOffsets(mirror, due, { recreated, seenAtMs: readAtMs })
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
-  yield* sendAll(overtaken, sentAtMs)
+  yield* sendOffsets(mirror, overtaken, { recreated, seenAtMs: sentAtMs })
   const fed = outcomes.flatMap(({ local, stored }) => (stored === "final" ? [local] : []))
   yield* passToSource(mirror, fed)
   return outcomes
@@ -253,90 +251,116 @@ export const passToSource = (
   )
 
 interface Round {
-  readonly durableSeq: number
   readonly recreated: ReadonlySet<TopicState>
+  /** The time at which the source still had the offsets in their `there` fields. */
+  readonly seenAtMs: number
 }
 
 /** A failure affects only the outcomes of its own group. */
-const forEachGroup = (
-  offsets: ReadonlyArray<LocalOffset>,
-  run: (groupId: string, own: ReadonlyArray<LocalOffset>) => Effect.Effect<ReadonlyArray<Outcome>, Failure>
+const forEachGroup = <Item extends Pick<Outcome, "local">>(
+  items: ReadonlyArray<Item>,
+  run: (groupId: string, own: ReadonlyArray<Item>) => Effect.Effect<ReadonlyArray<Outcome>, Failure>
 ): Effect.Effect<ReadonlyArray<Outcome>> =>
   Effect.map(
     Effect.forEach(
-      Map.groupBy(offsets, ({ groupId }) => groupId),
+      Map.groupBy(items, ({ local }) => local.groupId),
       ([groupId, own]) =>
-        Effect.catch(run(groupId, own), (failure) => Effect.succeed(own.map((local) => failed(local, failure)))),
+        Effect.catch(run(groupId, own), (failure) => Effect.succeed(own.map(({ local }) => failed(local, failure)))),
       { concurrency: mirrorLimits.mirrorGroupsAtOnce }
     ),
     (all) => all.flat()
   )
 
-const sendGroup = Effect.fnUntraced(function* (
+/** When it returns, the log state has all entries from before the source's responses. */
+const sendOffsets = Effect.fnUntraced(function* (
+  mirror: OffsetFeeder,
+  offsets: ReadonlyArray<LocalOffset>,
+  { recreated, seenAtMs }: Round
+): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
+  const durableSeq = findDurableSeq(mirror.log.state)
+  const plan = (local: LocalOffset): Effect.Effect<Commit | Outcome> =>
+    Effect.catch(planCommit(mirror, local, recreated, durableSeq), (failure) => Effect.succeed(failed(local, failure)))
+  const planned = yield* Effect.forEach(offsets, plan, { concurrency: mirrorLimits.mirrorGroupsAtOnce })
+  const commits = planned.filter((each) => "offset" in each)
+  const unsent = planned.filter((each): each is Outcome => !("offset" in each))
+  if (commits.length === 0) return unsent
+  const writeId = mirror.entropy.uuid()
+  const writes = new Map(commits.map(({ local, offset }) => [local, writeOf(local, offset, writeId)]))
+  yield* noteWrites(mirror, "sending", [...writes.values()])
+  const sent = yield* forEachGroup(commits, (groupId, own) => commitGroup(mirror, groupId, own, seenAtMs))
+  const note = (step: WriteStep): Effect.Effect<void, Failure> =>
+    noteWrites(
+      mirror,
+      step,
+      sent.flatMap((outcome) => (stepOf(outcome) === step ? writes.get(outcome.local)! : []))
+    )
+  yield* Effect.all([note("stored"), note("ended"), mirror.log.ownBarrier], { concurrency: "unbounded" })
+  return [...unsent, ...sent]
+})
+
+const stepOf = ({ mayBeDelayed = false, stored }: Outcome): WriteStep => {
+  if (mayBeDelayed) return "sending"
+  return stored === undefined ? "ended" : "stored"
+}
+
+/** Returns an outcome if the offset is not sent now. */
+const planCommit = Effect.fnUntraced(function* (
+  mirror: OffsetFeeder,
+  local: LocalOffset,
+  recreated: Round["recreated"],
+  durableSeq: number
+): Effect.fn.Return<Commit | Outcome, Failure> {
+  const { state } = mirror.log
+  // Without the feed's position, the translation would take all records for fed.
+  if (!isTwoWay(state, local.state.topic) || state.topicById(local.topicId) === undefined)
+    return waiting(local, "is not fed, because the topic's feed has ended")
+  if (recreated.has(local.state.topic) || hasDiverged(state, local.state))
+    return waiting(local, "does not apply at the source, because the partition has diverged, or may have")
+  if (isOwnedHere(local) && noteRead(state, local) > durableSeq)
+    return postponed(mirror, local, "waits until the markers of earlier transactions are in the buckets")
+  const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)
+  if (!isFinal && mirror.order === undefined) return postponed(mirror, local, AWAITS_RECORDS)
+  // A provisional commit is not repeated in every round.
+  return !isFinal && local.there === offset ? storedProvisionally(local, offset) : { local, offset, isFinal }
+})
+
+const commitGroup = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   groupId: string,
-  own: ReadonlyArray<LocalOffset>,
-  { recreated, durableSeq }: Round
+  own: ReadonlyArray<Commit>,
+  seenAtMs: number
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
-  const { log, source, unconfirmed, order } = mirror
-  const outcomes: Array<Outcome> = []
-  const sent: Array<CommittedOffset & { readonly local: LocalOffset; readonly isFinal: boolean }> = []
-  for (const local of own) {
-    // Without the feed's position, the translation would take all records for fed.
-    if (!isTwoWay(log.state, local.state.topic) || log.state.topicById(local.topicId) === undefined) {
-      outcomes.push(waiting(local, "is not fed, because the topic's feed has ended"))
-      continue
-    }
-    if (recreated.has(local.state.topic) || hasDiverged(log.state, local.state)) {
-      outcomes.push(waiting(local, "does not apply at the source, because the partition has diverged, or may have"))
-      continue
-    }
-    if (isOwnedHere(local) && noteRead(log.state, local) > durableSeq) {
-      outcomes.push(postponed(mirror, local, "waits until the markers of earlier transactions are in the buckets"))
-      continue
-    }
-    if (isRewound(mirror, local)) {
-      outcomes.push(waiting(local, "has been replaced by a lower one"))
-      continue
-    }
-    const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)
-    if (!isFinal && order === undefined) {
-      outcomes.push(postponed(mirror, local, AWAITS_RECORDS))
-      continue
-    }
-    // A provisional commit is not repeated in every round.
-    if (!isFinal && local.there === offset) {
-      outcomes.push(storedProvisionally(local, offset))
-      continue
-    }
-    // The metadata describes the group's state at its real offset.
-    const [topic, metadata] = [sourceTopicOf(log.state, local.state.topic), isFinal ? local.metadata : ""]
-    sent.push({ topic, partition: local.partition, offset, metadata, local, isFinal })
+  const { log, source, order } = mirror
+  const isChanged = yield* findChanged(mirror, groupId, seenAtMs)
+  const [outcomes, sent] = [new Array<Outcome>(), new Array<Commit>()]
+  for (const commit of own) {
+    if (isChanged(commit.local)) outcomes.push(waiting(commit.local, MAY_BE_OLDER))
+    else if (isRewound(mirror, commit.local)) outcomes.push(waiting(commit.local, "has been replaced by a lower one"))
+    else sent.push(commit)
   }
   if (sent.length === 0) return outcomes
   for (const { local, offset } of sent) order?.addSent(local, offset)
-  const request = commitOffsets(source, {
-    groupId,
-    offsets: sent,
-    timeoutMs: mirrorLimits.mirrorRequestMs,
-    onFailedRequest: () => {
-      for (const { local, offset } of sent) unconfirmed?.addFailed(local, offset, log.databaseMs())
-    }
+  const offsets = sent.map(({ local: { state, partition, metadata }, offset, isFinal }) => {
+    // The metadata describes the group's state at its real offset.
+    return { topic: sourceTopicOf(log.state, state.topic), partition, offset, metadata: isFinal ? metadata : "" }
   })
-  const codes = yield* Effect.result(request)
-  if (Result.isFailure(codes))
-    return [...outcomes, ...sent.map(({ local, offset }) => ({ ...failed(local, codes.failure), there: offset }))]
-  for (const [index, { local, offset, isFinal }] of sent.entries()) {
-    const code = codes.success[index]!
-    if (code !== errorCodes.NONE) {
-      outcomes.push({ local, there: offset, pending: refusalOf(local, code) })
-      continue
-    }
-    unconfirmed?.addStored(local, offset, log.databaseMs())
-    outcomes.push(isFinal ? { local, stored: "final", there: offset } : storedProvisionally(local, offset))
+  let hasFailed = false
+  const onFailedRequest = (): void => void (hasFailed = true)
+  const timeoutMs = mirrorLimits.mirrorRequestMs
+  const codes = yield* Effect.result(commitOffsets(source, { groupId, offsets, timeoutMs, onFailedRequest }))
+  for (const [index, commit] of sent.entries()) {
+    const { local, offset: there } = commit
+    if (Result.isFailure(codes)) outcomes.push({ ...failed(local, codes.failure), there, mayBeDelayed: true })
+    else outcomes.push(outcomeOf(commit, codes.success[index]!, hasFailed))
   }
   return outcomes
 })
+
+const outcomeOf = ({ local, offset: there, isFinal }: Commit, code: number, hasFailedRequest: boolean): Outcome => {
+  const mayBeDelayed = hasFailedRequest || code === errorCodes.REQUEST_TIMED_OUT
+  if (code !== errorCodes.NONE) return { local, there, mayBeDelayed, pending: refusalOf(local, code) }
+  return { ...(isFinal ? { local, stored: "final", there } : storedProvisionally(local, there)), mayBeDelayed }
+}
 
 /** An offset can be some seconds old when it is sent. The source must not get ahead of a reset in that time. */
 const isRewound = ({ log }: OpenMirror, { groupId, topicId, partition, offset }: LocalOffset): boolean =>

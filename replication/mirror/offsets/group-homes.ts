@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import { type CommittedOffset, findGroupsWithMembers } from "#core/client/admin/groups.ts"
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
+import { type ListedWrite } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -14,8 +15,9 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { placeText } from "../mirrored-topic.ts"
 import { type SourceGroups } from "../source/source-groups.ts"
 import { type GroupSync } from "../status/mirror-report.ts"
-import { type CommitOrder, type UnconfirmedCommits } from "./commit-order.ts"
+import { type CommitOrder } from "./commit-order.ts"
 import { feedOffsets, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
+import { isSettled, listedWritesOf, noteWrites, type OffsetWriter } from "./sent-offsets.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toLocalOffset, toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, sourceTopicOf } from "./two-way-topics.ts"
@@ -99,31 +101,33 @@ export interface ValidGroups extends SourceGroups {
  * without the overwritten offsets, which must not be copied to this cluster.
  */
 export const undoDelayedCommits = Effect.fnUntraced(function* (
-  mirror: OpenMirror & { readonly unconfirmed: UnconfirmedCommits },
+  mirror: OpenMirror & OffsetWriter,
   topics: ReadonlyArray<TopicState>,
   source: SourceGroups
 ): Effect.fn.Return<ValidGroups, Failure> {
-  const { log, unconfirmed } = mirror
+  const listed = listedWritesOf(mirror)
   const overwritten = new Map<LocalOffset, CommittedOffset>()
+  const ended: Array<ListedWrite> = []
   for (const { local, there } of pairOffsets(mirror, topics, source)) {
-    if (there === undefined || !unconfirmed.has(local, there.offset, log.databaseMs())) {
-      unconfirmed.deleteStored(local, source.readAtMs)
-    } else if (isFedBefore(local, source.readAtSeq)) {
+    const writes = listed.at(local)
+    let doubtfulOffset = there?.offset
+    if (there !== undefined && listed.has(local, there.offset) && isFedBefore(local, source.readAtSeq)) {
       const { offset } = yield* toSourceOffset(mirror, local.state, local.offset)
-      if (offset === there.offset) unconfirmed.deleteStored(local, source.readAtMs)
+      if (offset === there.offset) doubtfulOffset = undefined
       else overwritten.set({ ...local, there: there.offset }, there)
     }
+    ended.push(...writes.filter((write) => write.sourceOffset !== doubtfulOffset && isSettled(write, source)))
   }
   const unrestored = new Map<string, GroupSync>()
-  if (overwritten.size === 0) return { ...source, unrestored }
   for (const { local, stored, pending } of yield* feedOffsets(mirror, [...overwritten.keys()], source.readAtMs)) {
-    if (stored === undefined && pending !== undefined && pending.state !== "moved") {
+    // The group's members at the source have the offset now, whoever has written it.
+    if (pending?.state === "moved")
+      ended.push(...listed.at(local).filter((write) => write.sourceOffset === local.there))
+    else if (stored === undefined && pending !== undefined)
       unrestored.set(local.groupId, { group: local.groupId, ...pending })
-      continue
-    }
-    unconfirmed.deleteFailed(local, local.there!)
-    unconfirmed.deleteStored(local, source.readAtMs)
   }
+  yield* noteWrites(mirror, "ended", ended)
+  if (overwritten.size === 0) return { ...source, unrestored }
   const outdated = new Set(overwritten.values())
   const groups = source.groups.map((group) =>
     "_tag" in group.offsets ? group : { ...group, offsets: group.offsets.filter((each) => !outdated.has(each)) }

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { fetchStartOffsets, type StartOffset } from "#core/client/admin/share-offsets.ts"
+import { type GroupPartition } from "#core/log/features/offset-writes/offset-writes.ts"
 import { isInBothClusters, isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { rangesOutside } from "#core/log/features/shares/offset-ranges.ts"
 import { type SharePartition, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
@@ -25,10 +26,14 @@ export interface ComparedPartition extends Comparison {
   readonly finishedThere: number | undefined
 }
 
-export const shareOf = (
-  { log, groupId }: GroupRound,
-  { topic, partition }: PartitionState
-): SharePartition | undefined => log.state.shares.partition({ groupId, topicId: topic.topicId, partition })
+export const placeOf = ({ groupId }: GroupRound, { topic, partition }: PartitionState): GroupPartition => ({
+  groupId,
+  topicId: topic.topicId,
+  partition
+})
+
+export const shareOf = (round: GroupRound, state: PartitionState): SharePartition | undefined =>
+  round.log.state.shares.partition(placeOf(round, state))
 
 /** Retention in this cluster does not raise this offset, because the source may still have those jobs. */
 export const storedStartOf = (share: SharePartition): number => startOffsetOf(share, { logStartOffset: 0 })
@@ -96,7 +101,8 @@ const translateSource = Effect.fnUntraced(function* (
   const { offset } = start
   if (offset < 0) return "unset"
   const mayBeTruncated = !isMirrored(state.topic) && offset <= (logStartThere ?? Infinity)
-  return { offset, translated: yield* toLocalOffset(round, state, offset), mayBeTruncated }
+  const isSent = round.log.state.offsetWrites.has(placeOf(round, state), offset)
+  return { offset, translated: yield* toLocalOffset(round, state, offset), mayBeTruncated, isSent }
 })
 
 /** Without a start offset at the source, any record there may be an unfinished job. */

@@ -4,10 +4,11 @@ import { isUnsupported } from "#core/client/leaders.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
+import { type SourceRead } from "../offsets/sent-offsets.ts"
 import { isTwoWay } from "../offsets/two-way-topics.ts"
 import { type GroupNote } from "./group-note.ts"
 
-export interface GroupRound extends OpenMirror {
+export interface GroupRound extends OpenMirror, SourceRead {
   readonly groupId: string
   /** The group's epoch in this cluster at the start of the round. It is 0 if the group has never had a member here. */
   readonly epoch: number

@@ -2,7 +2,8 @@
  * Decides in which direction the start offset of one share partition is copied [pure].
  *
  * All jobs below a start offset are finished, so the higher of the two offsets normally applies to both clusters. The
- * offsets of the last comparison (group-note.ts) reveal the two exceptions:
+ * offsets of the last comparison (group-note.ts) reveal the two exceptions below. A change at the source counts only if it is
+ * not a delayed write of the mirror (offsets/sent-offsets.ts).
  *
  * - An offset has decreased, and the other one has not changed. An operator has reset it, so the lower one applies.
  * - There was no comparison, and the group has run here. The source may have taken its offset from
@@ -34,6 +35,8 @@ export interface SourceStart {
   readonly translated: number
   /** Whether this cluster owns the topic, and a deletion of records at the source may have raised the offset. */
   readonly mayBeTruncated: boolean
+  /** Whether the mirror itself may have written the offset. */
+  readonly isSent: boolean
 }
 
 export interface Comparison {
@@ -58,6 +61,8 @@ export interface Decision {
   readonly copy?: number
   /** The start offset to set at the source. */
   readonly feed?: number
+  /** Whether `feed` undoes a delayed write of the mirror. */
+  readonly isCorrection?: boolean
   /** What to note once that has succeeded. */
   readonly noted: NotedOffsets | undefined
   /** Why this cluster, or the source, is still behind afterwards. */
@@ -81,6 +86,8 @@ export const decideOffsets = (comparison: Comparison): Decision => {
   }
   if (typeof there === "string") return decideWithoutSource(comparison)
   if (here === undefined) return copying(comparison, there)
+  if (there.isSent && there.offset !== noted?.there && there.offset !== here.translated)
+    return { ...feeding(here), isCorrection: true }
   const isAheadThere = there.translated > here.offset && there.offset > here.translated
   const isAheadHere = here.translated > there.offset
   if (isAheadThere && there.mayBeTruncated && there.translated > comparison.logStartOffset)

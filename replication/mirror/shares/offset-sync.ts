@@ -1,5 +1,5 @@
 /** Writes the start offsets that offset-rules.ts selects, in both clusters. Each cluster refuses that while the group has members in it. */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { alterStartOffsets } from "#core/client/admin/share-offsets.ts"
 import { type ResetShares, type ShareOffset } from "#core/log/features/shares/format.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
@@ -8,8 +8,9 @@ import { resetShareGroup } from "#core/shares/reset-group.ts"
 import { toOutcome } from "#core/shares/share-errors.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, requireDone } from "../mirror-error.ts"
+import { isSettled, noteWrites, writeOf } from "../offsets/sent-offsets.ts"
 import { sourceTopicOf } from "../offsets/two-way-topics.ts"
-import { type ComparedPartition, shareOf, storedStartOf } from "./comparison.ts"
+import { type ComparedPartition, placeOf, shareOf, storedStartOf } from "./comparison.ts"
 import { CONTESTED } from "./group-note.ts"
 import { type GroupRound, isFed, isRefusal, refusalText } from "./group-round.ts"
 import { type Decision, decideOffsets, type Pending } from "./offset-rules.ts"
@@ -56,22 +57,46 @@ export const syncOffsets = Effect.fnUntraced(function* (
   return { steps, fed, unfed }
 })
 
-const feed = (round: GroupRound, steps: ReadonlyArray<Step>): Effect.Effect<Pending | undefined> => {
-  if (round.hasMembersThere) return Effect.succeed(HAS_MEMBERS)
-  if (round.isDryRun) return Effect.undefined
-  const { log, source, groupId } = round
+const feed = Effect.fnUntraced(function* (
+  round: GroupRound,
+  steps: ReadonlyArray<Step>
+): Effect.fn.Return<Pending | undefined, Failure> {
+  if (round.hasMembersThere) return HAS_MEMBERS
+  if (round.isDryRun) return undefined
+  const { log, source, groupId, entropy } = round
+  const writeId = entropy.uuid()
+  const writes = steps.map(({ state, decision }) => writeOf(placeOf(round, state), decision.feed!, writeId))
+  yield* noteWrites(round, "sending", writes)
   const offsets = steps.map(({ state: { topic, partition }, decision }) => ({
     topic: sourceTopicOf(log.state, topic),
     partition,
     offset: decision.feed!
   }))
-  return Effect.match(alterStartOffsets(source, { groupId, timeoutMs: mirrorLimits.mirrorRequestMs }, offsets), {
-    onSuccess: (result) => (result === "stored" ? undefined : HAS_MEMBERS),
-    onFailure: (failure: Failure): Pending => ({
-      state: "failed",
-      why: isRefusal(failure) ? `its start offsets are not fed: ${refusalText(failure, "Read")}` : failureText(failure)
-    })
+  let mayBeDelayed = false
+  const request = { groupId, timeoutMs: mirrorLimits.mirrorRequestMs, onFailedRequest: () => (mayBeDelayed = true) }
+  const result = yield* Effect.result(alterStartOffsets(source, request, offsets))
+  if (Result.isFailure(result)) return pendingOf(result.failure)
+  const isStored = result.success === "stored"
+  // Another agent may have read a delayed write too, and would take it for a reset once it is no longer listed.
+  if (isStored && steps.some(({ decision }) => decision.isCorrection)) yield* round.note.claim()
+  if (!mayBeDelayed) yield* noteWrites(round, isStored ? "stored" : "ended", writes)
+  return isStored ? undefined : HAS_MEMBERS
+})
+
+const pendingOf = (failure: Failure): Pending => ({
+  state: "failed",
+  why: isRefusal(failure) ? `its start offsets are not fed: ${refusalText(failure, "Read")}` : failureText(failure)
+})
+
+/** Ends the listed writes that the source can no longer store, unless one of them still needed a correction. */
+export const endWrites = (round: GroupRound, { steps }: SyncedOffsets): Effect.Effect<void, Failure> => {
+  const harmless = steps.flatMap(({ state, there, decision }) => {
+    if (there === "unset") return []
+    const doubtfulOffset = there !== "absent" && decision.isCorrection === true ? there.offset : undefined
+    const writes = round.log.state.offsetWrites.at(placeOf(round, state))
+    return writes.filter((write) => write.sourceOffset !== doubtfulOffset && isSettled(write, round))
   })
+  return noteWrites(round, "ended", harmless)
 }
 
 const copyOf = ({ state: { topic, partition }, decision }: Step): ShareOffset => ({

@@ -20,6 +20,7 @@ import { isIncluded } from "../document/topic-patterns.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
+import { type SourceRead } from "../offsets/sent-offsets.ts"
 import { sourceTopicOf } from "../offsets/two-way-topics.ts"
 import { type GroupSync, type ShareReader } from "../status/mirror-report.ts"
 import { comparePartitions } from "./comparison.ts"
@@ -28,7 +29,7 @@ import { CONTESTED, GroupNote } from "./group-note.ts"
 import { type GroupReport, reportGroup } from "./group-report.ts"
 import { type GroupRound, isFed, isRefusal, refusalText } from "./group-round.ts"
 import { type Pending } from "./offset-rules.ts"
-import { syncOffsets } from "./offset-sync.ts"
+import { endWrites, syncOffsets } from "./offset-sync.ts"
 
 export interface SyncedShares {
   readonly groups: ReadonlyArray<GroupSync>
@@ -106,17 +107,24 @@ const localGroupsOf = ({ log, document }: OpenMirror, topics: ReadonlyArray<Topi
 }
 
 const syncGroup = Effect.fnUntraced(function* (
-  given: Omit<GroupRound, "epoch" | "hasMembersHere" | "note">,
+  given: Omit<GroupRound, "epoch" | "hasMembersHere" | "note" | keyof SourceRead>,
   topics: ReadonlyMap<string, TopicState>
 ): Effect.fn.Return<GroupReport, Failure> {
   const { epoch = 0, members = [] } = given.log.state.shares.group(given.groupId) ?? {}
-  const round = { ...given, epoch, hasMembersHere: members.length > 0, note: new GroupNote(given, given.groupId) }
+  const read = { readAtSeq: given.log.state.seq, readAtMs: given.log.databaseMs() }
+  const round = {
+    ...given,
+    ...read,
+    epoch,
+    hasMembersHere: members.length > 0,
+    note: new GroupNote(given, given.groupId)
+  }
   const partitions = yield* comparePartitions(round, topics)
   if (partitions.length === 0) return { copied: undefined, fed: undefined, warnings: [], readers: [] }
   const problem = creationProblem(round)
   if (problem !== undefined) return unsynced(problem, false)
   const offsets = yield* syncOffsets(round, partitions)
-  if (!round.isDryRun) yield* round.note.store()
+  if (!round.isDryRun) yield* Effect.andThen(round.note.store(), endWrites(round, offsets))
   const warnings = yield* syncConfigs(
     round,
     partitions.some(({ state }) => isFed(round, state.topic))

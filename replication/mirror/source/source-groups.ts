@@ -12,6 +12,7 @@ import {
   PENDING_OFFSET
 } from "#core/client/admin/groups.ts"
 import { isUnsupported } from "#core/client/leaders.ts"
+import { type OffsetWritesView } from "#core/log/features/offset-writes/offset-writes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
@@ -32,6 +33,8 @@ export interface SourceGroups {
   readonly readAtSeq: number
   /** The database's time before the source was read. The offsets include all commits up to that time. */
   readonly readAtMs: number
+  /** The mirror's writes that were listed before the read. Another agent may undo and end one of them after it. */
+  readonly writesBefore: OffsetWritesView
   /** The ids of all groups, including those that the document does not select. */
   readonly all: ReadonlyArray<string>
   /** The selected groups that have offsets in the topics, or whose offsets cannot be read. Sorted by id. */
@@ -51,6 +54,7 @@ export const readSourceGroups = Effect.fnUntraced(function* (
   options?: OffsetOptions
 ): Effect.fn.Return<SourceGroups, ClusterError> {
   const [readAtSeq, readAtMs] = [log.state.seq, Math.floor(log.databaseMs())]
+  const writesBefore = log.state.offsetWrites.copy()
   const listed =
     document.groups?.include?.length === 0
       ? []
@@ -74,6 +78,7 @@ export const readSourceGroups = Effect.fnUntraced(function* (
     areListed: listed !== undefined,
     readAtSeq,
     readAtMs,
+    writesBefore,
     all: (listed ?? []).map(({ groupId }) => groupId),
     groups,
     shareGroups: selected.filter(({ type }) => type === "share"),

@@ -6,6 +6,7 @@
  * Each task has its own loop, so a task that is slow or that the source refuses does not delay the others.
  */
 import { Effect } from "effect"
+import { OffsetWrites } from "#core/log/features/offset-writes/offset-writes.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { truncate } from "#core/model/text/user-text.ts"
@@ -24,7 +25,7 @@ import { groupWarningsOf, syncGroups } from "./mirror-groups.ts"
 import { type ControlReport, type GroupSync, type Observed } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { isSealed, namesText } from "../mirrored-topic.ts"
-import { type CommitOrder, UnconfirmedCommits } from "../offsets/commit-order.ts"
+import { type CommitOrder } from "../offsets/commit-order.ts"
 import { feedGroups } from "../offsets/group-feed.ts"
 import { reconcileHomes, undoDelayedCommits } from "../offsets/group-homes.ts"
 import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
@@ -61,7 +62,7 @@ interface Controller extends OpenMirror {
   /** The groups whose offsets are fed to the source. */
   fedGroups: ReadonlyArray<GroupSync>
   fedShareGroups: ReadonlyArray<GroupSync>
-  readonly unconfirmed: UnconfirmedCommits
+  readonly ownWrites: OffsetWrites
   readonly order: CommitOrder
   readonly groupActivity: GroupActivity
   lateWrites: ReadonlyArray<WatchedPartition>
@@ -83,7 +84,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     groups: [],
     fedGroups: [],
     fedShareGroups: [],
-    unconfirmed: new UnconfirmedCommits(),
+    ownWrites: new OffsetWrites(),
     groupActivity: new GroupActivity(),
     lateWrites: []
   }
@@ -153,7 +154,6 @@ const repeat = Effect.fnUntraced(function* (controller: Controller, { name, ever
       // again.
       controller.findings.delete(name)
       controller.order.clear()
-      controller.unconfirmed.clearStored()
       continue
     }
     const done = yield* Effect.result(round(controller))

@@ -42,18 +42,27 @@ export interface SyncedGroups {
 export const syncGroups = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>,
-  { groups, readAtSeq, readAtMs }: SourceGroups,
+  { groups, readAtSeq, readAtMs, writesBefore }: SourceGroups,
   { isDryRun } = { isDryRun: false }
 ): Effect.fn.Return<SyncedGroups, Failure> {
   const { state } = mirror.log
   const mirrorTopics = new Map(topics.map((topic) => [sourceTopicOf(state, topic), topic]))
   // The partitions of a recreated topic may not be marked as diverged yet.
   const recreated = yield* findRecreated(mirror, groups.length === 0 ? [] : topics)
+  // The log state must list each write that the read may have seen.
+  if (groups.length > 0 && topics.some((topic) => isTwoWay(state, topic))) yield* mirror.log.ownBarrier
   const translated = yield* Effect.forEach(groups, ({ groupId, offsets }) => {
     const groupOffsets = ("_tag" in offsets ? [] : offsets).flatMap((each) => {
       // The topic may have been deleted, and restored under another name, since its offsets were read.
       const topic = mirrorTopics.get(each.topic)
-      return topic === undefined ? [] : [{ ...each, topic }]
+      if (topic === undefined) return []
+      const place = { groupId, topicId: topic.topicId, partition: each.partition }
+      // The sequencer does not replace an offset that was marked after the read.
+      const here = state.group(groupId)?.offsets.get(topic.topicId, each.partition)
+      const isReplaceable = here !== undefined && (copiedAtSeqOf(here) ?? 0) <= readAtSeq
+      const isSent =
+        isReplaceable && [writesBefore, state.offsetWrites].some((writes) => writes.has(place, each.offset))
+      return [{ ...each, topic, isSent }]
     })
     return translateGroup(mirror, groupId, groupOffsets)
   })
@@ -150,6 +159,8 @@ interface GroupOffset extends Omit<CommittedOffset, "topic"> {
   readonly topic: TopicState
   /** Set if the offset was translated. It is the offset up to which both clusters had the records at that time. */
   readonly sharedEnd?: number
+  /** True if the mirror itself may have written the offset at the source (offsets/sent-offsets.ts). */
+  readonly isSent?: boolean
 }
 
 interface SourceOffset extends GroupOffset {
@@ -198,6 +209,10 @@ const translateGroup = Effect.fnUntraced(function* (
 const isFedInstead = ({ sharedEnd }: GroupOffset, committed: Committed | undefined): boolean =>
   sharedEnd !== undefined && committed !== undefined && committed.offset >= 0 && isOwnedHere(committed)
 
+/** Returns whether the source's offset may be a delayed commit of the feed, which the controller undoes. */
+const isDelayed = ({ isSent = false, offset }: GroupOffset, committed: Committed | undefined): boolean =>
+  isSent && committed !== undefined && committed.offset !== offset
+
 const planGroup = (services: MirrorServices, groupId: string, groupOffsets: ReadonlyArray<SourceOffset>): GroupPlan => {
   const due = groupOffsets.flatMap(
     (groupOffset) => dueOf(groupOffset, committedOf(services, groupId, groupOffset)) ?? []
@@ -224,6 +239,8 @@ const stateOf = (
       : "is not copied yet"
     return { state: "waiting", why: `${offsetText(waiting)} ${why}` }
   }
+  const delayed = groupOffsets.find((each) => isDelayed(each, committedOf(services, groupId, each)))
+  if (delayed !== undefined) return { state: "waiting", why: `${offsetText(delayed)} is an earlier commit of the feed` }
   if (due !== undefined) return { state: "waiting", why: `${offsetText(due)} is not committed here yet` }
   const passed = groupOffsets.find((groupOffset) => groupOffset.offset < here(groupOffset))
   if (passed === undefined) return { state: "synced", syncedAtMs }
@@ -239,7 +256,7 @@ const stateOf = (
  * in this cluster if the source were lost.
  */
 const dueOf = (groupOffset: SourceOffset, committed: Committed | undefined): GroupOffset | undefined => {
-  if (isFedInstead(groupOffset, committed)) return undefined
+  if (isFedInstead(groupOffset, committed) || isDelayed(groupOffset, committed)) return undefined
   if (isCopied(groupOffset)) return replaces(groupOffset, committed) ? groupOffset : undefined
   const end = { ...groupOffset, offset: groupOffset.copiedEnd ?? 0, metadata: "" }
   return isCopied(end) && end.offset > (committed?.offset ?? 0) ? end : undefined

@@ -1,5 +1,5 @@
 /**
- * Goal: a group that has returned to the source keeps its offset there.
+ * Goal: a group that has returned to the source keeps its offset there, and a delayed commit of the feed does not pass for its return.
  * Method: scripts on simulated agents. The group is at offset 1, commits 3 in Meridian, and then 2 at the source.
  */
 import { assert, it, onTestFinished } from "vitest"
@@ -10,8 +10,8 @@ import { promote, rollBack, setUp, setUpPromoted } from "./two-way-mirror.ts"
 const withGroup = ({ m, orders }: ReturnType<typeof setUp>) => {
   const group = m.commit("billing", orders, 1)
   m.until("the offset is copied", () => m.committedOffsetOf("billing", "orders") === 1)
-  const commitHere = (): void => {
-    const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, committedOffset: 3, committedMetadata: "" }] }]
+  const commitHere = (committedOffset = 3): void => {
+    const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: "" }] }]
     m.request(OffsetCommit, 8, { groupId: "billing", generationIdOrMemberEpoch: -1, memberId: "", topics })
   }
   const tryMeridian = (stayMs: number): void => {
@@ -23,7 +23,7 @@ const withGroup = ({ m, orders }: ReturnType<typeof setUp>) => {
     m.pass(afterMs)
     return [m.committedOffsetOf("billing", "orders"), group.committed.get(orders).at(-1).offset]
   }
-  return { m, commitHere, tryMeridian, offsets }
+  return { m, group, commitHere, tryMeridian, offsets }
 }
 
 it("is not overwritten by the promotion", () => {
@@ -48,4 +48,27 @@ it("has its last commit at the source when a rollback returns", () => {
   commitHere()
   assert.notInclude(rollBack(m).output, "group billing")
   assert.deepEqual(offsets(0), [3, 3])
+})
+
+it("is not imitated by a commit that the source stores after all agents have crashed", () => {
+  const { m, group, commitHere, offsets } = withGroup(setUpPromoted())
+  m.until("the cluster has level 6", () => m.state.formatLevel >= 6)
+  const commit = group.commit.bind(group)
+  let deliver
+  group.commit = (...args) => {
+    deliver = () => commit(...args)
+    group.commit = commit
+  }
+  m.pass(5_000)
+  group.hasMembers = true
+  commitHere(2)
+  group.hasMembers = false
+  m.until("the commit has reached the source", () => deliver !== undefined)
+  for (const agent of m.cluster.agents) agent.kill("reset")()
+  m.pass(30_000)
+  assert.throws(() => commitHere(3), /Closed/, undefined, "the client learns that its connection has ended")
+  commitHere(3)
+  assert.deepEqual(offsets(), [3, 3])
+  deliver()
+  assert.deepEqual(offsets(), [3, 3])
 })

@@ -170,6 +170,38 @@ describe("the start offset of a share group", () => {
     assert.deepEqual(offsets(), [8, 8])
   })
 
+  it("is not reset by a delayed write of an agent that has stopped", () => {
+    const { m, setThere, offsets, work } = setUp()
+    setThere()
+    m.ask("promote", AT_ONCE)
+    const { topicId } = m.state.topicByName("jobs")
+    const writes = [{ groupId, topicId, partition: 0, writeId: topicId, sourceOffset: 6 }]
+    m.run(m.agent.log.submit({ kind: "note-offset-writes", step: "sending", writes }))
+    work([4, 8])
+    assert.deepEqual(offsets(), [9, 9])
+    setThere(6)
+    assert.deepEqual(offsets(), [9, 9])
+    onTestFinished(changeLimits({ mirrorUnconfirmedCommitMs: 1_000 }))
+    offsets()
+    assert.isEmpty(m.state.offsetWrites.capture())
+    setThere(6)
+    assert.deepEqual(offsets(), [6, 6], "a later reset to the same offset is copied")
+  })
+
+  it("is not reset by a write whose request has failed", () => {
+    const { m, setThere, offsets, work } = setUp()
+    const { errors } = setThere()
+    m.ask("promote", AT_ONCE)
+    errors.set("AlterShareGroupOffsets", errorCodes.UNKNOWN_SERVER_ERROR)
+    work([4, 5])
+    assert.deepEqual(offsets(), [6, 4])
+    errors.clear()
+    work([6, 8])
+    assert.deepEqual(offsets(), [9, 9])
+    setThere(6)
+    assert.deepEqual(offsets(), [9, 9])
+  })
+
   it("is not copied from a recreated topic", () => {
     const { m, setThere, offsets } = setUp()
     const group = setThere()

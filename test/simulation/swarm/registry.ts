@@ -202,6 +202,7 @@ export const EFFECTS: Readonly<Record<LogEffect["kind"], Use>> = {
   "snapshot-removed": "snapshot",
   "producers-claimed": SECURITY,
   "feed-advanced": "reverse",
+  "offset-writes-noted": "reverse",
   "jumps-paged": LONG_HISTORY,
   "late-records-carried": "carry-over",
   "topic-purged": FIXED_SCENARIO,

@@ -6,6 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { onTestFinished } from "vitest"
+import { WRITE_STEPS } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -60,7 +61,7 @@ const drawCommand = ({ whole, newest, seen, nowMs }: Draw): Command => {
   const createdAtMs = NOW_MS + (number - 20 - (number % 5) * 4) * 100
   const segment = { createdAtMs, ...(whole(3) === 0 && { atRiskIn: `region-${whole(2)}` }) }
   const offsets = [offsetOf(whole(1_000), partition)]
-  switch (whole(13)) {
+  switch (whole(14)) {
     case 0:
     case 1:
       return commitOf(number, [runOf([idempotent(7, 0, sequenceOf(7))], { partition })], segment)
@@ -99,6 +100,10 @@ const drawCommand = ({ whole, newest, seen, nowMs }: Draw): Command => {
       return seen.unpacked.entries.length === 0
         ? { kind: "note-time" }
         : { kind: "pack-runs", pack: nextPack(seen, nowMs).pack }
+    case 12: {
+      const writes = [{ ...placeOf(partition), groupId: GROUP, writeId: idOf("nonce", whole(3)), sourceOffset: 7 }]
+      return { kind: "note-offset-writes", step: WRITE_STEPS[whole(3)]!, writes }
+    }
     default:
       return whole(2) === 0
         ? { kind: "allocate-producer-ids" }

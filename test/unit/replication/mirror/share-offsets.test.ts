@@ -28,6 +28,13 @@ it.each([
   ["a reset at the source is copied", there(5), { copy: 105 }],
   ["a reset here is fed", here(105), { feed: 5 }],
   ["a delayed write at the source does not undo progress here", { ...there(5), ...here(120) }, { feed: 20 }],
+  ["a delayed write at the source is no reset", { there: { ...there(5).there, isSent: true } }, { feed: 10 }],
+  ["a delayed write does not undo a reset", { there: { ...there(20).there, isSent: true } }, { feed: 10 }],
+  [
+    "a write that has just been stored is not repeated",
+    { there: { ...there(20).there, isSent: true }, ...here(120) },
+    {}
+  ],
   ["an unrelated offset is not copied", { ...there(20), noted: undefined }, {}],
   ["an offset of a recreated group is not copied", { ...there(20), noted: { here: 110, there: undefined } }, {}],
   ["a partition without an offset starts at its first record", { here: undefined, there: "unset" }, { copy: 3 }],

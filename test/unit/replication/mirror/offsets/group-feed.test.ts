@@ -230,55 +230,6 @@ describe("a group that runs in this cluster", () => {
   })
 })
 
-describe("a commit of the feed that is delayed past a newer one", () => {
-  const withDelayedCommit = async (): Promise<World> => {
-    const world = shifted()
-    world.commit(20)
-    world.source.isDelaying = true
-    assert.equal(await world.feedOffsets(), "failed")
-    world.source.isDelaying = false
-    world.commit(25)
-    assert.deepEqual(await sync(world), [25, 20])
-    return world
-  }
-
-  it("is undone at the source, and is not copied back even if the first correction fails", async () => {
-    const world = await withDelayedCommit()
-    Object.assign(world.source, { committed: world.source.delayed[0], isDenied: true })
-    assert.deepEqual(await sync(world), [25, 15])
-    world.source.isDenied = false
-    assert.deepEqual(await sync(world), [25, 20])
-  })
-
-  it("is not copied back if the source rejects the first correction with a retriable error", async () => {
-    const world = await withDelayedCommit()
-    Object.assign(world.source, { committed: world.source.delayed[0], commitError: errorCodes.REQUEST_TIMED_OUT })
-    assert.deepEqual(await sync(world), [25, 15])
-    assert.equal(await world.followOffsets(), "waiting")
-    world.source.commitError = errorCodes.NONE
-    assert.equal(await world.followOffsets(), undefined)
-    assert.deepEqual(await sync(world), [25, 20])
-  })
-
-  it("is undone only once, so that a reset to the same offset can be repeated", async () => {
-    const world = await withDelayedCommit()
-    for (const expected of [20, 15]) {
-      commitThere(world, 15)
-      assert.equal((await sync(world))[1], expected)
-    }
-  })
-
-  it.for([
-    ["to another offset", 16, 0],
-    ["to the same offset much later", 15, mirrorLimits.mirrorUnconfirmedCommitMs]
-  ] as const)("is not confused with a reset at the source %s", async ([, offset, laterMs]) => {
-    const world = await withDelayedCommit()
-    world.nowMs += laterMs
-    commitThere(world, offset)
-    assert.deepEqual(await sync(world), [offset + 5, offset])
-  })
-})
-
 describe("a group that runs at the source", () => {
   it("has its offset copied, whether it rises or falls, after it has returned, up to the fed records", async () => {
     const world = shifted()

@@ -8,6 +8,7 @@ import { onTestFinished } from "vitest"
 import { type Cluster, ClusterError } from "#core/client/cluster.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
+import { OffsetWrites } from "#core/log/features/offset-writes/offset-writes.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { readAtSeqOf } from "#core/model/copied-offset.ts"
@@ -18,13 +19,13 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { makeController } from "#replication/mirror/sync/mirror-controller.ts"
 import { syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
 import { type OpenMirror } from "#replication/mirror/mirror-services.ts"
-import { CommitOrder, UnconfirmedCommits } from "#replication/mirror/offsets/commit-order.ts"
+import { CommitOrder } from "#replication/mirror/offsets/commit-order.ts"
 import { feedGroups } from "#replication/mirror/offsets/group-feed.ts"
 import { reconcileHomes, undoDelayedCommits } from "#replication/mirror/offsets/group-homes.ts"
 import { toLocalOffset, toSourceOffset } from "#replication/mirror/offsets/translation.ts"
 import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
 import { promotionCommandOf } from "../../../log/features/feeds/feed-builders.ts"
-import { applyEffects, batchOf, commitOf, NOW_MS, runOf, TOPIC } from "../../../log/log-builders.ts"
+import { applyEffects, batchOf, commitOf, idOf, NOW_MS, runOf, TOPIC } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, stateWithTransactions } from "../../../log/features/transactions/transaction-driver.ts"
 
 const BROKER = { host: "source", port: 9092 }
@@ -136,6 +137,7 @@ export class World {
   failovers = 0
   pageReads = 0
   #segments = 0
+  #writes = 0
   readonly #listeners = new Set<(applied: AppliedEntry) => void>()
 
   constructor(promotion: Parameters<typeof promotionCommandOf>[1] = {}) {
@@ -153,7 +155,8 @@ export class World {
     document: { name: "old", reverse: true },
     source: this.source.cluster,
     order: new CommitOrder(),
-    unconfirmed: new UnconfirmedCommits(),
+    ownWrites: new OffsetWrites(),
+    entropy: { uuid: () => idOf("nonce", (this.#writes += 1)) },
     log: {
       state: this.state,
       submit: (command) => Effect.sync(() => this.submit(command)),
@@ -192,12 +195,18 @@ export class World {
         onResolved([outcome])
       }
     }
-  } as unknown as OpenMirror & { readonly order: CommitOrder; readonly unconfirmed: UnconfirmedCommits }
+  } as unknown as OpenMirror & { readonly order: CommitOrder; readonly ownWrites: OffsetWrites }
 
   /** Runs the real controller, which only follows the log: it owns no mirror, and its clock stands still. */
   startController(): void {
     const { run } = makeController(this.mirror, this.mirror.order)
     onTestFinished(Effect.runCallback(Effect.provide(run, TestClock.layer())) as () => void)
+  }
+
+  /** Forgets what only the controller knows. */
+  replaceController(): void {
+    this.mirror.order.clear()
+    this.mirror.ownWrites.replaceWith([])
   }
 
   /** Appends offsets in this cluster. */
@@ -242,7 +251,7 @@ export class World {
 
   /** Feeds the committed offsets once, as a rollback on another agent does. */
   async feedByCommand(): Promise<void> {
-    const { order: _order, unconfirmed: _unconfirmed, ...command } = this.mirror
+    const { order: _order, ownWrites: _ownWrites, ...command } = this.mirror
     await Effect.runPromise(feedGroups(command, [this.partition.topic]))
   }
 
