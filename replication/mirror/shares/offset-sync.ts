@@ -90,8 +90,8 @@ const pendingOf = (failure: Failure): Pending => ({
 
 /** Ends the listed writes that the source can no longer store, unless one of them still needed a correction. */
 export const endWrites = (round: GroupRound, { steps }: SyncedOffsets): Effect.Effect<void, Failure> => {
-  const harmless = steps.flatMap(({ state, there, decision }) => {
-    if (there === "unset") return []
+  const harmless = steps.flatMap(({ state, there, decision, isDiverged }) => {
+    if (there === "unset" || isDiverged) return []
     const doubtfulOffset = there !== "absent" && decision.isCorrection === true ? there.offset : undefined
     const writes = round.log.state.offsetWrites.at(placeOf(round, state))
     return writes.filter((write) => write.sourceOffset !== doubtfulOffset && isSettled(write, round))
