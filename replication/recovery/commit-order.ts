@@ -24,7 +24,7 @@
  */
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
-import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
+import { isSequenceAfter, sequenceAfter, unlessAwaiting } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
@@ -367,7 +367,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
 
 /** The log accepts any later sequence of a producer that is new to it, or whose last batch went to a mirror's source. */
 export const maySkipSequences = (partition: PartitionState | undefined, producerId: number): boolean => {
-  const producer = partition?.producers?.get(producerId)
+  const producer = unlessAwaiting(partition?.producers?.get(producerId))
   return producer === undefined || producer.owner === SOURCE_OWNER
 }
 

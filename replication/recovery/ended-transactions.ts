@@ -13,7 +13,8 @@ import {
   isSequenceAfter,
   lastAcceptedSequence,
   nextSequenceOf,
-  transactionRangeOf
+  transactionRangeOf,
+  unlessAwaiting
 } from "#core/log/state/producer-states.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"
@@ -198,7 +199,7 @@ export const isCutShort = (state: LogState, producerId: number, part: Transactio
 
 /** Returns the sequence of the next batch that the part needs, or undefined if the log has reached its last batch. */
 export const missingSequenceOf = (state: LogState, producerId: number, part: TransactionPart): number | undefined => {
-  const producer = storedPartitionOf(state, part)?.producers?.get(producerId)
+  const producer = unlessAwaiting(storedPartitionOf(state, part)?.producers?.get(producerId))
   if (producer === undefined || producer.epoch < part.producerEpoch) return part.firstSequence
   const next = nextSequenceOf(lastAcceptedSequence(producer))
   return isAfterRange(producer.epoch, next, part) ? undefined : next
@@ -214,7 +215,7 @@ export const hasEnded = (state: LogState, transaction: EndedTransaction, firstLo
   if (known?.producerId !== producerId && producerId < firstLostProducerId) return true
   return parts.values().every((part) => {
     // A partition forgets idle producers.
-    if (storedPartitionOf(state, part)?.producers?.get(producerId) === undefined) {
+    if (unlessAwaiting(storedPartitionOf(state, part)?.producers?.get(producerId)) === undefined) {
       return known !== undefined && endedAtMs <= known.changedAtMs
     }
     return missingSequenceOf(state, producerId, part) === undefined && !isBegun(state, producerId, part)

@@ -27,7 +27,8 @@ import {
   lastSequenceOf,
   nextSequenceOf,
   NUMBERS_PER_BATCH,
-  sequenceAfter
+  sequenceAfter,
+  unlessAwaiting
 } from "#core/log/state/producer-states.ts"
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { openRangeOf } from "./ended-transactions.ts"
@@ -83,7 +84,7 @@ export const planTransactionalBatches = Effect.fnUntraced(function* (
 })
 
 const producerIn = (partition: PartitionState, producerId: number): Producer => {
-  const known = partition.producers?.get(producerId)
+  const known = unlessAwaiting(partition.producers?.get(producerId))
   return {
     epoch: known?.epoch ?? -1,
     nextSequence: nextSequenceOf(lastAcceptedSequence(known)),

@@ -15,7 +15,8 @@ import {
   originalOffsetsOf,
   type ProducerState,
   rememberedRangesOf,
-  sequenceResult
+  sequenceResult,
+  unlessAwaiting
 } from "./producer-states.ts"
 import { hasFeature } from "../format/format-level.ts"
 import { type ConfigResource } from "../format/resource.ts"
@@ -85,7 +86,7 @@ const seemsToRepeat = (there: ProducerState, here: ProducerState | undefined, ba
   const { baseOffset } = originalOffsetsOf(there, batch, -1)
   // The lengths may differ, because a carry-over splits very large batches.
   if (!rememberedRangesOf(there).some((range) => range.baseOffset === baseOffset)) return false
-  if (here === undefined) return true
+  if (here === undefined || here.batches.length === 0) return true
   const result = sequenceResult(here, batch)
   return result === "outOfOrderSequence" || (result === "accepted" && endOffsetOf(here) <= baseOffset)
 }
@@ -119,4 +120,4 @@ export const withinTrackingLimit = (
 export const hasUntracked = (producerOf: ProducerOf): boolean => producerOf(UNTRACKED_KEY)?.owner === SOURCE_OWNER
 
 export const mayBeUntracked = (issuer: Issuer, producerOf: ProducerOf, { producerId }: BatchSummary): boolean =>
-  isStranger(issuer, producerOf, producerId) && hasUntracked(producerOf)
+  isStranger(issuer, (key) => unlessAwaiting(producerOf(key)), producerId) && hasUntracked(producerOf)

@@ -194,6 +194,10 @@ export const awaitBatch = (state: ProducerState, batch: BatchSummary, isNew: boo
   if (isNew || precedesAwaited(state, batch)) state.firstSequence = batch.baseSequence
 }
 
+/** Omits a state that only awaits a forgotten producer's batch, because it says nothing about what the log has. */
+export const unlessAwaiting = (state: ProducerState | undefined): ProducerState | undefined =>
+  state !== undefined && state.firstSequence > 0 ? undefined : state
+
 /** An earlier batch may have failed on its way, so the awaited batch need not be the producer's first. */
 const precedesAwaited = ({ epoch, firstSequence }: ProducerState, batch: BatchSummary): boolean =>
   firstSequence > 0 && epoch === batch.producerEpoch && isSequenceAfter(firstSequence, batch.baseSequence)

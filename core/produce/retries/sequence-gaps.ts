@@ -23,6 +23,12 @@ interface Gap {
   readonly baseSequence: number
 }
 
+/** Returns the sequence of the deferred batch for which the partition waits, if it has no batch of the producer. */
+const awaitedSequenceOf = ({ topicId, partition, summary }: ClientBatch, state: LogState): number | undefined => {
+  const producer = state.topicById(topicId)?.partitions[partition]?.producers?.get(summary.producerId)
+  return producer?.epoch === summary.producerEpoch ? producer.firstSequence : undefined
+}
+
 export class SequenceGaps {
   readonly #gaps = new BoundedMap<string, Gap>(produceLimits.lostBatchesRemembered)
 
@@ -30,7 +36,7 @@ export class SequenceGaps {
   excuses(batch: ClientBatch, state: LogState): boolean {
     if (batch.client?.traits.has("stopsAtSequenceGap") !== true) return false
     const { producerEpoch, baseSequence } = batch.summary
-    const expected = expectedSequenceOf(batch, state)
+    const expected = expectedSequenceOf(batch, state) ?? awaitedSequenceOf(batch, state)
     if (expected === undefined || !isSequenceAfter(baseSequence, expected)) return false
     const key = keyOf(batch)
     const known = this.#gaps.get(key)

@@ -33,6 +33,7 @@ export const resultInLog = ({ producers }: PartitionState, batch: BatchSummary):
  */
 export const mayOvertakeFirstBatch = (partition: PartitionState, batch: BatchSummary): boolean => {
   const known = partition.producers?.get(batch.producerId)
+  if (known !== undefined && known.firstSequence > 0) return sequenceResult(known, batch) !== "accepted"
   const lastBaseOffset = known?.batches.at(2 - NUMBERS_PER_BATCH)
   if (known === undefined || lastBaseOffset === undefined) return false
   return lastBaseOffset < termStartOf(partition) && sequenceResult(known, batch) !== "accepted"

@@ -7,7 +7,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { resultsOfRun } from "./run-results.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
-import { duplicateIndexOf, mustAwait, sequenceResult } from "#core/log/state/producer-states.ts"
+import { duplicateIndexOf, mustAwait, sequenceResult, unlessAwaiting } from "#core/log/state/producer-states.ts"
 import { REGIONS_RESOURCE, removedAtMsOf } from "../placement/quorum-members.ts"
 import { decidingProducerOf, mayBeUntracked } from "#core/log/state/producer-id-ranges.ts"
 import { duplicateRefusal } from "../risks/lost-copy-rules.ts"
@@ -166,9 +166,8 @@ const exclusionOf = (
   if (isHeldBackInEntry(overlay, batch.producerId, run.topicId)) return refusal("snapshotPending")
   const hasOwnEpoch = batch.transaction.kind === "records" && batch.transaction.addsPartition
   const mustBeFirst = hasOwnEpoch || partition.nextOffset === 0
-  if (mustBeFirst && batch.baseSequence > 0) {
-    const known = partition.producer(batch.producerId)
-    if (known === undefined || known.firstSequence > 0) return refusal("outOfOrderSequence")
+  if (mustBeFirst && batch.baseSequence > 0 && unlessAwaiting(partition.producer(batch.producerId)) === undefined) {
+    return refusal("outOfOrderSequence")
   }
   const exclusion = sequenceExclusion(partition, batch)
   return isOfEarlierTransaction(exclusion, transactionStart) ? refusal("outOfOrderSequence") : exclusion

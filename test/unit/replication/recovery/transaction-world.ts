@@ -49,12 +49,12 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
   /** Writes a segment, commits it unless `isLost`, and returns its key. `skewMs` is the error of the agent's clock. */
   const write = Effect.fnUntraced(function* (
     batches: ReadonlyArray<SegmentBatch>,
-    { isLost = false, skewMs = 0, bucketSet = "quorum", holders = ["b1", "b2", "b3"] } = {}
+    { isLost = false, isStale = false, skewMs = 0, bucketSet = "quorum", holders = ["b1", "b2", "b3"] } = {}
   ) {
     if (protocol === 1 && !isLost)
       yield* submit({ kind: "extend-transaction", ...request(), partitions: BOTH, groupIds: [groupId] })
     const builder = new SegmentBuilder()
-    const transaction = { kind: "records", seenSeq: log().seq, addsPartition: protocol === 2 } as const
+    const transaction = { kind: "records", seenSeq: isStale ? 0 : log().seq, addsPartition: protocol === 2 } as const
     for (const each of batches)
       builder.add(each.summary.producerId < 0 ? each : { ...each, summary: { ...each.summary, transaction } })
     const address = { ...nextAddress(skewMs), bucketSet }

@@ -427,3 +427,22 @@ describe("a recovery of transactions", () => {
     assert.deepEqual(yield* w.readCommitted(), ["a1 a3 a5 a7 a9", "plain"])
   })
 })
+
+test(
+  "a recovery restores a forgotten producer's batch that precedes the one which the backup awaits",
+  1,
+  function* (w) {
+    yield* w.submit({ kind: "raise-format", level: 6 })
+    yield* w.write([w.batch("a", 1, 0), produced("plain")])
+    yield* w.end("committed")
+    yield* w.remove(yield* w.write([w.batch("c", 0, 8)], { isStale: true }))
+    assert.equal([...w.backup.state.topicById(TOPIC)!.partitions[0]!.producers!.entries()][0][1].firstSequence, 8)
+    yield* w.takeBackup
+    yield* w.write([w.batch("b", 0, 7)])
+    yield* w.write([w.batch("c", 0, 8)])
+    yield* w.end("committed")
+    yield* w.pack()
+    assert.include(yield* w.recover(ACCEPT), "agents can start now")
+    assert.deepEqual(yield* w.readCommitted(), ["plain b c", "a"])
+  }
+)

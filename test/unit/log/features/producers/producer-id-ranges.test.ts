@@ -12,12 +12,13 @@ import { createLogState } from "#core/log/state/log-state.ts"
 import { collisionKeyOf, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
+import { SequenceGaps } from "#core/produce/retries/sequence-gaps.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
 import { withForwardedBatches } from "#replication/mirror/forward/copied-sequences.ts"
 import { keepsId } from "#replication/mirror/forward/switched-producers.ts"
-import { resultInLog } from "#replication/mirror/forward/write-rules.ts"
+import { mayOvertakeFirstBatch, resultInLog } from "#replication/mirror/forward/write-rules.ts"
 import { changeLimits } from "../../../../support/limits.ts"
 import { digest } from "../../../../support/log-digest.ts"
 import {
@@ -62,7 +63,16 @@ const upgraded = () => {
     const batches = sequences.map((sequence) => idempotent(producerId, 0, sequence))
     return submit(commitOf(state.seq, [runOf(batches)])).runs[0].map(({ result }) => result)
   }
-  return { state, partition, copy, produce, nextId: () => Effect.runSync(ids.next) }
+  /** Has the partition await a batch, as if a rollback had held it. */
+  const hold = (producerId: number, sequence: number): void => {
+    const run = { ...runOf([idempotent(producerId, 0, sequence)]), excluded: [{ index: 0, result: "held" }] }
+    partition.noteExcluded(run, 0, {
+      formatLevel: 6,
+      producerTimeMs: state.producerTimeMs,
+      totals: state.producersByOwner
+    })
+  }
+  return { state, partition, hold, copy, produce, nextId: () => Effect.runSync(ids.next) }
 }
 
 it("issues no more low ids, and classifies ids in the same way before and after the move", () => {
@@ -124,6 +134,37 @@ it("recognizes the retry of a producer with an ambiguous id that has left and re
   produce(AMBIGUOUS, 0)
   copy(AMBIGUOUS, 1)
   assert.deepEqual(produce(AMBIGUOUS, 1), ["duplicate"])
+})
+
+it.for([0, 7])(
+  "recognizes the retry of a write to the source after a rollback has held it (sequence %i)",
+  (sequence) => {
+    const { copy, hold, produce } = upgraded()
+    copy(AMBIGUOUS, sequence)
+    hold(AMBIGUOUS, sequence)
+    assert.deepEqual(produce(AMBIGUOUS, sequence), ["duplicate"])
+  }
+)
+
+it("treats a producer with only a held batch as unknown, but lets no batch overtake that one", () => {
+  onTestFinished(changeLimits({ sourceProducersMax: 1 }))
+  const { state, partition, copy, hold, produce } = upgraded()
+  for (const id of [FOREIGN, FOREIGN + 1]) copy(id, 7)
+  hold(FOREIGN + 1, 7)
+  assert.isTrue(keepsId(state, partition, FOREIGN + 1))
+  const batchAt = (sequence: number) => idempotent(FOREIGN + 1, 0, sequence)
+  assert.deepEqual(
+    [7, 8].map((sequence) => mayOvertakeFirstBatch(partition, batchAt(sequence))),
+    [false, true]
+  )
+  const next = {
+    topicId: TOPIC,
+    partition: 0,
+    summary: batchAt(8),
+    client: { traits: new Set(["stopsAtSequenceGap"]) }
+  }
+  assert.isTrue(new SequenceGaps().excuses(next, state))
+  assert.deepEqual(produce(FOREIGN + 1, 7), ["unverifiable"])
 })
 
 it("beyond the tracking limit, refuses the batches that may be retries, and no others", () => {
