@@ -202,6 +202,24 @@ describe("the start offset of a share group", () => {
     assert.deepEqual(offsets(), [9, 9])
   })
 
+  it("is not reset by a delayed write that arrives while the source does not describe the topic", () => {
+    const { m, setThere, offsets, work } = setUp()
+    setThere()
+    m.ask("promote", AT_ONCE)
+    work([4, 8])
+    assert.deepEqual(offsets(), [9, 9])
+    const { topicId } = m.state.topicByName("jobs")
+    const writes = [{ groupId, topicId, partition: 0, writeId: topicId, sourceOffset: 6 }]
+    m.run(m.agent.log.submit({ kind: "note-offset-writes", step: "sending", writes }))
+    onTestFinished(changeLimits({ mirrorUnconfirmedCommitMs: 1_000 }))
+    const topic = m.source.topics.get("jobs")
+    m.source.topics.delete("jobs")
+    setThere(6)
+    offsets()
+    m.source.topics.set("jobs", topic)
+    assert.deepEqual(offsets(), [9, 9])
+  })
+
   it("is not copied from a recreated topic", () => {
     const { m, setThere, offsets } = setUp()
     const group = setThere()

@@ -24,7 +24,10 @@ export const describeStartOffsets: Handler<typeof DescribeShareGroupOffsets> = (
     groupId,
     ...admit(source, groupId, "DescribeShareGroupOffsets"),
     topics: Array.from(
-      Map.groupBy(source.groups.get(groupId)?.starts ?? [], ([log]) => log.topic),
+      Map.groupBy(
+        [...(source.groups.get(groupId)?.starts ?? [])].filter(([log]) => source.topics.has(log.topic)),
+        ([log]) => log.topic
+      ),
       ([topicName, starts]) => ({
         topicName,
         topicId: source.topics.get(topicName)!.topicId,

@@ -249,6 +249,18 @@ describe("when the database's clock jumps", () => {
     })
   )
 
+  it.effect("forward before an agent starts, that agent notices within a second that the log advances", () =>
+    Effect.gen(function* () {
+      const { database, state, now, start } = yield* watching
+      database.aheadMs = 30 * DAY_MS
+      state.timeMs = now()
+      const logClock = yield* start
+      state.timeMs += 500
+      yield* TestClock.adjust(1_000)
+      assert.strictEqual(logClock.databaseMs(), now())
+    })
+  )
+
   it.effect("while this machine is suspended, the agent uses the log's time when it resumes", () =>
     Effect.gen(function* () {
       const { database, machine, state, logClock, now } = yield* watching

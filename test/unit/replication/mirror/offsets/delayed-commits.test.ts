@@ -2,13 +2,16 @@
  * Goal: a commit of the feed that the source stores late never replaces the group's offset in this cluster.
  * Method: single rounds of both directions in a chosen order. Offset 20 in this cluster is offset 15 at the source.
  */
-import { Effect } from "effect"
+import { Effect, Number } from "effect"
 import { assert, describe, it } from "vitest"
+import { writeBytesMax } from "#core/log/features/offset-writes/feature.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { noteWrites, writeOf } from "#replication/mirror/offsets/sent-offsets.ts"
 import { isOwnedHere } from "#replication/mirror/offsets/two-way-topics.ts"
 import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
 import { syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
+import { TOPIC } from "../../../log/log-builders.ts"
 import { commitThere, join, leave, shifted, sync } from "./group-steps.ts"
 import { type World } from "./offsets-world.ts"
 
@@ -97,6 +100,18 @@ describe("a commit of the feed that is delayed past a newer one", () => {
     }
   )
 
+  it("is not copied by a promotion on an agent that has not applied its listing yet", async () => {
+    const world = await withDelayedCommit()
+    world.source.committed = world.source.delayed[0]
+    const { offsetWrites } = world.state
+    const listed = offsetWrites.capture()
+    offsetWrites.replaceWith([])
+    Object.assign(world.mirror.log, { ownBarrier: Effect.sync(() => offsetWrites.replaceWith(listed)) })
+    const found = await Effect.runPromise(readSourceGroups(world.mirror, new Set(["orders"])))
+    await Effect.runPromise(syncGroups(world.mirror, [world.partition.topic], found))
+    assert.equal(world.committed?.offset, 25)
+  })
+
   it("is not copied back if the source rejects the first correction with a retriable error", async () => {
     const world = await withDelayedCommit()
     Object.assign(world.source, { committed: world.source.delayed[0], commitError: errorCodes.REQUEST_TIMED_OUT })
@@ -131,4 +146,14 @@ describe("a commit of the feed that is delayed past a newer one", () => {
     commitThere(world, offset)
     assert.deepEqual(await sync(world), [offset + 5, offset])
   })
+})
+
+it("lists the writes of groups with long ids in several commands that respect the size limit", async () => {
+  const sizes = []
+  const submit = (command) => Effect.sync(() => sizes.push(command.writes.length))
+  const log = { ...shifted().mirror.log, submit }
+  const write = writeOf({ groupId: "g".repeat(30_000), topicId: TOPIC, partition: 0 }, 15, TOPIC)
+  await Effect.runPromise(noteWrites({ log }, "sending", Array(200).fill(write)))
+  assert.equal(Number.sumAll(sizes), 200)
+  assert.isAtMost(Math.max(...sizes) * writeBytesMax(write), mirrorLimits.mirrorCommandBytesMax)
 })
