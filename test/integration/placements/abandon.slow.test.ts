@@ -193,10 +193,12 @@ it.effect("a pinned topic loses all its records, and works again with another pl
 
 it.effect("after a bucket was replaced, a pinned topic loses only the records that are older than the new bucket", () =>
   Effect.gen(function* () {
-    const { log, west, create, produce, stores, abandon } = yield* startAsyncCluster()
+    const { agents, log, west, create, produce, stores, abandon } = yield* startAsyncCluster()
     yield* create("eu", `local:${WEST}`)
-    for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+    for (const value of [0, 1]) yield* produce(west, "eu", value)
     const [partition] = log.state.topicByName("eu").partitions
+    yield* eventually("the next segment is newer", () => agents[1].log.nowMs() > partition.run(1).segment.createdAtMs)
+    yield* produce(west, "eu", 2)
     yield* stores[1].store.deleteMany([0, 1].map((index) => segmentKey(partition.run(index).segment)))
     assert.include(yield* refusalOf(abandon({ isOurs: false })), "this cluster's identity", "it may be a wrong bucket")
     assert.deepEqual(rangesOf(yield* abandon({ liveAgents: [{ name: "w1", region: WEST }] })), [["eu/0 0-1 (2)"]])
