@@ -365,7 +365,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
   }
 }
 
-/** The log accepts any later sequence of a producer that is new to it, or whose last batch went to a mirror's source. */
+/** A producer's batches may follow a gap if the log has none of them, or if the last one went to a mirror's source. */
 export const maySkipSequences = (partition: PartitionState | undefined, producerId: number): boolean => {
   const producer = unlessAwaiting(partition?.producers?.get(producerId))
   return producer === undefined || producer.owner === SOURCE_OWNER

@@ -7,7 +7,7 @@
  */
 import { Effect } from "effect"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { lastAcceptedSequence } from "#core/log/state/producer-states.ts"
+import { lastAcceptedSequence, unlessEmpty } from "#core/log/state/producer-states.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
@@ -29,7 +29,7 @@ const activeProducers = (
     .map(([producerId, producer]) => ({
       producerId,
       producerEpoch: producer.epoch,
-      lastSequence: lastAcceptedSequence(producer),
+      lastSequence: lastAcceptedSequence(unlessEmpty(producer)),
       lastTimestamp: producer.seenMs,
       coordinatorEpoch: (state.transactions.ofProducer(producerId)?.endedSeq ?? 0) > 0 ? 0 : -1,
       currentTxnStartOffset: transactions?.open.get(producerId) ?? -1

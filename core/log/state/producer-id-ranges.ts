@@ -16,7 +16,7 @@ import {
   type ProducerState,
   rememberedRangesOf,
   sequenceResult,
-  unlessAwaiting
+  unlessEmpty
 } from "./producer-states.ts"
 import { hasFeature } from "../format/format-level.ts"
 import { type ConfigResource } from "../format/resource.ts"
@@ -120,4 +120,4 @@ export const withinTrackingLimit = (
 export const hasUntracked = (producerOf: ProducerOf): boolean => producerOf(UNTRACKED_KEY)?.owner === SOURCE_OWNER
 
 export const mayBeUntracked = (issuer: Issuer, producerOf: ProducerOf, { producerId }: BatchSummary): boolean =>
-  isStranger(issuer, (key) => unlessAwaiting(producerOf(key)), producerId) && hasUntracked(producerOf)
+  isStranger(issuer, (key) => unlessEmpty(producerOf(key)), producerId) && hasUntracked(producerOf)

@@ -198,6 +198,10 @@ export const awaitBatch = (state: ProducerState, batch: BatchSummary, isNew: boo
 export const unlessAwaiting = (state: ProducerState | undefined): ProducerState | undefined =>
   state !== undefined && state.firstSequence > 0 ? undefined : state
 
+/** Omits any state without batches, which may also await sequence 0. It does not show where the producer has written. */
+export const unlessEmpty = (state: ProducerState | undefined): ProducerState | undefined =>
+  state?.batches.length === 0 ? undefined : state
+
 /** An earlier batch may have failed on its way, so the awaited batch need not be the producer's first. */
 const precedesAwaited = ({ epoch, firstSequence }: ProducerState, batch: BatchSummary): boolean =>
   firstSequence > 0 && epoch === batch.producerEpoch && isSequenceAfter(firstSequence, batch.baseSequence)

@@ -23,7 +23,7 @@ interface Gap {
   readonly baseSequence: number
 }
 
-/** Returns the sequence of the deferred batch for which the partition waits, if it has no batch of the producer. */
+/** Returns the sequence for which the partition waits while it has no batch of the producer's epoch. */
 const awaitedSequenceOf = ({ topicId, partition, summary }: ClientBatch, state: LogState): number | undefined => {
   const producer = state.topicById(topicId)?.partitions[partition]?.producers?.get(summary.producerId)
   return producer?.epoch === summary.producerEpoch ? producer.firstSequence : undefined

@@ -5,7 +5,7 @@
  * Such a producer is forwarded under the id that the source already knows. The source then sees one sequence, whichever
  * way each batch takes, but only the forwarding agents know that the producer has moved.
  */
-import { unlessAwaiting } from "#core/log/state/producer-states.ts"
+import { unlessEmpty } from "#core/log/state/producer-states.ts"
 import { hasOwnRange, hasUntracked, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
@@ -22,7 +22,7 @@ import { hasAccepted } from "./write-rules.ts"
  */
 export const keepsId = (issuer: Issuer, { producers }: PartitionState, producerId: number): boolean => {
   if (producerId < 0 || !hasOwnRange(issuer)) return false
-  const known = unlessAwaiting(producers?.get(producerId))
+  const known = unlessEmpty(producers?.get(producerId))
   return known === undefined ? producerIdKindOf(issuer, producerId) === "foreign" : known.owner === SOURCE_OWNER
 }
 

@@ -146,13 +146,26 @@ it.for([0, 7])(
   }
 )
 
-it("treats a producer with only a held batch as unknown, but lets no batch overtake that one", () => {
+it("lets no batch overtake a held one, although another producer with that id has used its sequence", () => {
+  const { copy, hold, produce } = upgraded()
+  copy(AMBIGUOUS, 0)
+  hold(AMBIGUOUS, 0)
+  assert.deepEqual(produce(AMBIGUOUS, 1), ["outOfOrderSequence"])
+})
+
+it.for([0, 7])("remembers that a held batch may repeat an untracked write to the source (sequence %i)", (sequence) => {
   onTestFinished(changeLimits({ sourceProducersMax: 1 }))
   const { state, partition, copy, hold, produce } = upgraded()
-  for (const id of [FOREIGN, FOREIGN + 1]) copy(id, 7)
-  hold(FOREIGN + 1, 7)
+  for (const id of [FOREIGN, FOREIGN + 1]) copy(id, sequence)
+  hold(FOREIGN + 1, sequence)
   assert.isTrue(keepsId(state, partition, FOREIGN + 1))
-  const batchAt = (sequence: number) => idempotent(FOREIGN + 1, 0, sequence)
+  assert.deepEqual(produce(FOREIGN + 1, sequence), ["unverifiable"])
+})
+
+it("lets no forwarded batch overtake a held one", () => {
+  const { state, partition, hold } = upgraded()
+  hold(FOREIGN, 7)
+  const batchAt = (sequence: number) => idempotent(FOREIGN, 0, sequence)
   assert.deepEqual(
     [7, 8].map((sequence) => mayOvertakeFirstBatch(partition, batchAt(sequence))),
     [false, true]
@@ -164,7 +177,6 @@ it("treats a producer with only a held batch as unknown, but lets no batch overt
     client: { traits: new Set(["stopsAtSequenceGap"]) }
   }
   assert.isTrue(new SequenceGaps().excuses(next, state))
-  assert.deepEqual(produce(FOREIGN + 1, 7), ["unverifiable"])
 })
 
 it("beyond the tracking limit, refuses the batches that may be retries, and no others", () => {
