@@ -288,7 +288,8 @@ const topics: Act<"topics"> = Effect.fnUntraced(function* (cluster, args) {
   const all = yield* (args.includesFedBack ? comparableTopicsOf : mirrorTopicsOf)(cluster, args)
   const patterns = yield* patternsOf(
     args,
-    all.map(({ name }) => name)
+    all.map(({ name }) => name),
+    args.includesFedBack ? "topic that the mirror copies or feeds back" : "topic of the mirror that is not promoted"
   )
   const chosen = all.filter(({ name }) => isSelected(patterns, name))
   if (args.isForDeletion) {
@@ -480,14 +481,13 @@ const comparableTopicsOf = (cluster: Cluster, args: OfMirror) =>
 /** Returns the patterns of `--topic`. Each must match at least one of the names. */
 const patternsOf = (
   { topics: patterns }: OfTopics,
-  names: ReadonlyArray<string>
+  names: ReadonlyArray<string>,
+  kind: string = "topic of the mirror"
 ): Effect.Effect<ReadonlyArray<string>, CommandRefused> => {
   const [unmatched] = unmatchedPatterns(patterns.map(withoutExcluding), names)
   if (unmatched !== undefined) {
     const flag = patterns.includes(unmatched.pattern) ? "--topic" : "--exclude-topic"
-    return Effect.fail(
-      invalid(`${flag}: ${JSON.stringify(unmatched.pattern)} matches no topic of the mirror: ${unmatched.hint}`)
-    )
+    return Effect.fail(invalid(`${flag}: ${JSON.stringify(unmatched.pattern)} matches no ${kind}: ${unmatched.hint}`))
   }
   return patterns.length === 0 || names.some((name) => isSelected(patterns, name))
     ? Effect.succeed(patterns)

@@ -5,6 +5,7 @@
  * Names that start with two underscores are internal to a cluster. Only a pattern that also starts with two underscores
  * matches them.
  */
+import { nearestName } from "#core/config/problem.ts"
 import { matchesGlob } from "#core/model/text/glob.ts"
 
 export interface Patterns {
@@ -98,6 +99,6 @@ const hintOf = (pattern: string, names: ReadonlyArray<string>): string => {
   if (alternatives.length > 1) {
     return `a pattern cannot contain alternatives: write separate patterns, such as ${alternatives.map((each) => JSON.stringify(each)).join(", ")}`
   }
-  const close = names.find((name) => name.toLowerCase() === pattern.toLowerCase())
+  const close = nearestName(pattern, names)
   return close === undefined ? "no similar name exists" : `did you mean ${JSON.stringify(close)}?`
 }

@@ -33,8 +33,9 @@ describe("name patterns", () => {
 
   it("are reported with a hint if they match nothing", () => {
     const names = ["orders.eu", "Payments"]
-    assert.deepStrictEqual(unmatchedPatterns(["orders.*", "payments", "^orders.+$", "x*"], names), [
+    assert.deepStrictEqual(unmatchedPatterns(["orders.*", "payments", "ordres.eu", "^orders.+$", "x*"], names), [
       { pattern: "payments", hint: 'did you mean "Payments"?' },
+      { pattern: "ordres.eu", hint: 'did you mean "orders.eu"?' },
       { pattern: "^orders.+$", hint: 'patterns are not regular expressions: write "orders*"' },
       { pattern: "x*", hint: "no similar name exists" }
     ])
