@@ -71,6 +71,8 @@ export const programLimits = {
   statusWatchMs: 1_000,
   /** If an agent has not responded to a command within this time, the next address is tried as well. */
   commandNextAgentMs: 1_500,
+  /** The additional time for an agent that has received a request with `reportsOnce`, such as a rollback. */
+  commandSlowAgentMs: 30_000,
   /** The maximum number of addresses that `--bootstrap-server` accepts. */
   bootstrapServersMax: 64,
 

@@ -39,6 +39,11 @@ interface Declaration {
   readonly audit?: ((args: CommandArguments) => AuditFields) | false
   /** The timeout of both the agent and the program. The default is `agentLimits.clusterCommandMs`. */
   readonly timeoutMs?: number
+  /**
+   * True if a repetition may not report all that the first request has done. The program then waits longer for an agent
+   * that has the request, before it tries the next one.
+   */
+  readonly reportsOnce?: boolean
   /** Some released requests are sent under a command name of their own, without an action. */
   readonly releasedAs?: string
 }

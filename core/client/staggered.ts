@@ -6,10 +6,14 @@
  */
 import { Deferred, Effect, Exit } from "effect"
 
-/** If all attempts fail, it fails with the last failure. There must be at least one attempt. */
+/**
+ * If all attempts fail, it fails with the last failure. There must be at least one attempt. `extension` runs when an
+ * attempt has taken `nextAfterMs`, and delays the next one further.
+ */
 export const firstSuccess = <A, E, R>(
   attempts: ReadonlyArray<Effect.Effect<A, E, R>>,
-  nextAfterMs: number
+  nextAfterMs: number,
+  extension: (index: number) => Effect.Effect<void> = () => Effect.void
 ): Effect.Effect<A, E, R> =>
   Effect.scoped(
     Effect.gen(function* () {
@@ -20,11 +24,14 @@ export const firstSuccess = <A, E, R>(
         running -= 1
         if (Exit.isSuccess(exit) || running === 0) yield* Deferred.done(first, exit)
       })
-      for (const attempt of attempts) {
+      for (const [index, attempt] of attempts.entries()) {
         const fiber = yield* Effect.forkScoped(runAttempt(attempt))
         const ended = Effect.callback<void>((resume) => void fiber.addObserver(() => resume(Effect.void)))
         const settled = Effect.raceFirst(ended, Effect.exit(Deferred.await(first)))
-        yield* Effect.timeoutOption(settled, nextAfterMs)
+        yield* Effect.raceFirst(
+          settled,
+          Effect.andThen(Effect.sleep(nextAfterMs), () => extension(index))
+        )
         if (yield* Deferred.isDone(first)) break
       }
       return yield* Deferred.await(first)

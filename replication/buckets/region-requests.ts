@@ -94,7 +94,7 @@ export const RegionCommand = declareCommand("region", {
   /** Returns the progress of an evacuation. */
   watch: { ...change, permission: "Describe" },
   /** Gives up what only a lost region had. */
-  abandon: { ...abandon, permission: "Alter" },
+  abandon: { ...abandon, permission: "Alter", reportsOnce: true },
   "abandon-preview": { ...abandon, permission: "Describe" }
 })
 

@@ -55,6 +55,7 @@ export const StorageCommand = declareCommand("storage", {
     arguments: Undeletion,
     /** `groups` lists the groups whose committed offsets were restored. */
     result: Schema.Struct({ name: Schema.String, partitions: Schema.Int, groups: Schema.Array(Schema.String) }),
-    permission: "Alter"
+    permission: "Alter",
+    reportsOnce: true
   }
 })

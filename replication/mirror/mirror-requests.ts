@@ -47,7 +47,7 @@ export type MirrorSummary = typeof MirrorSummary.Type
 const reads = { permission: "Describe", timeoutMs: mirrorLimits.mirrorCommandMs } as const
 const alters = { permission: "Alter", timeoutMs: mirrorLimits.mirrorCommandMs } as const
 /** A request that may go through all topics of the source needs more time. */
-const surveys = { permission: "Alter", timeoutMs: mirrorLimits.mirrorSurveyMs } as const
+const surveys = { permission: "Alter", timeoutMs: mirrorLimits.mirrorSurveyMs, reportsOnce: true } as const
 
 const endFeed = {
   ...surveys,
@@ -141,6 +141,7 @@ export const MirrorCommand = declareCommand("mirror", {
   "confirm-owner-preview": confirmOwner,
   "carry-over": {
     ...alters,
+    reportsOnce: true,
     arguments: Schema.Struct({
       ...partition,
       fromOffset: Schema.Natural,
@@ -161,7 +162,7 @@ export const MirrorCommand = declareCommand("mirror", {
     result: Schema.Unknown
   },
   /** Older agents respond with null. */
-  delete: { ...alters, arguments: Schema.Struct(mirror), result: Schema.NullOr(EndedFeeds) },
+  delete: { ...alters, reportsOnce: true, arguments: Schema.Struct(mirror), result: Schema.NullOr(EndedFeeds) },
   /** `deletesTopics` means that the program would first delete the mirror topics with `restart`. */
   "delete-preview": { ...reads, arguments: Schema.Struct({ ...mirror, deletesTopics: off }), result: EndedFeeds },
 

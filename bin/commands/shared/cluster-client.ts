@@ -92,6 +92,7 @@ interface ClusterRequest extends ClusterTarget {
   readonly arguments?: object
   /** The timeout for each address. */
   readonly timeoutMs: number
+  readonly reportsOnce?: boolean | undefined
 }
 
 /**
@@ -118,8 +119,12 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
     )
   )
   const failures = () => Array.from(unsuccessful, ([address, failure]) => ({ address, ...failure }))
+  const extension = (index: number): Effect.Effect<void> =>
+    request.reportsOnce === true && unsuccessful.get(request.addresses[index]!) === RUNNING
+      ? Effect.sleep(programLimits.commandSlowAgentMs)
+      : Effect.void
   const { errorCode, errorMessage, result } = yield* Effect.mapError(
-    firstSuccess(attempts, programLimits.commandNextAgentMs),
+    firstSuccess(attempts, programLimits.commandNextAgentMs, extension),
     () => failed(hasResponse ? failuresText(failures()) : noResponseText(request.addresses, failures()))
   )
   if (errorCode === errorCodes.INVALID_REQUEST || errorCode === errorCodes.POLICY_VIOLATION) {
@@ -147,6 +152,8 @@ interface AgentFailure extends Failure {
 
 /** The attempts that have failed, and those that have sent the command and are waiting for the response. */
 type Attempts = Map<Address, Failure>
+
+const RUNNING: Failure = { why: "has not responded", mayHaveRun: true }
 
 const UNREACHABLE = "cannot be reached"
 
@@ -194,7 +201,7 @@ const sendToAgent = (request: ClusterRequest, address: Address, attempts: Attemp
     const connection = yield* Effect.mapError(connectTo(request, address), (error): Failure => ({
       why: connectText(error, security)
     }))
-    attempts.set(address, { why: "has not responded", mayHaveRun: true })
+    attempts.set(address, RUNNING)
     return yield* Effect.catch(
       connection.request(ClusterCommand, 0, { command, arguments: JSON.stringify(args) }),
       (error) => Effect.flatMap(diagnose(request, address, error), Effect.fail)

@@ -15,6 +15,7 @@ import { Effect, Result } from "effect"
 import { chunksOf } from "effect/Array"
 import { commitOffsets } from "#core/client/admin/commit-offsets.ts"
 import { fetchOffsetsOfGroup } from "#core/client/admin/groups.ts"
+import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
 import { type WriteStep } from "#core/log/features/offset-writes/offset-writes.ts"
@@ -177,6 +178,18 @@ const postponed = ({ reportedGroups }: OffsetFeeder, local: LocalOffset, why: st
     return { local, pending: { state: reported.state, why: reported.why } }
   return waiting(local, why)
 }
+
+/** Returns the groups with offsets that the controller has not been able to feed. It sends no request. */
+export const findUnfedGroups = (mirror: OffsetFeeder, topics: ReadonlyArray<TopicState>): ReadonlyArray<GroupSync> =>
+  localOffsetsOf(mirror, topics).flatMap(({ group: { groupId, records }, offsets }) => {
+    const unfed = offsets.find(isOwnedHere)
+    if (unfed === undefined) return []
+    const reported = mirror.reportedGroups?.get(truncate(groupId))
+    // A running group nearly always has a commit that is newer than the report.
+    if (reported?.state === "synced" && hasStoredMembers(records)) return []
+    const isExplained = reported !== undefined && reported.state !== "synced"
+    return [{ ...(isExplained ? reported : waiting(unfed, "is not fed yet").pending!), group: groupId }]
+  })
 
 /** Gives the controller time to feed the offsets that have been committed so far. */
 export const awaitFedOffsets = (mirror: OpenMirror, topics: ReadonlyArray<TopicState>): Effect.Effect<void> => {

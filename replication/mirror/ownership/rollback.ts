@@ -25,7 +25,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { namesText, offsetsByPlace, placesOf, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { offsetForecastOf } from "../offsets/forecast.ts"
-import { awaitFedOffsets, feedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
+import { awaitFedOffsets, feedGroups, findUnfedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
 import { isRunning } from "../precondition.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { feedShareGroups } from "../shares/rollback-sync.ts"
@@ -84,19 +84,25 @@ export const rollBack = Effect.fnUntraced(function* (
   const isReturned = isReady && fed.every(({ topic }) => isMirrored(topic))
   const lastShares = isReturned ? yield* feedShareGroups(mirror, fed, isDryRun) : { ...shares, refusals: [] }
   const open = isDryRun ? openTransactionsOf(state, fed) : []
+  const rolledBack = topicsOfMirror(state, name).filter((each) => termOf(each) > 0 && isSelected(patterns, each.name))
+  // The request has fed no offsets of these topics. It may repeat one whose response was lost.
+  const promoted = new Set(fed.map(({ topic }) => topic))
+  const unfed = findUnfedGroups(mirror, [
+    ...rolledBack.filter((each) => !promoted.has(each)),
+    ...(isDryRun ? promoted : [])
+  ])
   return {
     refusals: [...refusals, ...returned.refusals],
     warnings: [
       ...returned.warnings,
+      ...groupLinesOf(unfed, CHECK_STATUS),
       ...lastShares.refusals,
       ...lastShares.warnings,
       ...(open.length === 0 ? [] : [`the rollback will wait for the open ${transactionsText(open)}`]),
       ...checked.warnings
     ],
     pending: selectFed().map(({ topic }) => ({ ...describe(state, topic), behind: backlogOf(state, topic) })),
-    rolledBack: topicsOfMirror(state, name)
-      .filter((topic) => termOf(topic) > 0 && isSelected(patterns, topic.name))
-      .map((topic) => describe(state, topic))
+    rolledBack: rolledBack.map((topic) => describe(state, topic))
   }
 })
 
@@ -217,16 +223,18 @@ const feedCommittedOffsets = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Findings, Failure> {
   const topics = fed.map(({ topic }) => topic)
   const groups = yield* feedGroups(mirror, topics)
-  const linesOf = (states: ReadonlyArray<GroupSync["state"]>, advice: string): Lines =>
-    groups
-      .filter(({ state }) => states.includes(state))
-      .slice(0, mirrorLimits.mirrorProblemsShown)
-      .map(({ group, why }) => `group ${group}: ${why}: ${advice}`)
+  const failed = groups.filter(({ state }) => state === "failed")
+  const late = groups.filter(({ state }) => state === "waiting" || state === "moved")
   return {
-    refusals: linesOf(["failed"], "try again, or add it to groups.exclude"),
-    warnings: linesOf(["waiting", "moved"], "the source gets its offsets later, so check the status before it returns")
+    refusals: groupLinesOf(failed, "try again, or add it to groups.exclude"),
+    warnings: groupLinesOf(late, CHECK_STATUS)
   }
 })
+
+const CHECK_STATUS = "the source does not have its offsets yet, so check the status before it returns"
+
+const groupLinesOf = (groups: ReadonlyArray<GroupSync>, advice: string): Lines =>
+  groups.slice(0, mirrorLimits.mirrorProblemsShown).map(({ group, why }) => `group ${group}: ${why}: ${advice}`)
 
 /** Updates the warnings about groups. The rollback is complete, so a failure only leaves them as they are. */
 const awaitLastOffsets = (

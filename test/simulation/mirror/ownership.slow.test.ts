@@ -217,7 +217,7 @@ describe("a rollback", () => {
       m.request(OffsetCommit, 8, { groupId, generationIdOrMemberEpoch: -1, memberId: "", topics })
     }
     const { output } = rollBack(m)
-    assert.match(output, /orders is a mirror topic again[^]*group streams: it has members at the source.* later/)
+    assert.match(output, /orders is a mirror topic again[^]*group streams: it has members at the source.* yet/)
     assert.notInclude(output, "billing")
     assert.strictEqual(m.source.groups.get("billing").committed.get(orders).at(-1).offset, 4)
   })

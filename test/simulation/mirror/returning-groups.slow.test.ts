@@ -38,14 +38,18 @@ it("is reported as a conflict after a pause, which a rollback does not decide", 
   m.whilePaused(() => tryMeridian(0))
   assert.deepEqual(offsets(), [3, 2])
   assert.include(m.statusText(), "offset 3 of orders/0 conflicts with offset 2 at the source")
+  const conflict = /group billing: offset 3 of orders\/0 conflicts with offset 2/
+  assert.match(rollBack(m, { dryRun: true }).output, conflict)
   assert.match(rollBack(m).output, /group billing: offset 3 of orders\/0 may be older/)
   assert.deepEqual(offsets(), [3, 2])
+  assert.match(rollBack(m).output, conflict, "a repeated request reports it too")
 })
 
 it("has its last commit at the source when a rollback returns", () => {
   onTestFinished(changeLimits({ mirrorGroupFeedMs: 10_000, mirrorGroupFeedWaitMs: 15_000 }))
   const { m, commitHere, offsets } = withGroup(setUpPromoted())
   commitHere()
+  assert.include(rollBack(m, { dryRun: true }).output, "group billing: offset 3 of orders/0 is not fed yet")
   assert.notInclude(rollBack(m).output, "group billing")
   assert.deepEqual(offsets(0), [3, 3])
 })

@@ -86,6 +86,30 @@ const failureAt = (...addresses: ReadonlyArray<{ host: string; port: number }>) 
     ({ message }) => message
   )
 
+it.effect("waits longer for an agent that is running a rollback, whose repetition would lack the warnings", () =>
+  Effect.gen(function* () {
+    const responses = []
+    const slow = yield* serverThat((_socket, respond) => responses.push(respond))
+    const next = yield* agentThat({ errorCode: errorCodes.INVALID_REQUEST, errorMessage: "the next agent ran it" })
+    const bootstrapServer = [slow, next].map(({ host, port }) => `${host}:${port}`).join(",")
+    const send = yield* connectCommand({ bootstrapServer }, MirrorCommand)
+    const startRollback = Effect.fnUntraced(function* () {
+      const running = yield* Effect.forkChild(Effect.flip(send("rollback", { name: "old" })))
+      yield* untilEffect("the slow agent has the request", () => responses.length > 0)
+      yield* TestClock.adjust(programLimits.commandNextAgentMs)
+      return running
+    })
+    const answered = yield* startRollback()
+    // This round trip takes longer than an attempt that has started before it.
+    yield* Effect.all([failureAt(next), failureAt(next)])
+    responses.pop()()
+    assert.strictEqual((yield* Fiber.join(answered)).message, "refused")
+    const unanswered = yield* startRollback()
+    yield* TestClock.adjust(programLimits.commandSlowAgentMs)
+    assert.include((yield* Fiber.join(unanswered)).message, "the next agent ran it")
+  }).pipe(Effect.scoped)
+)
+
 it.effect.each(["stays down", "is back at once"])("does not blame authentication if an agent dies and %s", (fate) =>
   Effect.gen(function* () {
     let commands = 0
