@@ -162,6 +162,8 @@ export const mirrorLimits = {
   mirrorComparisonAgeMs: 1_000,
   /** How long a rollback waits for the controller to feed the last offsets. Writes are not held meanwhile. */
   mirrorGroupFeedWaitMs: 5_000,
+  /** A rollback and its dry run do not trust the controller's report that a group is synced if it is older. */
+  mirrorGroupReportAgeMs: 15_000,
   /**
    * A group that is ahead at the source, and has members there, takes an offset back if its last commit in this cluster
    * is older than this. It exceeds the default session timeout, so members that stopped without leaving have expired.

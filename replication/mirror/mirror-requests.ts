@@ -47,7 +47,7 @@ export type MirrorSummary = typeof MirrorSummary.Type
 const reads = { permission: "Describe", timeoutMs: mirrorLimits.mirrorCommandMs } as const
 const alters = { permission: "Alter", timeoutMs: mirrorLimits.mirrorCommandMs } as const
 /** A request that may go through all topics of the source needs more time. */
-const surveys = { permission: "Alter", timeoutMs: mirrorLimits.mirrorSurveyMs, reportsOnce: true } as const
+const surveys = { permission: "Alter", timeoutMs: mirrorLimits.mirrorSurveyMs } as const
 
 const endFeed = {
   ...surveys,
@@ -79,6 +79,7 @@ const withDocument = (args: CommandArguments): AuditFields => {
 export const MirrorCommand = declareCommand("mirror", {
   apply: {
     ...surveys,
+    reportsOnce: true,
     audit: withDocument,
     arguments: Schema.Struct({
       /** The document has a schema of its own, which reports all of its problems at once. */
@@ -118,6 +119,7 @@ export const MirrorCommand = declareCommand("mirror", {
   resume: { ...alters, arguments: Schema.Struct(mirror), result: MirrorSummary },
   promote: {
     ...surveys,
+    reportsOnce: true,
     arguments: Schema.Struct({
       ...topics,
       /** `now` in the first request, and then the baseline of the previous response. */
@@ -132,12 +134,13 @@ export const MirrorCommand = declareCommand("mirror", {
   },
   rollback: {
     ...surveys,
+    reportsOnce: true,
     arguments: Schema.Struct({ ...topics, isDryRun: off }),
     result: reportWith<Rollback>("pending", "refusals", "rolledBack")
   },
-  "end-feed": endFeed,
+  "end-feed": { ...endFeed, reportsOnce: true },
   "end-feed-preview": endFeed,
-  "confirm-owner": confirmOwner,
+  "confirm-owner": { ...confirmOwner, reportsOnce: true },
   "confirm-owner-preview": confirmOwner,
   "carry-over": {
     ...alters,

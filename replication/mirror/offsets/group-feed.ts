@@ -186,10 +186,14 @@ export const findUnfedGroups = (mirror: OffsetFeeder, topics: ReadonlyArray<Topi
     if (unfed === undefined) return []
     const reported = mirror.reportedGroups?.get(truncate(groupId))
     // A running group nearly always has a commit that is newer than the report.
-    if (reported?.state === "synced" && hasStoredMembers(records)) return []
+    if (isRecentlySynced(mirror, reported) && hasStoredMembers(records)) return []
     const isExplained = reported !== undefined && reported.state !== "synced"
     return [{ ...(isExplained ? reported : waiting(unfed, "is not fed yet").pending!), group: groupId }]
   })
+
+/** The controller keeps its last report while its rounds fail or hang. */
+export const isRecentlySynced = ({ log }: OpenMirror, reported: GroupSync | undefined): boolean =>
+  reported?.state === "synced" && log.databaseMs() - (reported.syncedAtMs ?? 0) <= mirrorLimits.mirrorGroupReportAgeMs
 
 /** Gives the controller time to feed the offsets that have been committed so far. */
 export const awaitFedOffsets = (mirror: OpenMirror, topics: ReadonlyArray<TopicState>): Effect.Effect<void> => {

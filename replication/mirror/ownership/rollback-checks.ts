@@ -181,3 +181,9 @@ const lossyConfigs = (before: Configs, after: Configs, defaults: Configs): Lines
     ...(isLower("retentionBytes") ? ["retention.bytes"] : [])
   ]
 }
+
+/** Shortens a list of findings about groups. A group that is left out must not appear to be safe. */
+export const limitGroupLines = (lines: Lines): Lines => {
+  const shown = lines.slice(0, mirrorLimits.mirrorProblemsShown)
+  return shown.length === lines.length ? lines : [...shown, "more groups have problems: see the mirror's status"]
+}

@@ -28,11 +28,18 @@ import { offsetForecastOf } from "../offsets/forecast.ts"
 import { awaitFedOffsets, feedGroups, findUnfedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
 import { isRunning } from "../precondition.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
-import { feedShareGroups } from "../shares/rollback-sync.ts"
+import { feedShareGroups, unfedShareWarningsOf } from "../shares/rollback-sync.ts"
 import { type EventOf } from "./topic-changes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { awaitCondition, withHold } from "./holds.ts"
-import { checkRollback, type FedTopic, type Findings, type RollbackCheck, stoppedFeedsOf } from "./rollback-checks.ts"
+import {
+  checkRollback,
+  type FedTopic,
+  type Findings,
+  limitGroupLines,
+  type RollbackCheck,
+  stoppedFeedsOf
+} from "./rollback-checks.ts"
 
 type Lines = ReadonlyArray<string>
 
@@ -85,17 +92,16 @@ export const rollBack = Effect.fnUntraced(function* (
   const lastShares = isReturned ? yield* feedShareGroups(mirror, fed, isDryRun) : { ...shares, refusals: [] }
   const open = isDryRun ? openTransactionsOf(state, fed) : []
   const rolledBack = topicsOfMirror(state, name).filter((each) => termOf(each) > 0 && isSelected(patterns, each.name))
-  // The request has fed no offsets of these topics. It may repeat one whose response was lost.
   const promoted = new Set(fed.map(({ topic }) => topic))
-  const unfed = findUnfedGroups(mirror, [
-    ...rolledBack.filter((each) => !promoted.has(each)),
-    ...(isDryRun ? promoted : [])
-  ])
+  // The request has fed no offsets of these topics. It may repeat one whose response was lost.
+  const earlier = rolledBack.filter((each) => !promoted.has(each))
+  const unfed = findUnfedGroups(mirror, [...earlier, ...(isDryRun ? promoted : [])])
   return {
     refusals: [...refusals, ...returned.refusals],
     warnings: [
       ...returned.warnings,
       ...groupLinesOf(unfed, CHECK_STATUS),
+      ...unfedShareWarningsOf(mirror, earlier),
       ...lastShares.refusals,
       ...lastShares.warnings,
       ...(open.length === 0 ? [] : [`the rollback will wait for the open ${transactionsText(open)}`]),
@@ -231,10 +237,10 @@ const feedCommittedOffsets = Effect.fnUntraced(function* (
   }
 })
 
-const CHECK_STATUS = "the source does not have its offsets yet, so check the status before it returns"
+const CHECK_STATUS = "the source does not have its offsets yet, so check the status before the group returns"
 
 const groupLinesOf = (groups: ReadonlyArray<GroupSync>, advice: string): Lines =>
-  groups.slice(0, mirrorLimits.mirrorProblemsShown).map(({ group, why }) => `group ${group}: ${why}: ${advice}`)
+  limitGroupLines(groups.map(({ group, why }) => `group ${group}: ${why}: ${advice}`))
 
 /** Updates the warnings about groups. The rollback is complete, so a failure only leaves them as they are. */
 const awaitLastOffsets = (

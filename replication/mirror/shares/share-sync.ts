@@ -95,7 +95,11 @@ export const syncShareGroups = Effect.fnUntraced(function* (
 
 export const shareWarningOf = (groupId: string, text: string): string => `share group ${truncate(groupId)}: ${text}`
 
-const localGroupsOf = ({ log, document }: OpenMirror, topics: ReadonlyArray<TopicState>): ReadonlyArray<string> => {
+/** Returns the selected share groups that have a start offset for one of the topics in this cluster. */
+export const localGroupsOf = (
+  { log, document }: OpenMirror,
+  topics: ReadonlyArray<TopicState>
+): ReadonlyArray<string> => {
   const { shares } = log.state
   const topicIds = new Set(topics.map(({ topicId }) => topicId))
   return shares

@@ -45,6 +45,14 @@ it("is reported as a conflict after a pause, which a rollback does not decide", 
   assert.match(rollBack(m).output, conflict, "a repeated request reports it too")
 })
 
+it("is not left out silently if a rollback has too many groups to list", () => {
+  onTestFinished(changeLimits({ mirrorGroupFeedMs: 10_000, mirrorProblemsShown: 0 }))
+  const { m, commitHere } = withGroup(setUpPromoted())
+  assert.notInclude(rollBack(m, { dryRun: true }).output, "more groups")
+  commitHere()
+  assert.include(rollBack(m, { dryRun: true }).output, "more groups have problems: see the mirror's status")
+})
+
 it("has its last commit at the source when a rollback returns", () => {
   onTestFinished(changeLimits({ mirrorGroupFeedMs: 10_000, mirrorGroupFeedWaitMs: 15_000 }))
   const { m, commitHere, offsets } = withGroup(setUpPromoted())

@@ -269,6 +269,22 @@ describe("a mirror with a share group", () => {
     assertEnds(rollBack(m), 1, /start offsets are not fed: .*user Read on the group/)
   })
 
+  it("is named by a repeated rollback until the source has its start offsets", () => {
+    const { m, setThere, offsets, work } = setUp()
+    const group = setThere()
+    assert.equal(promote(m).exitCode, 0)
+    group.hasMembers = true
+    work([4, 6])
+    assertEnds(rollBack(m), 0, /share group workers: .*members at the source/)
+    assert.deepEqual(offsets(), [7, 4])
+    assertEnds(rollBack(m), 0, /share group workers: .*members at the source/)
+    group.hasMembers = false
+    assert.deepEqual(offsets(), [7, 7])
+    assert.notInclude(rollBack(m).output, "share group")
+    onTestFinished(changeLimits({ mirrorGroupReportAgeMs: 0 }))
+    assertEnds(rollBack(m), 0, /share group workers: its start offsets may not be fed yet/)
+  })
+
   it("is not promoted while the source has a group whose start offsets it cannot describe", () => {
     const { m, setThere } = setUp({}, { isOldKafka: true })
     setThere()

@@ -12,7 +12,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { checkGroupPermissions } from "#replication/mirror/source/write-permission.ts"
 import { renewCommittedOffsets } from "#replication/mirror/sync/mirror-groups.ts"
-import { feedOffsets, localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
+import { feedOffsets, findUnfedGroups, localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
 import { applyEffects, TOPIC } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, producerOf } from "../../../log/features/transactions/transaction-driver.ts"
@@ -324,6 +324,18 @@ describe("a group that commits in both clusters", () => {
     commitThere(world, 4)
     Object.assign(world.mirror, { order: undefined, reportedGroups: new Map(reported) })
     assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], [state, 6, 4])
+  })
+
+  it("counts as unfed while it runs, if the controller's last sync is old", async () => {
+    const world = await synced()
+    join(world)
+    world.commit(6)
+    const reportedGroups = new Map([[GROUP, { group: GROUP, state: "synced", syncedAtMs: world.nowMs }]])
+    const findUnfed = () => findUnfedGroups({ ...world.mirror, reportedGroups }, [world.partition.topic])
+    world.nowMs += mirrorLimits.mirrorGroupReportAgeMs
+    assert.isEmpty(findUnfed())
+    world.nowMs += 1
+    assert.deepEqual(findUnfed(), [{ group: GROUP, state: "waiting", why: "offset 6 of orders/0 is not fed yet" }])
   })
 
   it.for([1, 2 * mirrorLimits.mirrorSentOffsetsKept])(
