@@ -17,6 +17,7 @@ import { createTopic } from "../harness.ts"
 import { type Deployment } from "./deployment.ts"
 import { AGENT_NUMBERS, hostOf, type Region, REGIONS, ROUTER_ADDRESS } from "./network.ts"
 import { startCommitProbe } from "./probes.ts"
+import { msUntilNextRound } from "./workload.ts"
 import { startAgentProcess } from "../../support/agent-process.ts"
 
 export interface MeridianOptions {
@@ -32,6 +33,8 @@ const POLL_MS = 500
 const READY_POLL_MS = 100
 /** docs/reference/versions.md recommends this pause between two agents. */
 const UPGRADE_PAUSE_MS = 5_000
+/** This long after the start of a round, the groups have read its records. */
+const ROUND_READ_MS = 700
 const NORMAL_NICENESS = Math.max(0, getPriority())
 /**
  * In a deployment, a starting agent does not share its CPU with three regions. Here, the CPU goes first to the agents for
@@ -132,6 +135,9 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
       const raisesBefore = countRaises()
       // In this order, every region runs both versions for a while.
       for (const agent of agents.toSorted((one, other) => one.number - other.number)) {
+        // The consumers of librdkafka 2.4 to 2.7 in `west` wait for this restart. Their pause is measured from their last
+        // read, so it would otherwise include up to a whole round in which there was nothing to read.
+        if (agent === agentsOf("west")[0]) await sleep(msUntilNextRound() + ROUND_READ_MS)
         await stop(agent.process)
         agent.bundle = bundles.present
         await agent.start(START_NICENESS.upgrade)
