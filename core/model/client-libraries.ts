@@ -20,6 +20,11 @@ export type ClientTrait =
    * the next leader. It can deadlock if that leader leaves Metadata too.
    */
   | "deadlocksInValidation"
+  /**
+   * When a broker leaves Metadata, the client closes its connection at once, and assumes that the requests in flight had
+   * no effect. It does not retry a TxnOffsetCommit among them.
+   */
+  | "dropsRemovedBrokers"
   /** The consumer does not fetch until Metadata has at least the leader epoch that came with its offset. */
   | "waitsForEpochOfOffset"
   /**
@@ -88,7 +93,13 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
   {
     library: "librdkafka",
     software: librdkafka(/2\.\d\d\./),
-    traits: ["deadlocksInValidation", "waitsForDeadCoordinator", "sendsOneBatchPerRequest", "acceptsBrokerAliases"]
+    traits: [
+      "deadlocksInValidation",
+      "dropsRemovedBrokers",
+      "waitsForDeadCoordinator",
+      "sendsOneBatchPerRequest",
+      "acceptsBrokerAliases"
+    ]
   },
   {
     library: "librdkafka",

@@ -86,6 +86,15 @@ export const KNOWN_DEFECTS: ReadonlyArray<KnownDefect> = [
     advice: "Send the failed records again"
   },
   {
+    id: "librdkafka-removed-coordinator",
+    library: "librdkafka",
+    versions: { text: "2.10 and later", trait: "dropsRemovedBrokers" },
+    affects: "transactional producers",
+    problem:
+      "`send_offsets_to_transaction` can fail with `_DESTROY_BROKER` when its agent stops or fails. If a batch was in flight too, a later transaction can fail with a fatal `OUT_OF_ORDER_SEQUENCE_NUMBER`",
+    advice: "Call `flush` before you send the offsets. After the error, abort the transaction and repeat it"
+  },
+  {
     id: "kafkajs-omitted-partitions",
     library: "kafkajs",
     affects: "producers",

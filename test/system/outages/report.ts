@@ -42,7 +42,7 @@ export function judge({ client, fault, pauses, errors }: Measurement, isTimed: b
     (pause) => (isTimed ? isLate(pause) : pause.isStalled) && !isKnownPause(client, fault, pause.activity)
   )
   const unexpected = errors.filter(
-    (error) => (isTimed || error.includes("silently dropped")) && !isKnownError(client, error)
+    (error) => (isTimed || error.includes("silently dropped")) && !isKnownError(client, fault, error)
   )
   return [...late.map(describePause), ...new Set(unexpected)].map((problem) => `${client}, ${fault}: ${problem}`)
 }

@@ -184,6 +184,11 @@ describe("the findings of a connection", () => {
       avoidedDefects: ["librdkafka-ignored-leader"]
     })
     assert.isEmpty(applicationOf(connection({ client: clientOfSoftware("librdkafka", "2.8.0") })).avoidedDefects)
+    const transactional = producing({ ...small, isTransactional: true })
+    const librdkafka = (version: string) => ({ client: clientOfSoftware("librdkafka", version) })
+    assert.deepEqual(defectsOf({ ...librdkafka("2.10.0"), ...transactional }), ["librdkafka-removed-coordinator"])
+    assert.isEmpty(defectsOf({ ...librdkafka("2.8.0"), ...transactional }))
+    assert.isEmpty(defectsOf({ ...librdkafka("2.10.0"), ...producing(small) }))
   })
 })
 
