@@ -2,7 +2,10 @@
  * Keeps the acknowledgement of a batch from vouching for the failed batch before it [pure] (docs/internals/decisions/0056).
  *
  * If batch 7 fails and batch 8 succeeds, librdkafka concludes that the log has both, and reports both as delivered. The
- * log does have batch 7, but its only copy may be in a lost region. Batch 8 therefore gets a retriable error too.
+ * log does have the sequences of batch 7, but batch 8 gets a retriable error too in these cases:
+ * - The only copy of batch 7 may be in a lost region.
+ * - The batches are transactional. The sequences may then belong to other records, because librdkafka reuses those of a
+ *   batch that it discards in an abort. The sequencer can refuse batch 7 for that reason only if the client resends it.
  *
  * Only an unbroken run of sequences is affected. A client always resends its oldest open batch first, and that batch
  * gets its own result. Outdated knowledge can therefore cost a producer one retry, but cannot block it.
@@ -14,17 +17,9 @@ import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { produceLimits } from "../limits.ts"
-import { keyOf, type ProducedBatch } from "../produced-batch.ts"
+import { type ClientBatch, keyOf, type ProducedBatch } from "../produced-batch.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
-
-/** Describes the batch that directly follows a failed one. */
-interface Successor {
-  readonly producerEpoch: number
-  readonly baseSequence: number
-  /** False if the predecessor failed before the sequencer had judged its original. */
-  readonly isBehindRisk: boolean
-}
 
 export const ORIGINAL_AT_RISK: BatchCommitResult = { result: "originalAtRisk", baseOffset: -1, appendTimeMs: -1 }
 
@@ -40,35 +35,53 @@ export const impliedRangesOf = (producer: ProducerState | undefined, offset: num
   return index < 0 ? [] : ranges.slice(0, index)
 }
 
+type ScreenedBatch = ProducedBatch & Pick<ClientBatch, "client">
+
+const sequenceKeyOf = (batch: ProducedBatch, sequence: number): string =>
+  `${keyOf(batch)}/${batch.summary.producerEpoch}/${sequence}`
+
+const successorKeyOf = (batch: ProducedBatch): string => sequenceKeyOf(batch, sequenceAfter(batch.summary))
+
 export class ImpliedAcks {
-  readonly #successors = new BoundedMap<string, Successor>(produceLimits.lostBatchesRemembered)
+  /**
+   * The batches that directly follow a failed one. Each has its own entry, because the agent can refuse a batch while
+   * earlier ones are in flight. The value is false if the predecessor failed before the sequencer had judged its original.
+   */
+  readonly #successors = new BoundedMap<string, boolean>(produceLimits.lostBatchesRemembered)
 
   noteFailure(batch: ProducedBatch, isBehindRisk = false): void {
-    const { summary } = batch
-    const { producerEpoch } = summary
-    this.#successors.set(keyOf(batch), { producerEpoch, baseSequence: sequenceAfter(summary), isBehindRisk })
+    this.#successors.set(successorKeyOf(batch), isBehindRisk)
   }
 
   /** Returns the result that the producer may see. The results of one producer must arrive in order. */
-  screen(batch: ProducedBatch, outcome: BatchCommitResult, state: LogState): BatchCommitResult {
-    const isUnsafe = this.#takeRisk(batch, outcome, state) && isAcknowledgement(outcome)
-    if (!isUnsafe && outcome.result !== "originalAtRisk") return outcome
-    this.noteFailure(batch, true)
-    return isUnsafe ? WITHHELD : outcome
+  screen(batch: ScreenedBatch, outcome: BatchCommitResult, state: LogState): BatchCommitResult {
+    const screened = this.#mustWithhold(batch, outcome, state) ? WITHHELD : outcome
+    if (isAcknowledgement(screened)) {
+      if (this.#successors.size > 0) this.#successors.delete(successorKeyOf(batch))
+    } else if (screened.result === "originalAtRisk") this.noteFailure(batch, true)
+    else if (mayReuseSequences(batch)) this.noteFailure(batch)
+    return screened
   }
 
-  /** Forgets the producer's last failure, and returns whether this batch follows one whose original may be at risk. */
-  #takeRisk(batch: ProducedBatch, { baseOffset }: BatchCommitResult, state: LogState): boolean {
-    if (this.#successors.size === 0) return false
-    const key = keyOf(batch)
-    const successor = this.#successors.get(key)
+  /** The failure before the batch is then forgotten, so that the batch's retry gets its own result. */
+  #mustWithhold(batch: ScreenedBatch, outcome: BatchCommitResult, state: LogState): boolean {
+    if (this.#successors.size === 0 || !mayBeAcknowledged(outcome)) return false
+    const key = sequenceKeyOf(batch, batch.summary.baseSequence)
+    const isBehindRisk = this.#successors.get(key)
+    if (isBehindRisk === undefined) return false
     this.#successors.delete(key)
-    const { producerEpoch, baseSequence } = batch.summary
-    if (successor?.producerEpoch !== producerEpoch || successor.baseSequence !== baseSequence) return false
-    const mayBeBehindRisk = successor.isBehindRisk || state.atRisk.size + state.usedLocalSets.size > 0
-    return mayBeBehindRisk && !areEarlierBatchesSafe(state, batch, baseOffset)
+    if (mayReuseSequences(batch)) return true
+    const mayBeBehindRisk = isBehindRisk || state.atRisk.size + state.usedLocalSets.size > 0
+    return isAcknowledgement(outcome) && mayBeBehindRisk && !areEarlierBatchesSafe(state, batch, outcome.baseOffset)
   }
 }
+
+/**
+ * In transaction protocol 2, an abort changes the epoch. A client that repartitions its retries has only one batch in
+ * flight, and a needless retry could duplicate its records.
+ */
+const mayReuseSequences = ({ summary: { transaction }, client }: ScreenedBatch): boolean =>
+  transaction?.kind === "records" && !transaction.addsPartition && client?.traits.has("repartitionsRetries") !== true
 
 /** Returns whether the log state shows that the batch at `offset` may vouch for its producer's earlier batches. */
 const areEarlierBatchesSafe = (
@@ -87,3 +100,7 @@ const areEarlierBatchesSafe = (
 }
 
 const isAcknowledgement = ({ result }: BatchCommitResult): boolean => result === "accepted" || isDuplicate(result)
+
+/** A review can turn these two refusals of a transactional batch into acknowledgements (retry-review.ts). */
+const mayBeAcknowledged = (outcome: BatchCommitResult): boolean =>
+  isAcknowledgement(outcome) || outcome.result === "originalAtRisk" || outcome.result === "snapshotPending"
