@@ -92,7 +92,8 @@ export const KNOWN_DEFECTS: ReadonlyArray<KnownDefect> = [
     affects: "transactional producers",
     problem:
       "`send_offsets_to_transaction` can fail with `_DESTROY_BROKER` when its agent stops or fails. If a batch was in flight too, a later transaction can fail with a fatal `OUT_OF_ORDER_SEQUENCE_NUMBER`",
-    advice: "Call `flush` before you send the offsets. After the error, abort the transaction and repeat it"
+    advice:
+      "Call `flush` just before you send the offsets. After the error, abort, and continue at the committed offsets. After a fatal error, create a new producer"
   },
   {
     id: "kafkajs-omitted-partitions",

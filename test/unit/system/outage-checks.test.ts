@@ -96,11 +96,11 @@ describe("the verdict", () => {
     assert.equal(formatTable([measurement]).at(-1), `| some client | ${cell} |`)
   })
 
-  it("accepts a removed coordinator only from librdkafka 2.10 and later, during the upgrade", () => {
+  it("accepts a removed coordinator only from librdkafka 2.10 and later, when an agent stops", () => {
     const error = "transactions offset: KafkaException(KafkaError{code=_DESTROY_BROKER,val=-137})"
     const known = { ...measured({}, [error]), client: "confluent-kafka 2.16.2", fault: "upgrade" as const }
     assert.isEmpty(judge(known, true))
-    assert.lengthOf(judge({ ...known, fault: "scale-in" }, true), 1)
+    assert.lengthOf(judge({ ...known, fault: "kill" }, true), 1)
     assert.lengthOf(judge({ ...known, client: "confluent-kafka 2.9.0" }, true), 1)
     assert.lengthOf(judge({ ...known, errors: [error.replace("offset", "commit")] }, true), 1)
   })
