@@ -96,6 +96,13 @@ export const produceLimits = {
    * not been retried yet.
    */
   lostBatchesRemembered: 10_000,
+  /**
+   * How many batches behind a failed one the agent tracks for the rule of implied-acks.ts. Each of those pairs can have
+   * five batches in flight.
+   */
+  successorsRemembered: 50_000,
+  /** How many failed transactional batches a connection remembers. librdkafka has at most five in flight on it. */
+  failuresPerConnection: 64,
   /** How many principals have their `ProducerOwner` value cached, so that it is not computed for every request. */
   ownersCached: 10_000,
   /**

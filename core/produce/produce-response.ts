@@ -109,11 +109,13 @@ export const toPartitionResponse = (
  */
 const IS_APPENDED: ReadonlySet<number> = new Set([errorCodes.NONE, errorCodes.DUPLICATE_SEQUENCE_NUMBER])
 
+export const isAppended = ({ errorCode }: PartitionResponse): boolean => IS_APPENDED.has(errorCode)
+
 export const respond = (services: AgentServices, acks: number, responses: TopicResponses): Reply<Response> => {
   let failed: PartitionResponse | undefined
   for (const { partitionResponses } of responses) {
     for (const each of partitionResponses) {
-      if (IS_APPENDED.has(each.errorCode)) continue
+      if (isAppended(each)) continue
       services.metrics.counters.produceRejected++
       failed = each
     }

@@ -67,6 +67,9 @@ export const codec = (bytes: Buffer, at: number): number => attributes(bytes, at
 export const timestampType = (bytes: Buffer, at: number): TimestampType =>
   (attributes(bytes, at) & LOG_APPEND_TIME_BIT) === 0 ? "create" : "append"
 export const isTransactional = (bytes: Buffer, at: number): boolean => (attributes(bytes, at) & TRANSACTIONAL_BIT) !== 0
+/** Returns whether bytes that have not been validated start with the header of a transactional batch. */
+export const startsWithTransactional = (bytes: Buffer | null): bytes is Buffer =>
+  bytes !== null && bytes.length >= BATCH_HEADER_BYTES && magic(bytes, 0) === MAGIC_V2 && isTransactional(bytes, 0)
 export const isControl = (bytes: Buffer, at: number): boolean => (attributes(bytes, at) & CONTROL_BIT) !== 0
 export const lastOffsetDelta = (bytes: Buffer, at: number): number => bytes.readInt32BE(at + AT_LAST_OFFSET_DELTA)
 export const baseTimestamp = (bytes: Buffer, at: number): number => readInt64(bytes, at + AT_BASE_TIMESTAMP)

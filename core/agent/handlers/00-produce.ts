@@ -33,6 +33,7 @@ import {
   batchesToValidate,
   mayBeWronglyRefused,
   type PendingProduce,
+  PROTOCOL_2_SINCE,
   referencesOf,
   transactionalProducerIdsOf
 } from "#core/produce/admission/produce-admission.ts"
@@ -48,6 +49,7 @@ import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import { type WindowRequest } from "#core/produce/producer-window.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
+import { type Screen, transactionalAcksOf } from "#core/produce/retries/transactional-acks.ts"
 import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
@@ -101,6 +103,7 @@ const write = Effect.fnUntraced(function* (
   }
 
   // 4. Admit the batches and append them, without a wait in between.
+  const screen = isTransactional ? screenOf(pending) : undefined
   const { accepted, responses } = admitBatches(pending)
   const appended = accepted.length > 0 ? append(pending, accepted) : NO_OUTCOMES
   order.leave()
@@ -109,8 +112,17 @@ const write = Effect.fnUntraced(function* (
   const outcomes = yield* appended
   if (responses.some(isOverProducerLimit)) yield* refusals.tooManyProducers(context)
   if (isTransactional) yield* logTransactionRefusal(pending, outcomes)
-  return respond(services, acks, responses)
+  return respond(services, acks, screen === undefined ? responses : yield* screen(responses))
 })
+
+/**
+ * In transaction protocol 2, an abort changes the epoch, so no sequence is reused. A client that repartitions its retries
+ * has only one batch in flight, and a needless retry could duplicate its records.
+ */
+const screenOf = ({ request, context: { apiVersion, client, history } }: PendingProduce): Screen | undefined =>
+  request.acks === 0 || apiVersion >= PROTOCOL_2_SINCE || client.traits.has("repartitionsRetries")
+    ? undefined
+    : transactionalAcksOf(history).enter(request)
 
 const hangUp = ({ message }: Failure) => Effect.succeed({ hangup: `its batches could not be validated: ${message}` })
 

@@ -60,7 +60,7 @@ const NO_RECORDS = Buffer.alloc(0)
 /** The first version that identifies topics only by id. */
 const BY_ID_SINCE = 13
 /** The first version that selects transaction protocol 2. */
-const PROTOCOL_2_SINCE = 12
+export const PROTOCOL_2_SINCE = 12
 
 const referenceOf = ({ name, topicId }: TopicData, apiVersion: number): TopicReference =>
   apiVersion >= BY_ID_SINCE ? { name: null, topicId } : { name, topicId: UUID_ZERO }
@@ -260,9 +260,7 @@ export const transactionalProducerIdsOf = ({ topicData }: RequestOf<typeof Produ
   const producerIds: Array<number> = []
   for (const { partitionData } of topicData) {
     for (const { records } of partitionData) {
-      if (records === null || records.length < batchHeader.BATCH_HEADER_BYTES) continue
-      if (batchHeader.magic(records, 0) !== batchHeader.MAGIC_V2) continue
-      if (batchHeader.isTransactional(records, 0)) producerIds.push(batchHeader.producerId(records, 0))
+      if (batchHeader.startsWithTransactional(records)) producerIds.push(batchHeader.producerId(records, 0))
     }
   }
   return producerIds

@@ -2,10 +2,7 @@
  * Keeps the acknowledgement of a batch from vouching for the failed batch before it [pure] (docs/internals/decisions/0056).
  *
  * If batch 7 fails and batch 8 succeeds, librdkafka concludes that the log has both, and reports both as delivered. The
- * log does have the sequences of batch 7, but batch 8 gets a retriable error too in these cases:
- * - The only copy of batch 7 may be in a lost region.
- * - The batches are transactional. The sequences may then belong to other records, because librdkafka reuses those of a
- *   batch that it discards in an abort. The sequencer can refuse batch 7 for that reason only if the client resends it.
+ * log does have batch 7, but its only copy may be in a lost region. Batch 8 therefore gets a retriable error too.
  *
  * Only an unbroken run of sequences is affected. A client always resends its oldest open batch first, and that batch
  * gets its own result. Outdated knowledge can therefore cost a producer one retry, but cannot block it.
@@ -17,7 +14,7 @@ import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { produceLimits } from "../limits.ts"
-import { type ClientBatch, keyOf, type ProducedBatch } from "../produced-batch.ts"
+import { keyOf, type ProducedBatch } from "../produced-batch.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
 
@@ -35,8 +32,6 @@ export const impliedRangesOf = (producer: ProducerState | undefined, offset: num
   return index < 0 ? [] : ranges.slice(0, index)
 }
 
-type ScreenedBatch = ProducedBatch & Pick<ClientBatch, "client">
-
 const sequenceKeyOf = (batch: ProducedBatch, sequence: number): string =>
   `${keyOf(batch)}/${batch.summary.producerEpoch}/${sequence}`
 
@@ -47,41 +42,31 @@ export class ImpliedAcks {
    * The batches that directly follow a failed one. Each has its own entry, because the agent can refuse a batch while
    * earlier ones are in flight. The value is false if the predecessor failed before the sequencer had judged its original.
    */
-  readonly #successors = new BoundedMap<string, boolean>(produceLimits.lostBatchesRemembered)
+  readonly #successors = new BoundedMap<string, boolean>(produceLimits.successorsRemembered)
 
   noteFailure(batch: ProducedBatch, isBehindRisk = false): void {
     this.#successors.set(successorKeyOf(batch), isBehindRisk)
   }
 
   /** Returns the result that the producer may see. The results of one producer must arrive in order. */
-  screen(batch: ScreenedBatch, outcome: BatchCommitResult, state: LogState): BatchCommitResult {
-    const screened = this.#mustWithhold(batch, outcome, state) ? WITHHELD : outcome
-    if (isAcknowledgement(screened)) {
-      if (this.#successors.size > 0) this.#successors.delete(successorKeyOf(batch))
-    } else if (screened.result === "originalAtRisk") this.noteFailure(batch, true)
-    else if (mayReuseSequences(batch)) this.noteFailure(batch)
-    return screened
+  screen(batch: ProducedBatch, outcome: BatchCommitResult, state: LogState): BatchCommitResult {
+    const isUnsafe = isAcknowledgement(outcome) && this.#takeRisk(batch, outcome, state)
+    if (!isUnsafe && outcome.result !== "originalAtRisk") return outcome
+    this.noteFailure(batch, true)
+    return isUnsafe ? WITHHELD : outcome
   }
 
-  /** The failure before the batch is then forgotten, so that the batch's retry gets its own result. */
-  #mustWithhold(batch: ScreenedBatch, outcome: BatchCommitResult, state: LogState): boolean {
-    if (this.#successors.size === 0 || !mayBeAcknowledged(outcome)) return false
+  /** Forgets the failures of this batch and of its predecessor. Returns whether the predecessor's original may be at risk. */
+  #takeRisk(batch: ProducedBatch, { baseOffset }: BatchCommitResult, state: LogState): boolean {
+    if (this.#successors.size === 0 || batch.summary.producerId < 0) return false
+    this.#successors.delete(successorKeyOf(batch))
     const key = sequenceKeyOf(batch, batch.summary.baseSequence)
     const isBehindRisk = this.#successors.get(key)
-    if (isBehindRisk === undefined) return false
-    this.#successors.delete(key)
-    if (mayReuseSequences(batch)) return true
-    const mayBeBehindRisk = isBehindRisk || state.atRisk.size + state.usedLocalSets.size > 0
-    return isAcknowledgement(outcome) && mayBeBehindRisk && !areEarlierBatchesSafe(state, batch, outcome.baseOffset)
+    if (!this.#successors.delete(key)) return false
+    const mayBeBehindRisk = isBehindRisk === true || state.atRisk.size + state.usedLocalSets.size > 0
+    return mayBeBehindRisk && !areEarlierBatchesSafe(state, batch, baseOffset)
   }
 }
-
-/**
- * In transaction protocol 2, an abort changes the epoch. A client that repartitions its retries has only one batch in
- * flight, and a needless retry could duplicate its records.
- */
-const mayReuseSequences = ({ summary: { transaction }, client }: ScreenedBatch): boolean =>
-  transaction?.kind === "records" && !transaction.addsPartition && client?.traits.has("repartitionsRetries") !== true
 
 /** Returns whether the log state shows that the batch at `offset` may vouch for its producer's earlier batches. */
 const areEarlierBatchesSafe = (
@@ -100,7 +85,3 @@ const areEarlierBatchesSafe = (
 }
 
 const isAcknowledgement = ({ result }: BatchCommitResult): boolean => result === "accepted" || isDuplicate(result)
-
-/** A review can turn these two refusals of a transactional batch into acknowledgements (retry-review.ts). */
-const mayBeAcknowledged = (outcome: BatchCommitResult): boolean =>
-  isAcknowledgement(outcome) || outcome.result === "originalAtRisk" || outcome.result === "snapshotPending"

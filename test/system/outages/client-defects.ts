@@ -17,7 +17,7 @@ const ERRORS: ReadonlyArray<{ client: RegExp; error: RegExp; faults?: readonly F
   { client: /^sarama/, error: /Failed to produce message .* connection refused/ },
   // The client drops a transactional request if it cannot connect, so its calls need a deadline.
   { client: /^kafka-python/, error: /^transactions .*(TimeoutError|RequestTimedOutError)/ },
-  // The client does not retry offsets whose broker leaves Metadata. On Kafka that takes a failure, but a stopping agent
+  // The client does not retry offsets whose broker leaves Metadata. On Kafka that requires a failure, but a stopping agent
   // leaves Metadata too. The producers that go through the upgrade and its `scale-in` refresh it every second.
   {
     client: /^confluent-kafka 2\.\d\d\./,

@@ -1,8 +1,7 @@
 // librdkafka treats an acknowledgement as one of all earlier batches, so none may follow a retry whose original is at risk.
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
-import { clientOfRequest } from "#core/model/client-libraries.ts"
-import { ImpliedAcks, isWithheld } from "#core/produce/retries/implied-acks.ts"
+import { ImpliedAcks } from "#core/produce/retries/implied-acks.ts"
 import { needsReview } from "#core/produce/retries/retry-review.ts"
 import { LostBatches } from "#core/produce/retries/lost-batches.ts"
 import { applyEffects, commitOf, idempotent, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
@@ -86,43 +85,10 @@ it("the batch behind a failed retry of a pinned topic is not acknowledged, becau
   assert.deepEqual([outcome.result, needsReview(outcome)], ["originalAtRisk", false])
 })
 
-const transactional = (sequence, changes = {}) => ({
-  ...stored(sequence),
-  summary: { ...idempotent(7, 0, sequence), transaction: { kind: "records", addsPartition: false, ...changes } }
-})
-
-/** Returns what the producer gets for each batch after the failures. */
-const screenAfter = (failed, ...decided) => {
-  const acks = new ImpliedAcks()
-  for (const each of failed) acks.noteFailure(each)
-  return decided.map(([each, result]) => {
-    const outcome = acks.screen(each, { result, baseOffset: 0 }, stateWithTopic())
-    return isWithheld(outcome) ? "withheld" : outcome.result
-  })
-}
-
-it.each(["accepted", "duplicate", "originalAtRisk", "snapshotPending"])(
-  "the result %s is withheld once from a transactional batch behind a failed one",
-  (result) => {
-    const decided = [transactional(1), result]
-    assert.deepEqual(screenAfter([transactional(0)], decided, decided), ["withheld", result])
-  }
-)
-
 it("a failure is remembered while other batches of its producer fail, succeed or change lanes", () => {
-  const [first, failed, behind, last] = [0, 1, 2, 3].map((sequence) => transactional(sequence))
-  const outcomes = screenAfter([failed, last], [first, "accepted"], [behind, "declined"], [behind, "accepted"])
-  assert.deepEqual(outcomes, ["accepted", "declined", "withheld"])
-})
-
-it("any refusal of a transactional batch counts as a failure", () => {
-  const outcomes = screenAfter([], [transactional(0), "tooLate"], [transactional(1), "accepted"])
-  assert.deepEqual(outcomes, ["tooLate", "withheld"])
-})
-
-it.each([
-  ["transaction protocol 2", transactional(1, { addsPartition: true })],
-  ["kafkajs", { ...transactional(1), client: clientOfRequest("Produce", 7) }]
-])("a batch of %s is acknowledged behind a failed one", (_, behind) => {
-  assert.deepEqual(screenAfter([transactional(0)], [behind, "accepted"]), ["accepted"])
+  const acks = new ImpliedAcks()
+  const screen = (sequence, result) => acks.screen(stored(sequence), { result }, stateWithTopic()).result
+  for (const sequence of [1, 3]) acks.noteFailure(stored(sequence), true)
+  const outcomes = [screen(0, "accepted"), screen(2, "declined"), screen(2, "accepted")]
+  assert.deepEqual(outcomes, ["accepted", "declined", "originalAtRisk"])
 })
