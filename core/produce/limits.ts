@@ -97,8 +97,8 @@ export const produceLimits = {
    */
   lostBatchesRemembered: 10_000,
   /**
-   * How many batches behind a failed one the agent tracks for the rule of implied-acks.ts. Each of those pairs can have
-   * five batches in flight.
+   * How many batches behind a failed one the agent tracks for the rule of implied-acks.ts. A producer can have five
+   * batches in flight for each partition, so this is five times `lostBatchesRemembered`.
    */
   successorsRemembered: 50_000,
   /** How many failed transactional batches a connection remembers. librdkafka has at most five in flight on it. */

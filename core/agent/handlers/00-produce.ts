@@ -117,7 +117,7 @@ const write = Effect.fnUntraced(function* (
 
 /**
  * In transaction protocol 2, an abort changes the epoch, so no sequence is reused. A client that repartitions its retries
- * has only one batch in flight, and a needless retry could duplicate its records.
+ * sends one request at a time, and a needless retry could duplicate its records.
  */
 const screenOf = ({ request, context: { apiVersion, client, history } }: PendingProduce): Screen | undefined =>
   request.acks === 0 || apiVersion >= PROTOCOL_2_SINCE || client.traits.has("repartitionsRetries")

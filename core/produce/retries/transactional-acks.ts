@@ -8,7 +8,7 @@
  *     the next transaction        sequence 7    fails with a retriable error, before the sequencer can refuse it
  *                                 sequence 8    is accepted
  *
- * The client takes the acknowledgement of batch 8 for one of batch 7 too, and would commit without its records. After a
+ * The client treats the response to batch 8 as acknowledging batch 7 too, and would commit without its records. After a
  * retriable error, it resends batch 7 instead, which the sequencer then refuses.
  *
  * The check sees the final responses in the client's order, so it does not depend on why a batch has failed. A batch's

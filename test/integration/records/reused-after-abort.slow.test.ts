@@ -1,5 +1,5 @@
 // librdkafka can abort without the response to a stored batch, and then uses its sequences for other records.
-// It also takes the acknowledgement of a batch for one of all earlier batches.
+// It also treats a successful response as acknowledging all earlier batches.
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { Produce } from "#core/protocol/api/00-produce.ts"
@@ -48,7 +48,7 @@ it.effect.each([1, 2])("no acknowledgement follows a failed batch that reuses se
   Effect.gen(function* () {
     const { write, fail } = yield* startAfterAbort(count)
     yield* fail(0)
-    const outcomes = yield* Effect.forEach([1, 2, 3], write)
+    const outcomes = yield* Effect.forEach([1, 2, 3], write, { concurrency: "unbounded" })
     assert.deepEqual(outcomes, [count === 1 ? WITHHELD : OUT_OF_ORDER, WITHHELD, WITHHELD])
     assert.equal(yield* write(0), OUT_OF_ORDER)
   })
