@@ -64,34 +64,36 @@ describe("agents in pools", () => {
     ])
     // The clients know only the address of an agent that does not serve.
     const client = await work([sequencer.address])
-    const untilWritingIn = async (region: string): Promise<ClusterStatus> => {
+    const untilWritingIn = async (region: string): Promise<void> => {
       const wanted = client.acknowledged.length + 20
       await until("20 more records are written and read", () => client.read.size > wanted)
-      return until(`producers write in ${region}`, async () => {
-        const status = await worker.status()
-        return (
-          status.regions.some(({ name, recordsWrittenPerSecond }) => name === region && recordsWrittenPerSecond > 0) &&
-          status
-        )
+      await until(`producers write in ${region}`, async () => {
+        const { regions } = await worker.status()
+        return regions.some(({ name, recordsWrittenPerSecond }) => name === region && recordsWrittenPerSecond > 0)
       })
     }
     // On a busy machine, another agent may take over until the preferred one responds again.
-    const untilSequencerIs = (name: string) =>
-      until(`${name} is the sequencer`, async () => (await worker.status()).sequencer.agent === name)
+    const untilSequencerIs = (name: string): Promise<ClusterStatus> =>
+      until(`${name} is the sequencer`, async () => {
+        const status = await worker.status()
+        return status.sequencer.agent === name && status
+      })
 
-    const complete = await untilWritingIn("east")
+    await untilWritingIn("east")
+    const complete = await untilSequencerIs("sequencer")
     assert.deepStrictEqual(
       agentsOf(complete).map(({ name, roles }) => `${name} ${roles!.join()}`),
       ["sequencer sequence", "server serve,background", "far-server serve", "worker background"]
     )
-    await untilSequencerIs("sequencer")
     assert.deepStrictEqual(complete.roles, { state: "active", missing: [{ role: "background", region: "west" }] })
 
     await server.stop()
     await untilWritingIn("west")
     await untilSequencerIs("sequencer")
-    const { stdout } = await runMeridian("status", `--bootstrap-server=${sequencer.address}`)
-    assert.include(stdout, "region east has no working agent with the role serve")
+    await until("the status reports that east has no serving agent", async () => {
+      const { stdout } = await runMeridian("status", `--bootstrap-server=${sequencer.address}`)
+      return stdout.includes("region east has no working agent with the role serve")
+    })
     await until("the missing background role is logged", () => /role\.missing.*background/.test(farServer.log()))
 
     await sequencer.stop()
