@@ -158,7 +158,8 @@ export const all: readonly NumberedClient[] = [
   confluentOld,
   confluentNewest,
   // This version requires a request timeout above the minimum session timeout.
-  { ...kafkaPython("2.2.1", 2), advisedTimeoutMs: 6_500 },
+  // The producer may request metadata from the frozen agent, and then resend its batches there, which times out too.
+  { ...kafkaPython("2.2.1", 3), advisedTimeoutMs: 6_500 },
   kafkaPython("3.0.13", 2),
   python("aiokafka 0.15.0", "with_aiokafka.py", installAiokafka, 6),
   kafkajs,
