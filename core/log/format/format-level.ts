@@ -13,7 +13,7 @@
  */
 
 /** The highest level that this version can read. */
-export const FORMAT_LEVEL = 6
+export const FORMAT_LEVEL = 7
 
 /** The level from which a cluster has each feature that several folders depend on. */
 export const FEATURE_LEVELS = {
