@@ -1,9 +1,9 @@
 /**
  * A decorator that gives outgoing connections the delay of a wide-area network.
  *
- * A connection delivers its bytes in order, after the one-way delay. Opening it takes a round trip. The side that opened
- * the connection applies the delay for both directions. Nothing is lost, and only `BYTES_IN_FLIGHT_MAX` limits the
- * bandwidth.
+ * A connection delivers its bytes in order, after the one-way delay. Opening it takes a round trip, or two with TLS.
+ * The side that opened the connection applies the delay for both directions. Nothing is lost, and only
+ * `BYTES_IN_FLIGHT_MAX` limits the bandwidth.
  *
  * The delays are timers in this process. A busy event loop lengthens them, and they are never more than a millisecond
  * too short.
@@ -29,7 +29,7 @@ export const delayedConnector = (
     const delayMs = yield* findOneWayMs(options.port)
     if (delayMs === 0) return yield* connector.connect(options)
     // The pause comes first, because the caller must add its listeners before the connection can close.
-    yield* Effect.sleep(2 * delayMs)
+    yield* Effect.sleep((options.tls === undefined ? 2 : 4) * delayMs)
     return delayedTransport(yield* connector.connect(options), delayMs)
   })
 })

@@ -49,6 +49,8 @@ export const getSecureContext = (identity: TlsIdentity): tls.SecureContext => {
       minVersion: "TLSv1.2",
       ciphers: CIPHERS,
       honorCipherOrder: true,
+      // Without this, OpenSSL refuses a pre-shared key on a listener that also requests certificates.
+      sessionIdContext: "meridian",
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
     })
   contexts.set(identity, context)
@@ -81,7 +83,7 @@ export const makeHandshake =
     socket.resume()
   }
 
-const negotiate = (socket: Socket, { identity, clientAuth }: ServerTls, done: Done): void => {
+const negotiate = (socket: Socket, { identity, clientAuth, sharedKey }: ServerTls, done: Done): void => {
   const reads = new SinkReads()
   const secure = new tls.TLSSocket(socket, {
     isServer: true,
@@ -89,7 +91,8 @@ const negotiate = (socket: Socket, { identity, clientAuth }: ServerTls, done: Do
     requestCert: clientAuth !== "none",
     // This option only makes OpenSSL reject clients that send no certificate. If a client sends one, `verifyClient`
     // checks it.
-    rejectUnauthorized: clientAuth === "required"
+    rejectUnauthorized: clientAuth === "required",
+    ...(sharedKey === undefined ? {} : { pskCallback: sharedKey })
   })
   readInPlace(secure, reads)
   let code: string | undefined
@@ -110,7 +113,8 @@ const negotiate = (socket: Socket, { identity, clientAuth }: ServerTls, done: Do
 
 const verifyClient = (secure: tls.TLSSocket): TlsSession | { readonly problem: string } => {
   const certificate = secure.getPeerX509Certificate()
-  if (certificate === undefined) return {}
+  // No session is ever resumed, so OpenSSL reports a reuse only if the client has proved the pre-shared key.
+  if (certificate === undefined) return secure.isSessionReused() ? { hasSharedKey: true } : {}
   try {
     // Only Node's own TLS server sets `authorized`. Meridian does not use that server, because it cannot delay a
     // handshake. So the verification result is read directly from OpenSSL.
@@ -141,6 +145,7 @@ const handshakeProblem = (code = "closed"): string => {
   if (code.includes("DID_NOT_RETURN_A_CERTIFICATE")) {
     return "the client presented no certificate: give it one that is signed by a CA in the `ca` file"
   }
+  if (code.includes("BINDER")) return "the client has another secret: check that it uses this cluster's database"
   if (/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW|NO_SHARED|NO_SUITABLE/.test(code)) {
     return `the client is too old (${code}): it needs TLS 1.3, or 1.2 with ECDHE and AES-GCM or ChaCha20`
   }

@@ -21,7 +21,7 @@ export const startTls = (
   { host, settings }: { readonly host: string; readonly settings: TlsSettings },
   done: (result: OrProblem<tls.TLSSocket>) => void
 ): void => {
-  const { ca, cert, key, passphrase, serverName = host, verify = "full" } = settings
+  const { ca, cert, key, passphrase, sharedKey, serverName = host, verify = "full" } = settings
   let secure: tls.TLSSocket
   try {
     secure = tls.connect({
@@ -33,6 +33,7 @@ export const startTls = (
       ...(cert === undefined ? {} : { cert }),
       ...(key === undefined ? {} : { key }),
       ...(passphrase === undefined ? {} : { passphrase }),
+      ...(sharedKey === undefined ? {} : sharedKeyOptions(sharedKey)),
       rejectUnauthorized: false,
       checkServerIdentity: (_, peer) => (verify === "full" ? tls.checkServerIdentity(serverName, peer) : undefined)
     })
@@ -43,16 +44,30 @@ export const startTls = (
   }
   // An error event without a listener would crash the process, even after the caller has stopped waiting.
   secure.on("error", () => secure.destroy())
-  const failed = (cause: unknown): void => done(handshakeProblem(cause))
+  const failed = (cause: unknown): void =>
+    done(sharedKey === undefined ? handshakeProblem(cause) : `${NO_SHARED_KEY} (${codeOf(cause)})`)
   secure.once("error", failed)
   secure.once("secureConnect", () => {
     secure.off("error", failed)
+    // A server may ignore the key and present a certificate. OpenSSL reports the use of the key as a reused session.
+    if (sharedKey !== undefined) return done(secure.isSessionReused() ? secure : NO_SHARED_KEY)
     if (secure.authorized || verify === "none") return done(secure)
     done(trustProblem(String(secure.authorizationError), secure.getPeerCertificate(), serverName))
   })
 }
 
+const NO_SHARED_KEY = "the server did not prove that it has the secret from this agent's database"
+
+/** OpenSSL combines the key with an ephemeral key exchange. A key from Node's callback needs a cipher with SHA-256. */
+const sharedKeyOptions = (psk: Buffer): tls.ConnectionOptions => ({
+  minVersion: "TLSv1.3",
+  ciphers: "TLS_AES_128_GCM_SHA256",
+  pskCallback: () => ({ psk, identity: "meridian" })
+})
+
 export const sessionOf = (secure: tls.TLSSocket): TlsSession => {
+  // `startTls` never offers an earlier session, so only a pre-shared key can cause a reuse.
+  if (secure.isSessionReused()) return { hasSharedKey: true }
   try {
     return secure.authorized ? { names: certificateNames(secure.getPeerX509Certificate()!) } : {}
   } catch {

@@ -16,6 +16,7 @@ import { raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import * as DatabaseSecret from "#core/peer/database-secret.ts"
 import * as PeeredLog from "#core/peer/peered-log.ts"
 import * as RegionBlocks from "#core/peer/region-blocks.ts"
 import { type ServerTls } from "#core/ports/network.ts"
@@ -148,6 +149,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(followedLog(parts)),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
+    andThen(DatabaseSecret.layer),
     andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),
     andThen(Layer.effectDiscard(parts.onJoined ?? Effect.void)),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveReopening.layer))),

@@ -61,6 +61,8 @@ export const peerLimits = {
   peerStableMs: 5_000,
 
   // --- Proof of membership ---
+  /** How often an agent reads the database secret. After a change, new connections can fail for this long. */
+  secretCheckMs: 5_000,
   /**
    * While proof of membership is offered but not required, an agent tests the proof with each other agent every
    * `proofSurveyMs`. Agents that it has not reached yet are tested every `proofSurveyNewMs`.

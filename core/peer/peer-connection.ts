@@ -20,7 +20,7 @@ import {
 } from "#core/client/connection.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { ConnectError, type Connector } from "#core/ports/connector.ts"
+import { ConnectError, type Connector, type TlsSettings } from "#core/ports/connector.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { PeerHello } from "./api/10000-peer-hello.ts"
@@ -29,7 +29,13 @@ import { peerLimits } from "./limits.ts"
 import { peerApis } from "./peer-apis.ts"
 import { PeerError, peerErrorOf } from "./peer-error.ts"
 import { identityOf, type PeerIdentity } from "./peer-identity.ts"
-import { missingCredentialOf, NO_PEER_SECURITY, type PeerSecurity, type PeerTls } from "./peer-security.ts"
+import {
+  missingCredentialOf,
+  NO_PEER_SECURITY,
+  NOT_AUTHENTICATED,
+  type PeerSecurity,
+  strangerCheckOf
+} from "./peer-security.ts"
 import { newChallenge, NO_COMMON_SECRET, computeProof, provenSecret, type Transcript } from "./secret-proof.ts"
 
 /** The process that is expected at the other end. */
@@ -123,7 +129,7 @@ export const connect = Effect.fn("PeerConnection.connect")(function* (
   if (port === 0) return yield* refusal(peer, "Unreachable", "it has no peer port")
   // Use a child scope, so that a failed attempt leaves nothing open in the caller's scope.
   const scope = yield* Scope.fork(yield* Effect.scope)
-  return yield* openAndGreet(options, peer).pipe(
+  return yield* tryEachChannel(options, peer).pipe(
     Scope.provide(scope),
     Effect.timeoutOrElse({
       duration: peerLimits.peerConnectMs,
@@ -136,39 +142,56 @@ export const connect = Effect.fn("PeerConnection.connect")(function* (
 const refusal = (peer: string, reason: PeerError["reason"], cause: unknown): PeerError =>
   new PeerError({ reason, outcome: "definite", peer, operation: "connect", cause })
 
-const dial = ({ host, port, self, traffic = "log" }: PeerConnectOptions, peer: string, tls?: PeerTls) =>
+const dial = ({ host, port, self, traffic = "log" }: PeerConnectOptions, peer: string, tls?: TlsSettings) =>
   connectClient({
     host,
     port,
     clientId: self.name,
-    // The host name is not verified, because most agents are reached at addresses that are in no certificate. Instead,
-    // the certificate must match the setting `security.peers.tls.names`.
-    security: tls && { protocol: "SSL", tls: { ...tls.identity(), verify: "chain" } },
+    security: tls && { protocol: "SSL", tls },
     requestTimeoutMs: peerLimits.peerConnectMs,
     ...TRAFFIC_CLASSES[traffic],
     onTimeout: "close-if-stuck"
   }).pipe(Effect.mapError((error) => connectErrorOf(error, peer)))
 
-/**
- * Opens the connection. If the TLS handshake fails and TLS is not required, the function connects again without TLS.
- */
-const openConnection = Effect.fnUntraced(function* (options: PeerConnectOptions, peer: string) {
-  const { mode, tls } = options.security ?? NO_PEER_SECURITY
-  const scope = yield* Scope.fork(yield* Effect.scope)
-  const first = yield* Effect.result(Scope.provide(dial(options, peer, tls), scope))
-  if (first._tag === "Success") return { connection: first.success, tlsProblem: undefined }
-  const { reason, cause } = first.failure
-  if (tls === undefined || mode === "require" || (reason !== "Denied" && reason !== "Closed"))
-    return yield* first.failure
-  yield* Scope.close(scope, Exit.void)
-  const why = String(cause instanceof ConnectError ? cause.cause : cause).split(": ", 1)[0]
-  const tlsProblem = `TLS from ${options.self.name} to ${peer} fails (${why}): compare their security.peers.tls`
-  return { connection: yield* dial(options, peer), tlsProblem }
+/** Returns the TLS settings to try, in order. Undefined stands for plaintext. */
+const channelsOf = ({ mode, tls, databaseSecret }: PeerSecurity): ReadonlyArray<TlsSettings | undefined> => {
+  // The host name is not verified, because most agents are reached at addresses that are in no certificate. Instead,
+  // the certificate must match the setting `security.peers.tls.names`.
+  const certificate = tls === undefined ? [] : [{ ...tls.identity(), verify: "chain" } as const]
+  if (tls !== undefined && mode === "require") return certificate
+  return [
+    ...certificate,
+    ...(databaseSecret === undefined ? [] : [{ sharedKey: databaseSecret.current() }]),
+    ...(databaseSecret?.isRequired() === true ? [] : [undefined])
+  ]
+}
+
+const tryEachChannel = Effect.fnUntraced(function* (options: PeerConnectOptions, peer: string) {
+  const channels = channelsOf(options.security ?? NO_PEER_SECURITY)
+  let tlsProblem: string | undefined
+  for (const tls of channels.slice(0, -1)) {
+    const scope = yield* Scope.fork(yield* Effect.scope)
+    const opened = yield* Effect.result(Scope.provide(openAndGreet(options, peer, tls, tlsProblem), scope))
+    if (opened._tag === "Success") return opened.success
+    const { reason, cause } = opened.failure
+    if (reason !== "Denied" && reason !== "Closed") return yield* opened.failure
+    yield* Scope.close(scope, Exit.void)
+    if (tls?.cert === undefined) continue
+    const why = String(cause instanceof ConnectError ? cause.cause : cause).split(": ", 1)[0]
+    tlsProblem = `TLS from ${options.self.name} to ${peer} fails (${why}): compare their security.peers.tls`
+  }
+  return yield* openAndGreet(options, peer, channels.at(-1), tlsProblem)
 })
 
-const openAndGreet = Effect.fnUntraced(function* (options: PeerConnectOptions, peer: string) {
+/** `tlsProblem` is the reason why an earlier attempt with certificates failed. */
+const openAndGreet = Effect.fnUntraced(function* (
+  options: PeerConnectOptions,
+  peer: string,
+  tls: TlsSettings | undefined,
+  tlsProblem: string | undefined
+) {
   const { self, clusterId, expected, security = NO_PEER_SECURITY } = options
-  const { connection, tlsProblem } = yield* openConnection(options, peer)
+  const connection = yield* dial(options, peer, tls)
   if (!connection.apiVersions.has(PeerHello.key)) {
     return yield* refusal(peer, "Foreign", "no agent listens there, or that is not the agent's peer port")
   }
@@ -192,7 +215,9 @@ const openAndGreet = Effect.fnUntraced(function* (options: PeerConnectOptions, p
     return yield* refusal(peer, "Foreign", `another agent is listening there: found ${theirs}, expected ${wanted}`)
   }
   let lack = tlsProblem ?? missingCredentialOf(security, { ...response, tls: connection.tls })
-  if (lack !== undefined && security.mode === "require") return yield* refusal(peer, "Denied", lack)
+  const isStranger = strangerCheckOf(security, connection.tls)
+  if (isStranger() || (lack !== undefined && security.mode === "require"))
+    return yield* refusal(peer, "Denied", lack ?? NOT_AUTHENTICATED)
   if (challenge !== null && response.challenge !== null) {
     const transcript = {
       clusterId,
@@ -209,6 +234,7 @@ const openAndGreet = Effect.fnUntraced(function* (options: PeerConnectOptions, p
   }
   return makePeerConnection({
     connection,
+    isStranger,
     versions,
     identity: identityOf(response),
     peer,
@@ -229,13 +255,15 @@ const exchangeProofs = Effect.fnUntraced(function* (
 
 const makePeerConnection = (made: {
   readonly connection: Connection
+  readonly isStranger: () => boolean
   readonly versions: ReadonlyMap<number, number>
   readonly identity: PeerIdentity
   readonly lack: string | undefined
   readonly peer: string
 }): PeerConnection => {
-  const { connection, versions, identity, peer } = made
+  const { connection, isStranger, versions, identity, peer } = made
   const send: PeerConnection["send"] = (api, body, { timeoutMs }) => {
+    if (isStranger()) connection.close(NOT_AUTHENTICATED)
     const version = versions.get(api.key)
     if (version === undefined) return { response: Effect.fail(unknownApi(api, peer)), abandon: () => {} }
     return toPendingRequest(connection.enqueue(api, version, body, { timeoutMs }), peer)

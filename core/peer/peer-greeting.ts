@@ -2,8 +2,10 @@
  * The server side of the handshake between agents: PeerHello, followed by the proof of a shared secret.
  *
  * Invariant: if proof is required, `peer` is undefined until the proof is complete. Each connection gets one attempt.
+ * A refusal reveals nothing about the cluster or this agent.
  */
 import { Effect } from "effect"
+import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TlsSession } from "#core/ports/network.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
@@ -11,7 +13,7 @@ import { type Reply } from "#core/server/reply.ts"
 import { type PeerHello } from "./api/10000-peer-hello.ts"
 import { type PeerProof } from "./api/10009-peer-proof.ts"
 import { identityOf, type PeerIdentity, refusalOf } from "./peer-identity.ts"
-import { missingCredentialOf, type PeerSecurity } from "./peer-security.ts"
+import { missingCredentialOf, NOT_AUTHENTICATED, type PeerSecurity, strangerCheckOf } from "./peer-security.ts"
 import { newChallenge, NO_COMMON_SECRET, computeProof, provenSecret, type Transcript } from "./secret-proof.ts"
 
 export interface GreetingOptions {
@@ -21,9 +23,13 @@ export interface GreetingOptions {
   readonly onRefused: (reason: string) => Effect.Effect<void>
 }
 
+const NOBODY: PeerIdentity = { name: "", session: UUID_ZERO, nodeId: -1, region: "", zone: "" }
+
+const denied = (errorMessage: string) => ({ errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED, errorMessage })
+
 export class PeerGreeting {
-  /** Set after the TLS handshake, if the connection is encrypted. */
-  tls: TlsSession | undefined
+  #tls: TlsSession | undefined
+  #isStranger: () => boolean
   readonly #options: GreetingOptions
   #isGreeted = false
   /** The data that a proof is computed over. It is set only while the server is waiting for a proof. */
@@ -32,11 +38,18 @@ export class PeerGreeting {
 
   constructor(options: GreetingOptions) {
     this.#options = options
+    this.#isStranger = strangerCheckOf(options.security, undefined)
   }
 
-  /** The other agent, once it has been accepted. */
+  /** Called after the TLS handshake, before the first request. */
+  secured(tls: TlsSession | undefined): void {
+    this.#tls = tls
+    this.#isStranger = strangerCheckOf(this.#options.security, tls)
+  }
+
+  /** The other agent, while it is accepted. A plaintext connection loses its peer when the log reaches level 7. */
   get peer(): PeerIdentity | undefined {
-    return this.#peer
+    return this.#isStranger() ? undefined : this.#peer
   }
 
   hello(hello: RequestOf<typeof PeerHello>): Effect.Effect<Reply<ResponseInput<typeof PeerHello>>> {
@@ -44,14 +57,12 @@ export class PeerGreeting {
     this.#isGreeted = true
     const { clusterId, security, onRefused } = this.#options
     const [self, client] = [identityOf(this.#options.self), identityOf(hello)]
-    const lack = missingCredentialOf(security, { ...hello, tls: this.tls }) ?? null
+    const lack = missingCredentialOf(security, { ...hello, tls: this.#tls }) ?? null
     const isRequired = security.mode === "require"
-    const refusal =
-      refusalOf(hello, clusterId) ??
-      (isRequired && lack !== null
-        ? { errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED, errorMessage: lack }
-        : undefined)
-    if (refusal !== undefined) return Effect.as(onRefused(refusal.errorMessage), { ...refusal, ...self })
+    const refusal = this.#isStranger()
+      ? denied(NOT_AUTHENTICATED)
+      : (refusalOf(hello, clusterId) ?? (isRequired && lack !== null ? denied(lack) : undefined))
+    if (refusal !== undefined) return Effect.as(onRefused(refusal.errorMessage), { ...refusal, ...NOBODY })
     if (security.secrets !== undefined && hello.challenge !== null) {
       const server = { ...self, challenge: newChallenge() }
       this.#transcript = { clusterId, client: { ...client, challenge: hello.challenge }, server }

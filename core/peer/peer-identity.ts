@@ -28,10 +28,7 @@ export const identityOf = ({ name, session, nodeId, region, zone }: PeerIdentity
 /** Returns the reason for refusing a PeerHello, if any. peer-greeting.ts checks the proof of membership. */
 export const refusalOf = (hello: RequestOf<typeof PeerHello>, clusterId: string): Refusal | undefined => {
   if (hello.clusterId !== clusterId) {
-    // Truncate text from an unauthenticated client before repeating it.
-    const theirs = hello.clusterId.slice(0, limits.agentNameLengthMax)
-    const errorMessage = `this is cluster ${clusterId}, not ${theirs}`
-    return { errorCode: errorCodes.INCONSISTENT_CLUSTER_ID, errorMessage }
+    return { errorCode: errorCodes.INCONSISTENT_CLUSTER_ID, errorMessage: "the agents belong to different clusters" }
   }
   const isNamed = hello.name !== "" && hello.name.length <= limits.agentNameLengthMax
   if (!isNamed || hello.nodeId < 0) {

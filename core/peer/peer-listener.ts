@@ -11,7 +11,7 @@ import { type ConnectionPolicy, makeConnectionSet } from "#core/server/connectio
 import { makeDispatcher, type RequestCounters } from "#core/server/dispatcher.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { limits } from "#core/model/limits.ts"
-import { type ListenError, Network } from "#core/ports/network.ts"
+import { type ListenError, Network, NO_CERTIFICATE } from "#core/ports/network.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
@@ -73,7 +73,7 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
       },
       requestsInFlightMax: limits.peerRequestsInFlight,
       unorderedRequestsMax: peerLimits.peerGroupRequestsInFlight,
-      onHandshake: (tls) => void (greeting.tls = tls),
+      onHandshake: (tls) => greeting.secured(tls),
       onEnd: () => session.closed(),
       overdue: (nowMs) => {
         const isLate = !session.isAccepted && nowMs - acceptedAtMs >= peerLimits.peerHelloMs
@@ -85,9 +85,13 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
     host: options.host,
     port: options.port,
     connectionsMax: options.connectionsMax,
-    // Accept plaintext connections even if TLS is required, so that the PeerHello response can explain the refusal to
-    // an agent without TLS.
-    tls: security.tls && { identity: security.tls.identity, clientAuth: "required", allowsPlaintext: true },
+    // peer-greeting.ts decides whether a plaintext connection is accepted.
+    tls: (security.tls ?? security.databaseSecret) && {
+      identity: security.tls?.identity ?? (() => NO_CERTIFICATE),
+      sharedKey: security.databaseSecret?.current,
+      clientAuth: "required",
+      allowsPlaintext: true
+    },
     onConnection: (transport) => connections.accept(transport, policyOf(transport.peer)),
     onRefused: () => {
       counters.connectionsRefused++

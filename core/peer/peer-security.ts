@@ -1,10 +1,12 @@
 /**
- * Agents prove to each other that they are members of the cluster with a shared secret, with certificates, or with
- * both.
+ * Agents prove to each other that they are members of the cluster.
  *
- * Each end of a connection checks the other. In `offer` mode, an agent only records which credentials the other end
- * lacks, so that agents with and without credentials can work together during a rollout. In `require` mode, it refuses
- * the connection.
+ * Every connection uses TLS, either with the database secret (database-secret.ts) or with the topology's certificates.
+ * Plaintext is accepted only below format level 7, where older agents may be running.
+ *
+ * The topology can add a shared secret, certificates, or both. Each end of a connection checks the other. In `offer`
+ * mode, an agent only records which of these credentials the other end lacks, so that agents with and without them can
+ * work together during a rollout. In `require` mode, it refuses the connection.
  */
 import { Context } from "effect"
 import { type TlsIdentity, type TlsSession } from "#core/ports/network.ts"
@@ -16,6 +18,12 @@ export interface PeerSecurity {
   /** Returns the current secrets. It is called for each connection. */
   readonly secrets?: (() => ReadonlyArray<string>) | undefined
   readonly tls?: PeerTls | undefined
+  /** Every agent that opens a peer port has this. */
+  readonly databaseSecret?: {
+    readonly current: () => Buffer
+    /** Once this returns true, it always does. */
+    readonly isRequired: () => boolean
+  }
 }
 
 export interface PeerTls {
@@ -28,12 +36,23 @@ export interface PeerTls {
   readonly names: ReadonlyArray<string>
 }
 
-/** Offers no proof and requires none. */
+/** The value for a topology without `security.peers`. */
 export const NO_PEER_SECURITY: PeerSecurity = { mode: "offer" }
 
 export const PeerSecurity = Context.Reference<PeerSecurity>("meridian/core/peer/PeerSecurity", {
   defaultValue: () => NO_PEER_SECURITY
 })
+
+/**
+ * Returns a function that reports whether a connection with this TLS session must not be used. Both ends call it for
+ * every request, because a connection that was accepted below format level 7 may still be open at that level.
+ */
+export const strangerCheckOf = (security: PeerSecurity, tls: TlsSession | undefined): (() => boolean) => {
+  const isMember = tls?.hasSharedKey === true || hasMatchingName(tls?.names ?? [], security.tls?.names ?? [])
+  return () => !isMember && security.databaseSecret?.isRequired() === true
+}
+
+export const NOT_AUTHENTICATED = "the connection is not authenticated"
 
 /**
  * Describes the credential that the other end is missing, based on its TLS handshake and its PeerHello. Returns

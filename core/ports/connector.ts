@@ -49,6 +49,8 @@ export interface TlsSettings {
   readonly serverName?: string
   /** `chain` verifies the certificate chain but not the name. `none` verifies nothing. Defaults to `full`. */
   readonly verify?: "full" | "chain" | "none"
+  /** A pre-shared key of TLS 1.3. The server must prove that it has the key, and no certificate is accepted instead. */
+  readonly sharedKey?: Buffer
 }
 
 export class Connector extends Context.Service<

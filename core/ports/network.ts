@@ -91,6 +91,8 @@ export interface TlsSession {
   readonly subject?: string
   /** All names in the other end's certificate, if that certificate is trusted (core/security/certificate-names.ts). */
   readonly names?: ReadonlyArray<string>
+  /** Set if the other end has proved that it has the pre-shared key. */
+  readonly hasSharedKey?: true
 }
 
 /** Certificates and a key as PEM text. */
@@ -102,6 +104,9 @@ export interface TlsIdentity {
   readonly ca?: string
 }
 
+/** The identity of a server that has only a pre-shared key. */
+export const NO_CERTIFICATE: TlsIdentity = { cert: "", key: "" }
+
 export interface ServerTls {
   /** Called for each handshake. It returns the same object as long as nothing has changed. */
   readonly identity: () => TlsIdentity
@@ -109,6 +114,8 @@ export interface ServerTls {
   readonly clientAuth: "none" | "requested" | "required"
   /** If true, clients that do not start with a TLS handshake are served in plaintext. Their transport has no `tls`. */
   readonly allowsPlaintext?: boolean
+  /** Returns a pre-shared key of TLS 1.3, which a client may use instead of certificates. Not with `tlsOnThreads`. */
+  readonly sharedKey?: (() => Buffer) | undefined
 }
 
 export class ListenError extends Schema.TaggedError<ListenError>()("ListenError", {

@@ -13,7 +13,6 @@ export const topologyWarnings = (topology: Topology, httpHost?: string): Readonl
   ...[...topology.bucketSets.values()].flatMap((set) => warningOf(set, topology) ?? []),
   ...[...topology.bucketSets.values()].flatMap((set) => movesWarningOf(set, topology) ?? []),
   ...listenerWarnings(topology),
-  ...openPeerPort(topology),
   ...openHttpPort(topology, httpHost),
   ...ignoredSuperUsers(topology),
   ...firstUserWithoutRights(topology),
@@ -55,15 +54,6 @@ const keysInClear = ({ settings }: Topology): ReadonlyArray<string> => {
         "sasl.oauthbearer.jwks.endpoint.url: an attacker who can alter its responses in transit can authenticate as any user: use https://"
       ]
     : []
-}
-
-const openPeerPort = ({ security: { clientsLogIn, peers } }: Topology): ReadonlyArray<string> => {
-  if (!clientsLogIn || peers?.mode === "require") return []
-  const fix =
-    peers === undefined ? "add security.peers" : "write mode: require once `meridian status` says that it is safe"
-  return [
-    `security.peers: clients authenticate, but anybody who reaches the peer port can read and change everything: ${fix}`
-  ]
 }
 
 /** Skips plaintext listeners, because flags can add plaintext guest listeners that the topology does not show. */

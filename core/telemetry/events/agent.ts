@@ -76,6 +76,7 @@ export const AGENT_EVENTS = {
   "peer.connect_failed": warning("could not connect to another agent"),
   "peer.connection_lost": warning("lost the connection to another agent"),
   "peer.connection_refused": warning("refused a connection on the peer port, which is for other agents"),
+  "peer.secret_changed": info("the database has a new secret for the connections between agents"),
   "peer.block_read_failed": debug("could not read a block from another agent: reading it from a bucket instead"),
   "peer.block_corrupt": warning("another agent returned a corrupt block: reading it from a bucket instead"),
   "task.internal_error": error("internal error in a background task: the task is retried"),

@@ -2,14 +2,22 @@
  * Implements the ports `Network` and `Connector` on the simulated network. Each host is a named machine, on which its
  * current process may listen.
  *
- * Connecting takes one round trip. A machine without a listener refuses the connection. A vanished or unreachable
- * machine does not respond, and the attempt is repeated until the connector times out. The kernel of a frozen process
+ * Connecting takes one round trip, or two with a pre-shared key, which both ends must have. Nothing is encrypted.
+ * A machine without a listener refuses the connection. A vanished or unreachable machine
+ * does not respond, and the attempt is repeated until the connector times out. The kernel of a frozen process
  * still accepts connections.
  */
 import { Effect, Layer, type Scope } from "effect"
 import { networkLimits } from "#backends/network/limits.ts"
 import { ConnectError, Connector } from "#core/ports/connector.ts"
-import { type AcceptedTransport, ListenError, Network, type Transport } from "#core/ports/network.ts"
+import {
+  type AcceptedTransport,
+  type Handshake,
+  ListenError,
+  Network,
+  type ServerTls,
+  type Transport
+} from "#core/ports/network.ts"
 import { type Place, type Process } from "../engine/process.ts"
 import { type World } from "../engine/world.ts"
 import { ConnectionEnd } from "./connection.ts"
@@ -23,6 +31,7 @@ interface Listener {
   readonly onConnection: (transport: AcceptedTransport) => void
   readonly onRefused: (() => void) | undefined
   readonly connectionsMax: number
+  readonly tls: ServerTls | undefined
   readonly ends: Set<ConnectionEnd>
 }
 
@@ -90,14 +99,14 @@ export class SimNetwork {
   }
 
   #listen(process: Process, options: Parameters<Network["Service"]["listen"]>[0]) {
-    const { host, port, connectionsMax, onConnection, onRefused } = options
+    const { host, port, connectionsMax, onConnection, onRefused, tls } = options
     const { listeners } = this.#machineOf(process)
     return Effect.acquireRelease(
       Effect.suspend(() => {
         if (port <= 0 || listeners.has(port)) {
           return Effect.fail(new ListenError({ reason: "AddressInUse", host, port, cause: "the port is taken" }))
         }
-        const listener: Listener = { process, onConnection, onRefused, connectionsMax, ends: new Set() }
+        const listener: Listener = { process, onConnection, onRefused, connectionsMax, tls, ends: new Set() }
         listeners.set(port, listener)
         return Effect.succeed(listener)
       }),
@@ -111,12 +120,20 @@ export class SimNetwork {
 
   #connect(
     process: Process,
-    { host, port }: { readonly host: string; readonly port: number }
+    { host, port, tls }: Parameters<Connector["Service"]["connect"]>[0]
   ): Effect.Effect<Transport, ConnectError, Scope.Scope> {
     const errorOf = (reason: ConnectError["reason"]): ConnectError =>
       new ConnectError({ reason, host, port, cause: `${reason} in the simulation` })
     const attempt = Effect.callback<ConnectionEnd, ConnectError>((resume) => {
-      const attempt: Attempt = { process, host, port, isOver: false, count: 0, end: () => {} }
+      const attempt: Attempt = {
+        process,
+        host,
+        port,
+        sharedKey: tls?.sharedKey,
+        isOver: false,
+        count: 0,
+        end: () => {}
+      }
       attempt.end = (outcome) => {
         if (attempt.isOver) {
           if (outcome instanceof ConnectionEnd) outcome.destroy()
@@ -157,8 +174,9 @@ export class SimNetwork {
     this.#world.after(this.links.oneWayMs(process, machine), undefined, () => {
       if (!machine.isUp || this.links.isCut(process, machine)) return
       const listener = machine.listeners.get(attempt.port)
-      const end = listener === undefined ? undefined : this.#accept(listener, process, attempt.port)
-      this.#world.after(this.links.oneWayMs(machine, process), process, () => {
+      const end = listener === undefined ? undefined : this.#accept(listener, attempt)
+      const trips = end !== undefined && attempt.sharedKey !== undefined ? 3 : 1
+      this.#world.after(trips * this.links.oneWayMs(machine, process), process, () => {
         if (this.links.isCut(machine, process)) return
         again.run = undefined
         attempt.end(end ?? "Refused")
@@ -167,7 +185,8 @@ export class SimNetwork {
   }
 
   /** Creates a connection, and returns the client's end. */
-  #accept(listener: Listener, client: Process, port: number): ConnectionEnd | undefined {
+  #accept(listener: Listener, { process: client, port, sharedKey }: Attempt): ConnectionEnd | "Insecure" | undefined {
+    if (sharedKey !== undefined && listener.tls?.sharedKey?.().equals(sharedKey) !== true) return "Insecure"
     const ends = this.#ends.get(listener.process)
     const clientEnds = this.#ends.get(client)
     if (ends === undefined || clientEnds === undefined) return undefined
@@ -176,6 +195,11 @@ export class SimNetwork {
     const opened = new ConnectionEnd({ ...shared, process: client, peerName: `${listener.process.name}:${port}` })
     accepted.other = opened
     opened.other = accepted
+    if (sharedKey !== undefined) {
+      const handshake: Handshake = (done) => done(accepted)
+      Object.assign(accepted, { tls: { hasSharedKey: true }, handshake })
+      Object.assign(opened, { tls: { hasSharedKey: true } })
+    }
     if (listener.ends.size >= listener.connectionsMax) {
       accepted.destroy()
       listener.onRefused?.()
@@ -200,6 +224,7 @@ interface Attempt {
   readonly process: Process
   readonly host: string
   readonly port: number
+  readonly sharedKey: Buffer | undefined
   isOver: boolean
   count: number
   end: (outcome: ConnectionEnd | ConnectError["reason"]) => void

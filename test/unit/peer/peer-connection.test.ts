@@ -68,13 +68,12 @@ describe("hello", () => {
     }).pipe(Effect.provide(loopback))
   )
 
-  it.effect("of another cluster is refused, and both clusters are named", () =>
+  it.effect("of another cluster is refused, and does not learn the cluster id", () =>
     Effect.gen(function* () {
       const port = yield* listenOnLoopback(new HeldHandlers())
       const error = yield* Effect.flip(connect(to(port, { clusterId: "other-cluster" })))
       assert.strictEqual(summary(error), "Foreign definite")
-      assert.include(error.message, CLUSTER)
-      assert.include(error.message, "other-cluster")
+      assert.notInclude(error.message, CLUSTER)
     }).pipe(Effect.provide(loopback))
   )
 

@@ -78,6 +78,71 @@ describe("is noted with offer, and refused with require, at either end:", () => 
   }
 })
 
+describe("the database secret", () => {
+  const [KEY, OTHER_KEY] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
+  const agent = (key: Buffer, level = { isRequired: true }, more: Partial<PeerSecurity> = {}): PeerSecurity => ({
+    mode: "offer",
+    databaseSecret: { current: () => key, isRequired: () => level.isRequired },
+    ...more
+  })
+  const OLDER: PeerSecurity = { mode: "offer" }
+  const test = (name: string, body: () => Generator<any, void, any>) =>
+    it.effect(name, () => Effect.provide(Effect.gen(body), loopback) as Effect.Effect<void>)
+
+  test("admits agents that have it, and no others, at either end", function* () {
+    assert.isUndefined(yield* meet(agent(KEY), agent(KEY)))
+    const foreign = { ...certificate("shop"), mode: "offer" } as const
+    for (const stranger of [OLDER, agent(OTHER_KEY), agent(OTHER_KEY, { isRequired: false }), foreign]) {
+      for (const member of [agent(KEY), agent(KEY, undefined, AGENT)]) {
+        assert.strictEqual((yield* Effect.flip(meet(stranger, member))).reason, "Denied")
+        assert.strictEqual((yield* Effect.flip(meet(member, stranger))).reason, "Denied")
+      }
+    }
+  })
+
+  test("is not revealed by a refusal, nor is anything else", function* () {
+    const port = yield* serve(agent(KEY))
+    for (const clusterId of [CLUSTER, "unknown"]) {
+      const { request } = yield* connectClient({ host: "127.0.0.1", port, clientId: "test" })
+      const response = yield* request(PeerHello, 1, { clusterId, secret: null, ...CLIENT })
+      assert.include(response, { errorCode: 31, errorMessage: "the connection is not authenticated", nodeId: -1 })
+      assert.notMatch(JSON.stringify(response), /server|test-cluster|2222/)
+    }
+  })
+
+  test("works beside the configured credentials", function* () {
+    for (const configured of [secret("old"), AGENT, { ...AGENT, ...secret("old") }]) {
+      const [required, offered] = (["require", "offer"] as const).map((mode) =>
+        agent(KEY, undefined, { ...configured, mode })
+      )
+      assert.isUndefined(yield* meet(required!, offered!))
+      assert.isUndefined(yield* meet(offered!, required!))
+      assert.isString(yield* meet(offered!, agent(KEY)))
+      assert.isString(yield* meet(agent(KEY), offered!))
+      assert.strictEqual((yield* Effect.flip(meet(agent(KEY), required!))).reason, "Denied")
+      assert.strictEqual((yield* Effect.flip(meet(required!, agent(KEY)))).reason, "Denied")
+    }
+    assert.match(yield* meet(agent(KEY, undefined, certificate("shop")), agent(KEY, undefined, AGENT)), /TLS from/)
+  })
+
+  test("is not needed by older agents until the level is raised, which ends only their connections", function* () {
+    const level = { isRequired: false }
+    const newer = agent(KEY, level)
+    const pingOf = Effect.fnUntraced(function* (client: PeerSecurity, server: PeerSecurity) {
+      const connection = yield* connect(to(yield* serve(server), { security: client }))
+      const ping = connection.request(PeerPing, { shard: 0 }, TIMEOUT)
+      return yield* Effect.as(ping, ping)
+    })
+    for (const older of [OLDER, { ...AGENT, mode: "offer" } as const]) {
+      level.isRequired = false
+      const [kept, ...ended] = [yield* pingOf(newer, newer), yield* pingOf(older, newer), yield* pingOf(newer, older)]
+      level.isRequired = true
+      yield* kept
+      for (const ping of ended) assert.strictEqual((yield* Effect.flip(ping)).reason, "Closed")
+    }
+  })
+})
+
 it.effect("no handler sees a client that goes on without a proof, or with that of another connection", () =>
   Effect.gen(function* () {
     const handlers = new HeldHandlers()

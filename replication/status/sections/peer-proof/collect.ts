@@ -2,15 +2,19 @@
  * Determines from the agents' reports whether they authenticate to each other, and whether authentication can safely be
  * required.
  */
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { SECRET_FORMAT } from "#core/peer/database-secret.ts"
 import { type AgentReport } from "#regions/status/agent-report.ts"
 import { defineSection } from "../../collector.ts"
 import { type PeerProofStatus, section as view } from "./view.ts"
 
 export const section = defineSection(view, {
-  collect: ({ members, reports, topology }) => {
+  collect: ({ members, reports, topology, log }) => {
     const byName = new Map(reports.map(({ name, report }) => [name, report]))
     const all = members.map((name) => ({ name, report: byName.get(name) }))
-    return { peerProof: peerProofOf(all, topology.security.clientsLogIn) }
+    const proof = peerProofOf(all, topology.security.clientsLogIn)
+    const isAutomatic = proof.state === "none" && hasFeature(log.state, SECRET_FORMAT)
+    return { peerProof: isAutomatic ? { ...proof, state: "automatic" as const } : proof }
   }
 })
 

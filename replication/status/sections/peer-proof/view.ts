@@ -8,10 +8,11 @@ export interface PeerProofFields {
 
 export interface PeerProofStatus {
   /**
-   * `proven`: all agents authenticate to each other, so authentication can safely be required. `required`: all
-   * responding agents require authentication.
+   * Without `security.peers`, the state is `automatic` from format level 7, and `none` before. The other states describe
+   * the credentials of `security.peers`. `proven`: all agents have them, so they can safely be required. `required`: all
+   * responding agents require them.
    */
-  readonly state: "none" | "offered" | "proven" | "required"
+  readonly state: "none" | "automatic" | "offered" | "proven" | "required"
   /** Whether any listener authenticates its clients. */
   readonly clientsLogIn: boolean
   /** The reasons why authentication between agents cannot be required yet. Only the first few are listed. */
@@ -19,18 +20,19 @@ export interface PeerProofStatus {
 }
 
 const PEER_PROOF = {
-  none: "none: clients authenticate, but the peer port accepts anybody; add security.peers",
+  none: "none: clients authenticate, but the peer port accepts anybody until format level 7",
+  automatic: "required, with the secret from the database",
   offered: "offered; do not require it yet",
   proven: "given by all agents; safe to require (security.peers.mode: require)",
   required: "required"
 } as const
 
-/** A cluster without any authentication has nothing to show. */
+/** A cluster without client authentication or `security.peers` has nothing to show. */
 export const section: SectionView<PeerProofFields> = {
   title: "Security",
   position: 140,
   view: ({ peerProof: proof }) =>
-    proof === undefined || (proof.state === "none" && !proof.clientsLogIn)
+    proof === undefined || ((proof.state === "none" || proof.state === "automatic") && !proof.clientsLogIn)
       ? []
       : [note("proof of membership between agents", PEER_PROOF[proof.state], ...proof.obstacles)]
 }

@@ -40,14 +40,6 @@ it("names what is wrong in the topology, and never a secret", () => {
   }
 })
 
-it("warns where clients log in and agents need not", () => {
-  const listeners = [{ name: "users", port: 9092, protocol: "SASL_PLAINTEXT" }]
-  const warnings = (peers: unknown) => topologyWarnings(topologyOf(withSecurity({ peers }, { listeners }))).join()
-  assert.match(warnings(undefined), /add security.peers/)
-  assert.match(warnings({ mode: "offer", secret }), /mode: require/)
-  assert.notInclude(warnings({ mode: "require", secret }), "security.peers")
-})
-
 it("warns of super users without ACLs, and of keys that cross a network in clear", () => {
   const warnings = (settings: unknown) => topologyWarnings(topologyOf(withSecurity({}, { settings }))).join()
   const keysAt = (url: string) => warnings({ "sasl.oauthbearer.jwks.endpoint.url": url })
