@@ -32,6 +32,7 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { traceSettingsOf } from "./trace-settings.ts"
+import { makeThreadUsage } from "./thread-usage.ts"
 
 export interface AgentIdentity {
   readonly agent: string
@@ -91,24 +92,15 @@ const lateMs = (betweenSamplesNs: number): number => Math.max(0, betweenSamplesN
 
 /** Reports the usage of the limits that only the process knows. */
 export const trackProcessLimits = Effect.fnUntraced(function* (memoryBytes: number) {
-  yield* trackLimit("sequencer_thread", makeThreadUsage())
-  yield* trackLimit("agent_thread", makeThreadUsage())
+  yield* trackLimit("sequencer_thread", makeThreadUsage("running"))
+  yield* trackLimit("agent_thread", makeThreadUsage("running"))
+  yield* trackLimit("host_cpu", makeThreadUsage("starved"))
   yield* trackLimit("memory", () => process.memoryUsage.rss() / memoryBytes)
   yield* trackLimit("heap", () => {
     const heap = getHeapStatistics()
     return heap.used_heap_size / heap.heap_size_limit
   })
 })
-
-/** Returns a function that reports the part of the time since its last call in which the event loop was busy. */
-const makeThreadUsage = (): (() => number) => {
-  let last = performance.eventLoopUtilization()
-  return () => {
-    const before = last
-    last = performance.eventLoopUtilization()
-    return performance.eventLoopUtilization(last, before).utilization
-  }
-}
 
 /** Registers the metrics of this process: memory, CPU time and event loop delay. */
 export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> = Effect.gen(function* () {

@@ -44,6 +44,14 @@ const TABLE = {
     effect: "The agent's requests slow down",
     fix: "add agents with the same roles to the region, unless the agent is only the sequencer. More cores help only if worker.threads is 0"
   },
+  host_cpu: {
+    scope: "agent",
+    title: "the CPU that an agent gets from its host",
+    isAveraged: true,
+    value: "a main thread that is never idle, and waits for a CPU for at least a quarter of the time",
+    effect: "The agent's requests slow down, and the sequencer may move",
+    fix: "move other processes off the machine, give it more cores, or raise the container's CPU limit"
+  },
   worker_threads: {
     scope: "agent",
     title: "an agent's worker threads",
