@@ -12,7 +12,7 @@
  */
 import { type Histogram, type MeterProvider, type Observable, type ObservableCallback } from "@opentelemetry/api"
 import { Context, Effect, Layer, type Scope } from "effect"
-import { truncate } from "#core/model/text/user-text.ts"
+import { escapeControls, truncate } from "#core/model/text/user-text.ts"
 import { BUCKET_METRICS } from "./metrics/buckets.ts"
 import { DATABASE_METRICS } from "./metrics/database.ts"
 import { CLIENT_METRICS, GROUP_OBSERVED } from "./metrics/clients.ts"
@@ -394,12 +394,12 @@ export class Metrics extends Context.Service<
 
 const isSeries = (name: string): boolean => name in TOPIC_METRICS || name in MIRROR_METRICS
 
-/** Truncates label values. A label may be a name that a client chose, and the exporter repeats it in every series. */
-const withShortLabels = (observation: Observation): Observation => {
+/** Escapes and truncates label values. A label may be a name that a client chose, and the exporter repeats it in every series. */
+const withSafeLabels = (observation: Observation): Observation => {
   let { attributes } = observation
   for (const [label, value] of Object.entries(attributes ?? {})) {
-    const short = typeof value === "string" ? truncate(value) : value
-    if (short !== value) attributes = { ...attributes, [label]: short }
+    const safe = typeof value === "string" ? truncate(escapeControls(truncate(value))) : value
+    if (safe !== value) attributes = { ...attributes, [label]: safe }
   }
   return attributes === undefined ? observation : { value: observation.value, attributes }
 }
@@ -441,7 +441,7 @@ const publish = (provider: MeterProvider, series: Series): Metrics["Service"] =>
       }
     }),
     observe: (name, readWhole) => {
-      const read = (): ReadonlyArray<Observation> => Array.from(readWhole(), withShortLabels)
+      const read = (): ReadonlyArray<Observation> => Array.from(readWhole(), withSafeLabels)
       const start = (): (() => void) =>
         isSeries(name) ? series.observe(OBSERVED[name], read) : observeWith(instruments.get(name)!, read)
       return Effect.asVoid(Effect.acquireRelease(Effect.sync(start), (stop) => Effect.sync(stop)))

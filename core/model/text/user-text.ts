@@ -42,4 +42,11 @@ const INVISIBLE = /[^\P{C}\u0000-\u001f]|[\u2028\u2029]/gu
 export const escapeInvisible = (text: string): string =>
   text.replace(INVISIBLE, (character) => character.split("").map(escapeCodeUnit).join(""))
 
+/**
+ * Works like `escapeInvisible` for text that is not JSON, so it escapes the ASCII control characters too. A backslash that
+ * looks like the start of an escape is escaped as well, so that different names stay different.
+ */
+export const escapeControls = (text: string): string =>
+  escapeInvisible(text.replace(/\p{Cc}|\\(?=u[0-9a-f]{4})/gu, escapeCodeUnit))
+
 const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`

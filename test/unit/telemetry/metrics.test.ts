@@ -114,6 +114,22 @@ describe("metrics", () => {
     }).pipe(Effect.provide(layer), Effect.scoped)
   })
 
+  it.effect("label values have no control or format characters, and their series stay distinct", () => {
+    const { layer, text } = exported()
+    return Effect.gen(function* () {
+      const { observe } = yield* Metrics
+      const names = ["\u001b[2J", "\\u001b[2J", "\u009b", "\u202e", "\r", "\u007f", "\u0007".repeat(999), "größe"]
+      const observations = names.map((group) => ({ value: 1, attributes: { group } }))
+      yield* observe("consumerGroupLag", () => observations)
+      yield* observe("bucketWrites", () => observations)
+      const shown = yield* text
+      assert.notMatch(shown.replaceAll("\n", ""), /\p{C}/u)
+      const labels = [...new Set(shown.match(/group="[^"]*"/g))]
+      assert.lengthOf(labels, names.length)
+      assert.includeMembers(labels, ['group="\\\\u001b[2J"', 'group="größe"'])
+    }).pipe(Effect.provide(layer), Effect.scoped)
+  })
+
   it("names are as Prometheus's own lint wants them, but for the older ones in milliseconds", () => {
     const histograms = Object.values(HISTOGRAMS).flatMap(shownAs)
     const metrics = [...Object.values(COUNTERS), ...Object.values(OBSERVED), ...histograms]
