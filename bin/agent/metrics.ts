@@ -5,7 +5,7 @@
 import { Effect, type Scope } from "effect"
 import { failuresOf } from "#backends/object/instrumented.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
-import { groupLags } from "#core/coordinator/group-lag.ts"
+import { LAG_METRICS, type LagSeries, lagSeriesOf } from "#core/coordinator/lag-series.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
 import { type ProcessFacts } from "#replication/status/agent-status.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -13,7 +13,6 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
 import { agentGroupOf, isProduction } from "#core/model/agent-profile.ts"
-import { shareGroupLags } from "#core/shares/share-lag.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type Mirrors } from "#replication/mirror/mirrors.ts"
@@ -87,9 +86,7 @@ export const observeAgent = Effect.fnUntraced(function* (
   yield* observe("agentsAlive", () => one(cluster.leaders(parts.listener).length))
   yield* observeDatabase(parts)
   // All agents compute the same lag, so only one agent in each region reports it.
-  const reportsLag = (): boolean => cluster.leaders(parts.listener)[0]?.agentId === cluster.selfNodeId
-  yield* observe("consumerGroupLag", () => (reportsLag() ? groupLags(state, programLimits.groupLagSeriesMax) : []))
-  yield* observe("shareGroupLag", () => (reportsLag() ? shareGroupLags(state, programLimits.groupLagSeriesMax) : []))
+  yield* observeLag(() => cluster.leaders(parts.listener)[0]?.agentId === cluster.selfNodeId)
   yield* observeTransactions(yield* CommitLog, sequencer.isActing)
   yield* observeSnapshots(state)
   yield* observeArchive
@@ -102,6 +99,21 @@ export const observeAgent = Effect.fnUntraced(function* (
   yield* observeMoves
   yield* observeReads
   yield* observeMirrors
+})
+
+const observeLag = Effect.fnUntraced(function* (isReporting: () => boolean) {
+  const { observe } = yield* Metrics
+  const { state } = yield* CommitLog
+  // The metrics of one scrape share one pass over the groups.
+  let last: { readonly seq: number; readonly series: LagSeries } | undefined
+  for (const name of LAG_METRICS) {
+    yield* observe(name, () => {
+      if (!isReporting()) return []
+      if (last?.seq !== state.seq)
+        last = { seq: state.seq, series: lagSeriesOf(state, programLimits.groupLagSeriesMax) }
+      return last.series[name]
+    })
+  }
 })
 
 const observeArchive = Effect.gen(function* () {

@@ -30,6 +30,8 @@ export const statusLimits = {
   /** The maximum number of partitions that the status lists: for one group or topic, and for all groups or all topics. */
   statusGroupPartitionsMax: 100,
   statusPartitionsMax: 1_000,
+  /** Of a group's partitions without an offset, the status searches only this many for those with the most lag. */
+  statusUncommittedPartitionsMax: 1_000,
   /** The maximum number of groups that the status lists for a topic, and of topics for a snapshot or an event. */
   statusNamesMax: 5,
   /** How many index pages one status may read to find the lag in time, and how long it waits for them. */

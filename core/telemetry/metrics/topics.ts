@@ -29,7 +29,7 @@ export const TOPIC_METRICS = {
   consumerGroupLag: gauge(
     "meridian_consumer_group_lag",
     "{record}",
-    "Records between a group's committed offset and the end of the partition. One agent in each region reports it, so aggregate with `max`. If there would be more than 10,000 series, there is one series per group, without the labels `topic` and `partition`.",
+    "Records that a group has not consumed and can still read. In a partition without a committed offset, all records count. One agent in each region reports it, so aggregate with `max`. If there would be more than 10,000 series, there is one series per group, without the labels `topic` and `partition`.",
     "group",
     "topic",
     "partition"
@@ -40,5 +40,23 @@ export const TOPIC_METRICS = {
     "Records that a share group has not finished, including the locked ones. One agent in each region reports it, so aggregate with `max`. If there would be more than 10,000 series, some groups have one series without the label `topic`.",
     "group",
     "topic"
+  ),
+  groupMissedRecords: gauge(
+    "meridian_group_missed_records",
+    "{record}",
+    "Records that were deleted before a consumer group or share group had consumed them. The series exists only until the group moves past them. Aggregate with `max`.",
+    "group"
+  ),
+  groupUncommittedRecords: gauge(
+    "meridian_group_uncommitted_records",
+    "{record}",
+    "The part of a group's lag in partitions in which it has no offset. The series exists only while there are such records. Aggregate with `max`.",
+    "group"
+  ),
+  groupUncountedRecords: gauge(
+    "meridian_group_uncounted_records",
+    "{record}",
+    "Records that a group's lag omits, because the group has no offset in their partitions and may never read them. While the series exists, the lag is a lower bound. Aggregate with `max`.",
+    "group"
   )
 } as const satisfies Record<string, ObservedSpec>

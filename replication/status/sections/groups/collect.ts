@@ -9,9 +9,8 @@
  * commit time of its newest input.
  */
 import { Effect } from "effect"
-import { lagOf } from "#core/coordinator/group-lag.ts"
+import { type GroupLag, NO_OFFSET, surveyLags } from "#core/coordinator/group-lag.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
-import { type GroupOffsets } from "#core/log/features/groups/group-offsets.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { truncate } from "#core/model/text/user-text.ts"
@@ -20,6 +19,7 @@ import { byName } from "#regions/status/assemble.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { SLICE } from "#regions/status/log-facts.ts"
 import { type Collector, defineSection, Largest, type StatusSource } from "../../collector.ts"
+import { lagFieldsOf } from "../../lag.ts"
 import { type GroupsFields, type GroupStatus, type PartitionLag, section as view } from "./view.ts"
 
 assert(statusLimits.statusListedMax <= statusLimits.statusPartitionsMax, "every listed group has room for a partition")
@@ -32,17 +32,19 @@ export const makeCollector = (pages: Pages): Collector<GroupsFields> => ({
     // An agent of an older version reports group names without truncating them, so truncate them here.
     const known = new Map(coordinated?.map((group) => [truncate(group.name), group]))
     const all = yield* rankGroups(log.state)
-    const listed = yield* withPartitions(log.state, all.slice(0, statusLimits.statusListedMax))
+    const listed = yield* withPartitions(all.slice(0, statusLimits.statusListedMax))
     const pagedRecords = listed.flatMap(({ backlog }) => backlog?.paged ?? [])
     const pagedTimes = yield* readCommitTimes(pages, pagedRecords)
-    const shown = listed.map(({ name, lag, backlog }): GroupStatus => {
+    const shown = listed.map(({ name, measured, backlog }): GroupStatus => {
       const { state = null, members = null } = known.get(name) ?? {}
-      if (backlog === undefined) return { name, state, members, lag }
+      if (backlog === undefined) return { name, state, members, lag: null }
+      const isLowerBound = measured.isLowerBound || (state !== null && JOINING.has(state))
+      const lag = lagFieldsOf({ ...measured, isLowerBound })
       const { partitions, paged, isLowerBound: isLagMsLowerBound } = backlog
       const oldestMs = Math.min(backlog.oldestMs, (paged && pagedTimes.get(paged)) ?? Infinity)
       const isUnknown = oldestMs === Infinity && isLagMsLowerBound
       const lagMs = isUnknown ? null : Math.max(0, Math.round(log.databaseMs() - oldestMs))
-      return { name, state, members, lag, lagMs, isLagMsLowerBound, partitions }
+      return { name, state, members, ...lag, lagMs, isLagMsLowerBound, partitions }
     })
     return { groups: { total: all.length, shown } }
   })
@@ -50,40 +52,45 @@ export const makeCollector = (pages: Pages): Collector<GroupsFields> => ({
 
 export const section = defineSection(view, Effect.map(IndexPages, makeCollector))
 
-interface RankedGroup extends Pick<GroupStatus, "name" | "lag"> {
-  readonly offsets: GroupOffsets
+/** In these states only the coordinator knows the subscriptions of a classic group's new members. */
+const JOINING: ReadonlySet<string> = new Set(["PreparingRebalance", "CompletingRebalance"])
+
+interface RankedGroup {
+  readonly name: string
+  readonly measured: Omit<GroupLag, "byTopic">
   readonly backlog?: ReturnType<typeof backlogOf>
 }
 
 /** Hashing this many characters of a long name takes about as long as processing one offset. */
 const NAME_CHARACTERS_PER_OFFSET = 256
 
-/** Returns all groups by descending lag. Offsets of deleted topics are ignored. */
+/** Returns all groups by descending lag, including the records that they have missed. */
 const rankGroups = Effect.fnUntraced(function* (state: LogState) {
   const groups: Array<RankedGroup> = []
   const yieldAfter = makeYielder(SLICE)
-  for (const { groupId, offsets } of state.groups()) {
-    let lag: number | null = null
-    offsets.forEach((topicId, partition, offset) => {
-      const log = state.topicById(topicId)?.partitions[partition]
-      if (log !== undefined) lag = (lag ?? 0) + lagOf(log, offset)
-    })
-    groups.push({ name: truncate(groupId), lag, offsets })
-    yield* yieldAfter(offsets.size + Math.ceil(groupId.length / NAME_CHARACTERS_PER_OFFSET))
+  const { ofGroup } = surveyLags(state)
+  for (const group of state.groups()) {
+    const { groupId, offsets, records } = group
+    const { byTopic, ...measured } = ofGroup(group)
+    groups.push({ name: truncate(groupId), measured })
+    const work = offsets.size + records.size + byTopic.size
+    yield* yieldAfter(work + Math.ceil(groupId.length / NAME_CHARACTERS_PER_OFFSET))
   }
-  return groups.sort((left, right) => (right.lag ?? -1) - (left.lag ?? -1) || byName(left, right))
+  const rankOf = ({ measured }: RankedGroup): number =>
+    measured.partitions === 0 ? -1 : measured.lag + measured.missed
+  return groups.sort((left, right) => rankOf(right) - rankOf(left) || byName(left, right))
 })
 
-const withPartitions = Effect.fnUntraced(function* (state: LogState, groups: ReadonlyArray<RankedGroup>) {
-  const committed = groups.filter(({ lag }) => lag !== null)
+const withPartitions = Effect.fnUntraced(function* (groups: ReadonlyArray<RankedGroup>) {
+  const committed = groups.filter(({ measured }) => measured.partitions > 0)
   const detailed: Array<RankedGroup> = []
   const yieldAfter = makeYielder(SLICE)
   let spareRows = statusLimits.statusPartitionsMax - committed.length
   for (const group of committed) {
-    const backlog = backlogOf(state, group.offsets, Math.min(statusLimits.statusGroupPartitionsMax, 1 + spareRows))
+    const backlog = backlogOf(group.measured, Math.min(statusLimits.statusGroupPartitionsMax, 1 + spareRows))
     spareRows -= backlog.partitions.shown.length - 1
     detailed.push({ ...group, backlog })
-    yield* yieldAfter(group.offsets.size)
+    yield* yieldAfter(group.measured.partitions)
   }
   return [...detailed, ...groups.slice(committed.length)]
 })
@@ -95,23 +102,28 @@ interface PagedRecord {
   readonly lag: number
 }
 
-const backlogOf = (state: LogState, offsets: GroupOffsets, shownMax: number) => {
+const backlogOf = (group: RankedGroup["measured"], shownMax: number) => {
   const partitions = new Largest<PartitionLag>(shownMax)
-  const found = { oldestMs: Infinity, isLowerBound: false, paged: undefined as PagedRecord | undefined }
-  offsets.forEach((topicId, partition, committedOffset) => {
-    const log = state.topicById(topicId)?.partitions[partition]
-    if (log === undefined) return
-    const { topic, highWatermark: endOffset, residentOffset } = log
-    const lag = lagOf(log, committedOffset)
-    partitions.add(lag, () => ({ topic: topic.name, partition, committedOffset, endOffset, lag }))
+  const found = { oldestMs: Infinity, isLowerBound: group.isLowerBound, paged: undefined as PagedRecord | undefined }
+  group.forEachPartition((log, committedOffset, lag, missed) => {
+    const { topic, partition, highWatermark: endOffset, residentOffset } = log
+    partitions.add(lag + missed, () => ({
+      topic: topic.name,
+      partition,
+      committedOffset,
+      endOffset,
+      ...lagFieldsOf({ lag, missed, uncommitted: committedOffset === NO_OFFSET ? lag : 0 })
+    }))
     if (lag === 0) return
     const offset = Math.max(committedOffset, log.logStartOffset)
     const resident = Math.max(offset, residentOffset)
     if (resident < endOffset) found.oldestMs = Math.min(found.oldestMs, commitTimeOf(log, resident))
-    if (resident > committedOffset) found.isLowerBound = true
+    if (resident > offset) found.isLowerBound = true
     if (offset < residentOffset && lag > (found.paged?.lag ?? 0)) found.paged = { log, offset, lag }
-  })
-  return { ...found, partitions: partitions.list() }
+  }, statusLimits.statusUncommittedPartitionsMax)
+  const { total: visited, shown } = partitions.list()
+  const isLowerBound = found.isLowerBound || visited < group.partitions
+  return { ...found, isLowerBound, partitions: { total: group.partitions, shown } }
 }
 
 const commitTimeOf = (runs: Pick<PartitionState, "run" | "runIndexOf">, offset: number): number =>

@@ -3,23 +3,26 @@
  * Members are only counted, because their ids and hosts identify clients.
  */
 import { Effect } from "effect"
+import { type GroupLag, NO_OFFSET, surveyLags } from "#core/coordinator/group-lag.ts"
 import { type ShareGroup } from "#core/log/features/shares/format.ts"
 import { offsetCountOf, rangesOutside } from "#core/log/features/shares/offset-ranges.ts"
-import { deletedRangesOf, isLocked, lagOf, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
+import { deletedRangesOf, isLocked, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
 import { byName } from "#regions/status/assemble.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { SLICE } from "#regions/status/log-facts.ts"
 import { type Collector, defineSection, Largest, type StatusSource } from "../../collector.ts"
+import { lagFieldsOf } from "../../lag.ts"
 import { section as view, type ShareGroupsFields, type ShareGroupStatus, type SharePartitionStatus } from "./view.ts"
 
 export const collector: Collector<ShareGroupsFields> = {
   collect: Effect.fnUntraced(function* ({ log }: StatusSource) {
     const all: Array<ShareGroupStatus> = []
     const yieldAfter = makeYielder(SLICE)
+    const { ofShareGroup } = surveyLags(log.state)
     for (const group of log.state.shares.groups()) {
-      all.push(describeGroup(log, group))
+      all.push(describeGroup(log, group, ofShareGroup(group)))
       yield* yieldAfter(1 + all.at(-1)!.partitions.total)
     }
     all.sort((left, right) => (right.lag ?? -1) - (left.lag ?? -1) || byName(left, right))
@@ -31,32 +34,30 @@ export const section = defineSection(view, collector)
 
 const describeGroup = (
   { state, databaseMs }: StatusSource["log"],
-  { groupId, members }: ShareGroup
+  { groupId, members }: ShareGroup,
+  measured: GroupLag
 ): ShareGroupStatus => {
   const largest = new Largest<SharePartitionStatus>(statusLimits.statusGroupPartitionsMax)
-  const sums = { lag: 0, locked: 0 }
   const nowMs = databaseMs()
-  for (const share of state.shares.partitionsOf(groupId)) {
-    const log = state.topicById(share.topicId)?.partitions[share.partition]
-    if (log === undefined) continue
+  let allLocked = 0
+  measured.forEachPartition((log, _offset, lag, missed) => {
     const { topic, partition, logStartOffset, highWatermark: endOffset } = log
-    const held = share.pending.filter((range) => isLocked(range, nowMs))
-    const lag = lagOf(share, log)
-    const locked = offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset)))
-    sums.lag += lag
-    sums.locked += locked
-    largest.add(lag, () => ({
+    const share = state.shares.partition({ groupId, topicId: topic.topicId, partition })
+    const held = share?.pending.filter((range) => isLocked(range, nowMs)) ?? []
+    const locked = share ? offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset))) : 0
+    allLocked += locked
+    largest.add(lag + missed, () => ({
       topic: topic.name,
       partition,
-      startOffset: startOffsetOf(share, log),
+      startOffset: share ? startOffsetOf(share, log) : NO_OFFSET,
       endOffset,
-      lag,
+      ...lagFieldsOf({ lag, missed, uncommitted: share ? 0 : lag }),
       locked
     }))
-  }
-  const partitions = largest.list()
-  const lag = partitions.total === 0 ? null : sums.lag
-  return { name: truncate(groupId), members: members.length, lag, locked: sums.locked, partitions }
+  }, statusLimits.statusUncommittedPartitionsMax)
+  const partitions = { ...largest.list(), total: measured.partitions }
+  const lag = partitions.total === 0 ? { lag: null } : lagFieldsOf(measured)
+  return { name: truncate(groupId), members: members.length, ...lag, locked: allLocked, partitions }
 }
 
 /** Every group keeps the partition in which it lags most. The first groups get the remaining rows. */

@@ -1,6 +1,7 @@
 /** The share groups, with their members, their lag and their locked records [pure]. */
 import { type Shortened } from "#regions/status/overview.ts"
-import { type Column, countCell, exactText, UNKNOWN } from "../../cell.ts"
+import { type Column, countCell, exactText } from "../../cell.ts"
+import { lagCell, type LagFields, lagNotes, offsetText } from "../../lag.ts"
 import { type Block, inTerminal, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface ShareGroupsFields {
@@ -8,21 +9,20 @@ export interface ShareGroupsFields {
   readonly shareGroups?: Shortened<ShareGroupStatus>
 }
 
-export interface ShareGroupStatus {
+/** The lag is the number of offsets that are not finished, including the locked ones. */
+export interface ShareGroupStatus extends LagFields {
   /** A name of more than 256 bytes is truncated, as in metrics. */
   readonly name: string
   readonly members: number
-  /** The offsets that are not finished, including the locked ones. Null if the group has no start offsets. */
-  readonly lag: number | null
   readonly locked: number
-  /** The partitions in which the group has a start offset, by descending lag. */
+  /** The partitions that `lag` covers, by descending lag. */
   readonly partitions: Shortened<SharePartitionStatus>
 }
 
-export interface SharePartitionStatus {
+export interface SharePartitionStatus extends LagFields {
   readonly topic: string
   readonly partition: number
-  /** The lowest offset that is not finished. */
+  /** The lowest offset that is not finished, or -1 if the group has no start offset. */
   readonly startOffset: number
   /** The high watermark. */
   readonly endOffset: number
@@ -31,7 +31,6 @@ export interface SharePartitionStatus {
 }
 
 const TERMINAL_ROWS = 5
-const NO_OFFSETS = "This group has no start offsets."
 
 export const section: SectionView<ShareGroupsFields> = {
   title: "Share groups",
@@ -52,7 +51,7 @@ const COLUMNS: ReadonlyArray<Column<ShareGroupStatus>> = [
     head: "lag",
     hint: "The records that are not accepted, rejected or discarded yet",
     kind: "number",
-    cell: ({ lag }) => (lag === null ? { ...UNKNOWN, hint: NO_OFFSETS } : countCell(lag))
+    cell: (group) => lagCell(group)
   },
   {
     head: "locked",
@@ -62,10 +61,9 @@ const COLUMNS: ReadonlyArray<Column<ShareGroupStatus>> = [
   }
 ]
 
-const detailsOf = ({ partitions }: ShareGroupStatus): ReadonlyArray<Block> => [
-  partitions.total === 0
-    ? note(undefined, NO_OFFSETS)
-    : table(sortedBy(partitions, placeOf), { nameOf: placeOf, columns: PARTITION_COLUMNS })
+const detailsOf = (group: ShareGroupStatus): ReadonlyArray<Block> => [
+  ...lagNotes(group).map((text) => note(undefined, text)),
+  table(sortedBy(group.partitions, placeOf), { nameOf: placeOf, columns: PARTITION_COLUMNS })
 ]
 
 const placeOf = ({ topic, partition }: SharePartitionStatus): string => `${topic} ${partition}`
@@ -73,7 +71,7 @@ const placeOf = ({ topic, partition }: SharePartitionStatus): string => `${topic
 const PARTITION_COLUMNS: ReadonlyArray<Column<SharePartitionStatus>> = [
   { head: "topic", kind: "name", cell: ({ topic }) => topic },
   { head: "partition", kind: "number", cell: ({ partition }) => String(partition) },
-  { head: "start offset", kind: "number", isOptional: true, cell: ({ startOffset }) => exactText(startOffset) },
-  { head: "lag", kind: "number", cell: ({ lag }) => exactText(lag) },
+  { head: "start offset", kind: "number", isOptional: true, cell: ({ startOffset }) => offsetText(startOffset) },
+  { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) },
   { head: "locked", kind: "number", isOptional: true, cell: ({ locked }) => exactText(locked) }
 ]

@@ -2,18 +2,18 @@
 import { Effect } from "effect"
 import { OTHER_TOPICS } from "#core/agent/topic-traffic.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { lagOf } from "#core/coordinator/group-lag.ts"
+import { type GroupLag, surveyLags } from "#core/coordinator/group-lag.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
-import { lagByTopicOf } from "#core/shares/share-lag.ts"
 import { sumOfTraffic } from "#regions/status/agent-report.ts"
 import { byName } from "#regions/status/assemble.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { SLICE } from "#regions/status/log-facts.ts"
 import { type Collector, defineSection, Largest, type StatusSource } from "../../collector.ts"
+import { lagFieldsOf } from "../../lag.ts"
 import {
   type Consumer,
   type PartitionSize,
@@ -93,19 +93,23 @@ const retentionOf = (topic: TopicState, state: LogState): Retention => {
 const findConsumers = Effect.fnUntraced(function* (state: LogState, listed: ReadonlyArray<TopicStatus>) {
   const consumers = new Map(listed.map(({ name }) => [name, new Largest<Consumer>(statusLimits.statusNamesMax)]))
   const yieldAfter = makeYielder(SLICE)
-  for (const { groupId, offsets } of state.groups()) {
-    const lags = new Map<string, number>()
-    offsets.forEach((topicId, partition, offset) => {
-      const log = state.topicById(topicId)?.partitions[partition]
-      if (log !== undefined) lags.set(log.topic.name, (lags.get(log.topic.name) ?? 0) + lagOf(log, offset))
-    })
-    for (const [name, lag] of lags) consumers.get(name)?.add(lag, () => ({ group: truncate(groupId), lag }))
-    yield* yieldAfter(1 + offsets.size)
+  const { ofGroup, ofShareGroup } = surveyLags(state)
+  const add = ({ groupId, byTopic, isLowerBound }: GroupLag, kind: Pick<Consumer, "isShareGroup">): void => {
+    for (const [{ name, partitions }, own] of byTopic) {
+      consumers.get(name)?.add(own.lag + own.missed, () => ({
+        group: truncate(groupId),
+        ...lagFieldsOf({ ...own, isLowerBound: isLowerBound && own.partitions < partitions.length }),
+        ...kind
+      }))
+    }
   }
-  for (const { groupId } of state.shares.groups()) {
-    for (const [name, lag] of lagByTopicOf(state, groupId))
-      consumers.get(name)?.add(lag, () => ({ group: truncate(groupId), lag, isShareGroup: true }))
-    yield* yieldAfter(1 + state.shares.partitionsOf(groupId).length)
+  for (const group of state.groups()) {
+    add(ofGroup(group), {})
+    yield* yieldAfter(1 + group.offsets.size + group.records.size)
+  }
+  for (const group of state.shares.groups()) {
+    add(ofShareGroup(group), { isShareGroup: true })
+    yield* yieldAfter(1 + state.shares.partitionsOf(group.groupId).length + group.members.length)
   }
   return consumers
 })

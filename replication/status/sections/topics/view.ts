@@ -8,6 +8,7 @@ import {
   type Traffic
 } from "#regions/status/overview.ts"
 import { type Cell, type Column, type Content, countCell, exactText, NONE, READ, UNKNOWN, WRITTEN } from "../../cell.ts"
+import { lagCell, type LagFields } from "../../lag.ts"
 import { type Block, facts, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface TopicsFields {
@@ -32,7 +33,7 @@ export interface TopicStatus extends Traffic {
   /** Null if the caller may not see the topic's configs. */
   readonly retention?: Retention | null
   readonly largestPartitions?: ReadonlyArray<PartitionSize>
-  /** The groups that have committed offsets or start offsets in the topic, by descending lag. */
+  /** The groups that consume the topic or have offsets in it, by descending lag. */
   readonly consumers?: Shortened<Consumer>
 }
 
@@ -52,7 +53,7 @@ export interface PartitionSize {
   readonly sizeBytes: number
 }
 
-export interface Consumer {
+export interface Consumer extends LagFields {
   readonly group: string
   readonly lag: number
   readonly isShareGroup?: true
@@ -146,7 +147,7 @@ const detailsOf = (topic: TopicStatus, rates: ReadonlyArray<Column<Traffic>>): R
         kind: "name",
         cell: ({ group, isShareGroup }) => (isShareGroup ? `${group} (share group)` : group)
       },
-      { head: "lag", kind: "number", cell: ({ lag }) => exactText(lag) }
+      { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) }
     ]
   }),
   table(sortedBy({ total: topic.partitions, shown: topic.largestPartitions ?? [] }, partitionText), {

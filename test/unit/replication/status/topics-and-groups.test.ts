@@ -3,12 +3,13 @@ import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
 import { ShareTable } from "#core/log/features/shares/share-table.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { shareGroupLags } from "#core/shares/share-lag.ts"
+import { lagSeriesOf } from "#core/coordinator/lag-series.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { makeCollector } from "#replication/status/sections/groups/collect.ts"
 import { collector as sharesCollector } from "#replication/status/sections/share-groups/collect.ts"
 import { collector as topicsCollector } from "#replication/status/sections/topics/collect.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
+import { classicRecords } from "../../../samples/group-records.ts"
 import { acting, EAST, NO_TRAFFIC, report, reporting, statusOf, WEST } from "../../regions/status/reported-cluster.ts"
 
 const { statusListedMax, statusGroupPartitionsMax, statusPartitionsMax, statusPageReadsMax } = statusLimits
@@ -17,7 +18,7 @@ const [END, RESIDENT] = [10_000, 9_000]
 const runs = { runIndexOf: (offset) => offset, run: (offset) => ({ segment: { appendTimeMs: offset * 1_000 } }) }
 
 const topicOf = (name: string, count: number, configs = {}) => {
-  const topic = { name, configs: new Map(Object.entries(configs)) }
+  const topic = { name, topicId: name, configs: new Map(Object.entries(configs)) }
   const offsets = { logStartOffset: 0, residentOffset: RESIDENT, highWatermark: END, trailingMarkers: 0 }
   const partitions = Array.from({ length: count }, (_, partition) => ({
     topic,
@@ -26,19 +27,24 @@ const topicOf = (name: string, count: number, configs = {}) => {
     ...offsets,
     ...runs
   }))
-  return { ...topic, partitions }
+  return Object.assign(topic, { partitions })
 }
 
 type Commit = readonly [topic: string, partition: number, offset: number]
 
 const statusWith = (
   commits: Record<string, ReadonlyArray<Commit>>,
-  { topics = [topicOf("orders", 300)], answers = {}, load, shares = new ShareTable() } = {}
+  { topics = [topicOf("orders", 300)], answers = {}, load, records = new Map(), shares = new ShareTable() } = {}
 ) => {
   const find = (name: string) => topics.find((topic) => topic.name === name)
   const groups = Object.entries(commits).map(([groupId, own]) => ({
     groupId,
-    offsets: { size: own.length, forEach: (visit) => own.forEach((each) => visit(...each)) }
+    records,
+    offsets: {
+      size: own.length,
+      forEach: (visit) => own.forEach((each) => visit(...each)),
+      get: (...place) => own.flatMap(([topic, at, offset]) => (`${[topic, at]}` === `${place}` ? { offset } : []))[0]
+    }
   }))
   const state = {
     topics: () => topics,
@@ -66,13 +72,42 @@ describe("the groups in the status", () => {
       ["orders", 2, END - 7],
       ["deleted", 0, 0]
     ]
-    const [first, second] = statusWith({ new: [], behind }).groups.shown
+    const [first, second] = statusWith({ new: [], behind }, { topics: [topicOf("orders", 3)] }).groups.shown
     assert.include(first, { name: "behind", lag: 9, lagMs: 7_000, isLagMsLowerBound: false })
     assert.deepEqual(
       first.partitions.shown.map(({ partition, lag }) => `${partition}: ${lag}`),
       ["2: 7", "0: 2", "1: 0"]
     )
     assert.deepEqual(second, { name: "new", lag: null, state: null, members: null })
+  })
+
+  it("show the partitions without a commit and the missed records, as their topics do", () => {
+    const topics = [topicOf("orders", 2)]
+    for (const log of topics[0].partitions) log.logStartOffset = END - 100
+    const status = statusWith({ late: [["orders", 0, END - 900]] }, { topics, records: classicRecords(["orders"]) })
+    const lag = { lag: 200, missedRecords: 800, uncommittedRecords: 100 }
+    assert.include(status.groups.shown[0], { ...lag, lagMs: 100_000, isLagMsLowerBound: false })
+    assert.deepEqual(status.groups.shown[0].partitions.shown, [
+      { topic: "orders", partition: 0, committedOffset: END - 900, endOffset: END, lag: 100, missedRecords: 800 },
+      { topic: "orders", partition: 1, committedOffset: -1, endOffset: END, lag: 100, uncommittedRecords: 100 }
+    ])
+    assert.deepEqual(status.topics.shown[0].consumers.shown, [{ group: "late", ...lag }])
+    assert.match(statusText(status), /^late .* up to 200, missed 800 /m)
+  })
+
+  it("have a lower bound of their lag while only the coordinator knows the new members", () => {
+    const boundIn = (state: string) => {
+      const answers = { [EAST]: reporting(acting({ groups: [{ name: "a", state, members: 2 }] })) }
+      return statusWith({ a: [] }, { answers, records: classicRecords(["orders"]) }).groups.shown[0].isLagLowerBound
+    }
+    assert.deepEqual(["Stable", "CompletingRebalance"].map(boundIn), [undefined, true])
+  })
+
+  it("have the whole lag of a topic whose partitions are too many to search", () => {
+    const count = statusLimits.statusUncommittedPartitionsMax + 1
+    const given = { topics: [topicOf("orders", count)], records: classicRecords(["orders"]) }
+    const [{ lag, partitions }] = statusWith({ new: [] }, given).groups.shown
+    assert.deepEqual([lag, partitions.total], [count * END, count])
   })
 
   it("have a limited number of partitions together, but each has the one with its largest lag", () => {
@@ -98,7 +133,7 @@ describe("the groups in the status", () => {
       status.groups.shown.slice(-2).map(({ lagMs }) => lagMs),
       [7_200_000, (END - RESIDENT) * 1_000]
     )
-    assert.match(statusText(status), /^group-0 .* 7.2k +at least 2 h$/m)
+    assert.match(statusText(status), /^group-0 .* at least 7.2k +at least 2 h$/m)
   })
 
   it("have an unknown lag in time if no run is in memory and the page cannot be read", () => {
@@ -163,12 +198,13 @@ describe("the share groups in the status", () => {
   })
 
   it("have the same lag in the metrics, by topic if the limit on series allows it", () => {
-    const state = { shares, topicById: (id) => topics.find(({ name }) => name === id) }
-    assert.deepEqual(shareGroupLags(state, 2), [
+    const topicById = (id) => topics.find(({ name }) => name === id)
+    const state = { shares, topicById, groups: () => [], configsOf: () => new Map() }
+    assert.deepEqual(lagSeriesOf(state, 2).shareGroupLag, [
       { value: 10, attributes: { group: "workers", topic: "orders" } },
       { value: 7, attributes: { group: "workers", topic: "mails" } }
     ])
-    assert.deepEqual(shareGroupLags(state, 1), [{ value: 17, attributes: { group: "workers" } }])
+    assert.deepEqual(lagSeriesOf(state, 1).shareGroupLag, [{ value: 17, attributes: { group: "workers" } }])
   })
 
   it("are not mentioned if there are none, or if an older agent responds", () => {
@@ -208,8 +244,8 @@ describe("the topics in the status", () => {
       consumers: {
         total: 2,
         shown: [
-          { group: "b", lag: 3 },
-          { group: "a", lag: 0 }
+          { group: "b", lag: 3, isLagLowerBound: true },
+          { group: "a", lag: 0, isLagLowerBound: true }
         ]
       }
     })

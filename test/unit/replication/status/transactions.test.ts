@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { groupLags } from "#core/coordinator/group-lag.ts"
+import { surveyLags } from "#core/coordinator/group-lag.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type AppliedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
@@ -94,8 +94,7 @@ describe("transactions in the status", () => {
 it("consumer lag ignores the markers after the last record, also after a checkpoint", () => {
   const lagAt = (state: MutableLogState, offset: number): number => {
     const offsets = { size: 1, forEach: (visit: (...commit: Array<unknown>) => void) => visit(TOPIC, 0, offset) }
-    const source = { groups: () => [{ groupId: "ledger", offsets }], topicById: () => state.topicById(TOPIC) }
-    return groupLags(source as never, 10)[0]!.value
+    return surveyLags(state).ofGroup({ groupId: "ledger", offsets, records: new Map() }).lag
   }
   const state = beginTransaction(stateWithProducer())
   addMarkers(state)
