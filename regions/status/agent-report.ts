@@ -50,6 +50,10 @@ export const LostRecordsReport = Schema.Struct({
 })
 export type LostRecordsReport = typeof LostRecordsReport.Type
 
+/** The clients that a listener serves. */
+const Listener = Schema.Struct({ clientsOf: Schema.String, protocol: Schema.String })
+export type Listener = typeof Listener.Type
+
 export const GroupReport = Schema.Struct({ name: Schema.String, state: Schema.String, members: Count })
 
 /** The topology file that an agent is using. */
@@ -97,9 +101,8 @@ export const AgentReport = Schema.Struct({
   buckets: Schema.Array(BucketReport),
   lostRecords: Schema.optionalKey(Schema.Array(LostRecordsReport)),
   /** The clients for which the agent has no guest listener, although topics are pinned to its region. */
-  missingListeners: Schema.optionalKey(
-    Schema.Array(Schema.Struct({ clientsOf: Schema.String, protocol: Schema.String }))
-  ),
+  missingListeners: Schema.optionalKey(Schema.Array(Listener)),
+  listeners: Schema.optionalKey(Schema.Array(Listener)),
   database: Schema.Struct({
     silentForMs: Count,
     /** How long the agent has been trying to renew its membership. */

@@ -12,12 +12,13 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
-import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
+import { agentRegions, isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { NO_PLAINTEXT_PORT } from "#regions/topology/listeners.ts"
 import { type BucketMembers, activeBucketSets } from "#regions/bucket-members.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { databaseNameOf } from "#regions/topology/metadata.ts"
 import { type AgentReport, type Reporter, sumOfTraffic } from "./agent-report.ts"
+import { clientFailoverOf, type ListeningAgent, withClients } from "./client-failover.ts"
 import {
   type AgentGroupStatus,
   type AgentStatus,
@@ -126,7 +127,7 @@ export const assembleOverview = (given: StatusFacts): Assembled => {
     time: isoTime(nowMs),
     answeredBy: self.name,
     problems,
-    ifRegionLost: regions.map((region) => withAffectedTopics(lossOf(standing, region), stored, ofTopics)),
+    ifRegionLost: regions.map((region) => withAffectedTopics(lossOf(facts, standing, region), stored, ofTopics)),
     sequencer,
     database,
     roles,
@@ -155,11 +156,25 @@ const placedOf = ({ placement, topology, log }: StatusFacts, standing: Standing)
   whyNoCommits: whyNoCommits(standing)
 })
 
-const lossOf = (standing: Standing, { name, agents }: RegionStatus): RegionLoss => ({
-  region: name,
-  isLost: !agents.some(isLive) && standing.buckets.every(({ region, isOut }) => region !== name || isOut),
-  ...prospectWithout(standing, name)
-})
+const lossOf = (facts: StatusFacts, standing: Standing, status: RegionStatus): RegionLoss => {
+  const { name } = status
+  const hasAgent = status.agents.some(isLive)
+  const isLost = !hasAgent && standing.buckets.every(({ region, isOut }) => region !== name || isOut)
+  const loss = {
+    region: name,
+    isLost,
+    isDown: status.isBucketsOnly ? isLost : !hasAgent,
+    ...prospectWithout(standing, name)
+  }
+  if (status.isBucketsOnly) return loss
+  const regions = agentRegions(facts.topology.regions)
+  const listening = facts.agents.flatMap(({ region, response }): ReadonlyArray<ListeningAgent> => {
+    if (!regions.includes(region) || !isLive(conditionOf(response))) return []
+    const report = response.kind === "report" ? response.report : undefined
+    return [{ region, isFenced: report?.isFenced === true, listeners: report?.listeners }]
+  })
+  return withClients(loss, clientFailoverOf(listening, regions, name))
+}
 
 const stateOf = ({ writes }: Prospect, problems: number): Overview["state"] =>
   writes.goOn ? (problems === 0 ? "healthy" : "degraded") : "unavailable"

@@ -1,5 +1,5 @@
 /**
- * Finds the guest listeners that an agent lacks [pure]. Only the agents of a region lead the topics that are pinned to
+ * Lists an agent's listeners, and the guest listeners that it lacks [pure]. Only the agents of a region lead the topics that are pinned to
  * it, so the clients of other regions must be able to connect to those agents.
  */
 import { agentGroupOf } from "#core/model/agent-profile.ts"
@@ -9,17 +9,23 @@ import { NO_PLAINTEXT_PORT } from "#regions/topology/listeners.ts"
 
 type Directory = Pick<PeerDirectory["Service"], "self" | "addresses" | "members">
 
+/** Returns the clients that can reach this agent. */
+export const listenersOf = ({ self, addresses }: Pick<Directory, "self" | "addresses">): ReadonlyArray<Audience> => {
+  const plaintext: Audience = { clientsOf: self.region, protocol: "PLAINTEXT" }
+  const isInRow = self.port !== NO_PLAINTEXT_PORT && addressFor(addresses, plaintext) === undefined
+  return [...addresses.map(({ clientsOf, protocol }) => ({ clientsOf, protocol })), ...(isInRow ? [plaintext] : [])]
+}
+
 /** Returns the clients that cannot reach this agent, if topics are pinned to its region. */
 export const missingListenersOf = (
   { self, addresses, members }: Directory,
   pinnedRegions: ReadonlyArray<string>
 ): ReadonlyArray<Audience> => {
   if (!pinnedRegions.includes(self.region)) return []
-  const protocols = new Set(addresses.flatMap(({ clientsOf, protocol }) => (clientsOf === self.region ? protocol : [])))
-  if (self.port !== NO_PLAINTEXT_PORT) protocols.add("PLAINTEXT")
+  const own = listenersOf({ self, addresses }).filter(({ clientsOf }) => clientsOf === self.region)
   const regions = new Set(members().flatMap(({ region }) => (region === self.region ? [] : region)))
   return [...regions]
-    .flatMap((clientsOf) => Array.from(protocols, (protocol) => ({ clientsOf, protocol })))
+    .flatMap((clientsOf) => own.map(({ protocol }) => ({ clientsOf, protocol })))
     .filter((audience) => addressFor(addresses, audience) === undefined)
 }
 

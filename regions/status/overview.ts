@@ -94,19 +94,32 @@ export interface StatusProblem {
 
 export interface RegionLoss {
   readonly region: string
-  /** The region is already down: it has no live agent and no reachable bucket. */
+  /** The region has neither a live agent nor a reachable bucket, so the forecast describes the current state. */
   readonly isLost: boolean
+  /** The region has no live agent, but its buckets may still work. Older agents omit this field. */
+  readonly isDown?: boolean
   /**
    * `isUnknown` means that writes might continue: `goOn` is false only because Meridian cannot tell whether the
-   * metadata database would survive.
+   * metadata database would survive, or whether clients could fail over. `isByClients` means that `clients` is the reason.
    */
-  readonly writes: { readonly goOn: boolean; readonly why: string | null; readonly isUnknown?: true }
-  /** `isByPlacement` means that only async and local topics are affected. `writes` describes quorum topics. */
+  readonly writes: {
+    readonly goOn: boolean
+    readonly why: string | null
+    readonly isUnknown?: true
+    readonly isByClients?: true
+  }
+  /**
+   * `isByPlacement` means that only async and local topics are affected. `writes` describes quorum topics. `isUnchanged`
+   * means that the same reads already fail.
+   */
   readonly reads: {
     readonly extent: "all" | "some" | "none"
     readonly why: string | null
     readonly isByPlacement?: true
+    readonly isUnchanged?: true
   }
+  /** Absent for a region with buckets only. Older agents omit this field. */
+  readonly clients?: ClientFailover
   /** The regions in which the sequencer may run. There are several if the choice cannot be predicted. */
   readonly sequencerRegions: ReadonlyArray<string>
   /**
@@ -114,6 +127,15 @@ export interface RegionLoss {
    * reachable again. `segments` is null if their number is unknown.
    */
   readonly belowQuorum: { readonly extent: "none" | "some" | "all"; readonly segments: number | null }
+}
+
+/** Whether the clients that a region serves could use the production agents of other regions. */
+export interface ClientFailover {
+  readonly goOn: boolean
+  readonly why: string | null
+  /** The clients for which no other region has a listener. */
+  readonly stranded: ReadonlyArray<{ readonly clientsOf: string; readonly protocol: string }>
+  readonly isUnknown?: true
 }
 
 export interface SequencerStatus {

@@ -37,7 +37,7 @@ export interface StandingBucket {
   readonly isFilling: boolean
 }
 
-export type Prospect = Omit<RegionLoss, "region" | "isLost">
+export type Prospect = Omit<RegionLoss, "region" | "isLost" | "isDown" | "clients">
 
 /** Predicts what works without the region `lost`. If `lost` is undefined, the result describes the current state. */
 export const prospectWithout = (standing: Standing, lost: string | undefined): Prospect => {

@@ -215,28 +215,53 @@ const recordsAtRisk = (known: Known): ReadonlyArray<TopicProblem> =>
       })
     })
 
-/** Adds the topics that depend on the lost region to its forecast, and those that cannot be read even now. */
+/** Adds the topics that depend on the lost region to its forecast and, separately, those that cannot be read even now. */
 export const withAffectedTopics = (
   loss: RegionLoss,
   known: Known,
   problems: ReadonlyArray<TopicProblem>
 ): RegionLoss => {
   if (loss.reads.extent !== "all") return loss
-  const damage = problems.find(({ state }) => state === "records-lost" || state === "unknown")
-  if (damage !== undefined) return { ...loss, reads: { extent: "some", why: damage.problem.text } }
-  const topicsIn = (state: TopicCondition) => problems.flatMap((each) => (each.state === state ? each.topics : []))
-  const whole = distinct([...placedAt(known.topics, `local:${loss.region}`), ...topicsIn("unavailable")])
-  const older = distinct([...unmovedIn(known, loss.region), ...topicsIn("records-unreachable")])
-  const isAtRisk =
-    known.risks.some(({ region }) => region === loss.region || isStorageDown(known, region)) ||
-    (!loss.isLost && known.placements.some(({ placement }) => placement === "async"))
-  const parts = [
-    ...(whole.length > 0 ? [named(whole)] : []),
-    ...(older.length > 0 ? [`the older records of ${named(older)}`] : []),
-    ...(isAtRisk ? ["the newest records of async topics"] : [])
-  ]
-  if (parts.length === 0) return loss
-  const why = `${parts.join(" and ")} would be unavailable`
+  const topicsIn = (state: TopicCondition) =>
+    distinct(problems.flatMap((each) => (each.state === state ? each.topics : [])))
+  const now = {
+    whole: topicsIn("unavailable"),
+    older: topicsIn("records-unreachable"),
+    newest: known.risks.some(({ region }) => isStorageDown(known, region))
+  }
+  const [wholeNow, olderNow] = [new Set(now.whole), new Set(now.older)]
+  const added = {
+    whole: placedAt(known.topics, `local:${loss.region}`).filter((name) => !wholeNow.has(name)),
+    older: unmovedIn(known, loss.region).filter((name) => !olderNow.has(name)),
+    newest:
+      (!isStorageDown(known, loss.region) && known.risks.some(({ region }) => region === loss.region)) ||
+      (!loss.isDown && known.placements.some(({ placement }) => placement === "async"))
+  }
+  const damage = problems.find(({ state }) => state === "records-lost" || state === "unknown")?.problem.text
+  const [addedText, nowText] = [unavailableText(added), unavailableText(now)]
+  const parts = [addedText && `${addedText} would be unavailable`, nowText && `already unavailable: ${nowText}`, damage]
+  const why = parts.filter(Boolean).join("; ")
+  if (why === "") return loss
   // A topic that is still moving may be a quorum topic, which has not chosen to depend on one region.
-  return { ...loss, reads: { extent: "some", why, ...(older.length > 0 ? {} : { isByPlacement: true }) } }
+  const isByPlacement = damage === undefined && now.older.length + added.older.length === 0
+  return {
+    ...loss,
+    reads: {
+      extent: "some",
+      why,
+      ...(isByPlacement && { isByPlacement }),
+      ...(addedText === "" && { isUnchanged: true })
+    }
+  }
 }
+
+const unavailableText = (given: {
+  readonly whole: ReadonlyArray<string>
+  readonly older: ReadonlyArray<string>
+  readonly newest: boolean
+}): string =>
+  [
+    ...(given.whole.length > 0 ? [named(given.whole)] : []),
+    ...(given.older.length > 0 ? [`the older records of ${named(given.older)}`] : []),
+    ...(given.newest ? ["the newest records of async topics"] : [])
+  ].join(" and ")

@@ -37,15 +37,16 @@ export const problemText = ({ kind, name, text }: StatusProblem): string => {
 export const writesText = ({ writes }: Pick<RegionLoss, "writes">): string =>
   writes.goOn ? writesVerdict(writes) : `${writesVerdict(writes)}: ${writes.why}`
 
-export const writesVerdict = ({ goOn, isUnknown }: RegionLoss["writes"]): string => {
+export const writesVerdict = ({ goOn, isUnknown, isByClients }: RegionLoss["writes"]): string => {
   if (goOn) return "writes continue"
+  if (isByClients) return isUnknown ? "clients may not fail over" : "clients cannot fail over"
   return isUnknown ? "writes may stop" : "writes stop"
 }
 
-/** Rates the loss of a region. An effect that the topics chose with their placement is only a warning. */
+/** Rates the loss of a region. An effect that the topics chose with their placement, or that exists already, is only a warning. */
 export const lossTone = ({ writes, reads }: Pick<RegionLoss, "writes" | "reads">): "good" | "warning" | "bad" => {
   if (writes.goOn && reads.extent === "all") return "good"
-  return writes.isUnknown || (writes.goOn && reads.isByPlacement) ? "warning" : "bad"
+  return writes.isUnknown || (writes.goOn && (reads.isByPlacement || reads.isUnchanged)) ? "warning" : "bad"
 }
 
 const GOALS = {
@@ -61,8 +62,19 @@ export const readsText = ({ reads }: Pick<RegionLoss, "reads">): string => {
   if (reads.extent === "all") return "all records can be read"
   return reads.extent === "none"
     ? `reads stop: ${reads.why}`
-    : `${reads.isByPlacement ? "" : "some reads fail: "}${reads.why}`
+    : `${reads.isByPlacement || reads.isUnchanged ? "" : "some reads fail: "}${reads.why}`
 }
+
+/** Returns undefined if the region has no clients, or if their failover is in doubt, which `writesText` reports. */
+export const clientsText = ({ clients }: Pick<RegionLoss, "clients">): string | undefined =>
+  clients?.goOn === true ? "its clients fail over" : undefined
+
+/** An older agent reports only `isLost`. */
+export const isDown = (loss: Pick<RegionLoss, "isDown" | "isLost">): boolean => loss.isDown ?? loss.isLost
+
+/** Says that the clients of a region which is down have no agent to go to. */
+export const strandedText = (loss: RegionLoss): string | undefined =>
+  isDown(loss) && loss.clients?.stranded.length ? `its clients cannot fail over: ${loss.clients.why}` : undefined
 
 export const sequencerText = ({ sequencerRegions }: Pick<RegionLoss, "sequencerRegions">): string => {
   if (sequencerRegions.length === 0) return "the log has no sequencer"
@@ -76,9 +88,9 @@ export const quorumText = ({
   belowQuorum: { extent, segments }
 }: Pick<RegionLoss, "belowQuorum">): string | undefined => {
   if (extent === "none") return undefined
-  if (extent === "all") return "all records have too few reachable copies"
-  if (segments === null) return "some segments have too few copies until a bucket is filled"
-  return segments === 1 ? "1 segment has too few copies" : `${countText(segments)} segments have too few copies`
+  if (extent === "all") return "fewer copies than a quorum remain"
+  if (segments === null) return "some segments have fewer copies than a quorum until a bucket is filled"
+  return `${segments === 1 ? "1 segment has" : `${countText(segments)} segments have`} fewer copies than a quorum`
 }
 
 /** Formats the name of an agent group: `analytics (read-only)`. */

@@ -10,7 +10,7 @@ import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { followPinnedRegions } from "#regions/pinned-topics.ts"
-import { guestListenerNotes, missingListenersOf } from "#regions/status/guest-listeners.ts"
+import { guestListenerNotes, listenersOf, missingListenersOf } from "#regions/status/guest-listeners.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
 import { Mirrors } from "#replication/mirror/mirrors.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
@@ -104,6 +104,7 @@ export const makeOwnReport = Effect.fnUntraced(function* (
       topics: topics.filter((topic) => topic.bytesWrittenPerSecond + topic.bytesReadPerSecond > 0),
       buckets: buckets(bucketRates.rates()),
       lostRecords: lostRecords(),
+      listeners: listenersOf(directory),
       missingListeners: missingListenersOf(directory, pinnedRegions()),
       database: parts.database(),
       sequencer: sequencer(),

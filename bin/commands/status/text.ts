@@ -5,11 +5,14 @@
 import { agoText } from "#core/model/text/formatting.ts"
 import { type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
 import {
+  clientsText,
+  isDown,
   lossTone,
   problemText,
   quorumText,
   readsText,
   sequencerText,
+  strandedText,
   survivalText,
   writesText
 } from "#regions/status/words.ts"
@@ -99,9 +102,23 @@ const problemLines = (problem: StatusProblem, now: string, paint: Paint): Lines 
 }
 
 const lossCell = (loss: RegionLoss): Cell => {
+  const stranded = strandedText(loss)
+  if (stranded !== undefined) return { text: `is already down, and ${stranded}`, tone: "bad" }
   if (loss.isLost) return { text: "is already down", tone: "quiet" }
-  const texts = [writesText(loss), readsText(loss), sequencerText(loss), quorumText(loss)]
-  return { text: texts.filter((text) => text !== undefined).join("; "), tone: lossTone(loss) }
+  const [quorum, tone] = [quorumText(loss), lossTone(loss)]
+  const reads =
+    quorum === undefined ? readsText(loss) : `${readsText(loss)}, ${loss.reads.why ? "and" : "but"} ${quorum}`
+  if (isDown(loss)) {
+    const text = `is already down; without its buckets too: ${writesText(loss)}; ${reads}`
+    return { text, tone: tone === "good" ? "quiet" : tone }
+  }
+  const texts = [
+    writesText(loss),
+    reads,
+    sequencerText(loss),
+    loss.writes.goOn || loss.writes.isUnknown ? clientsText(loss) : undefined
+  ]
+  return { text: texts.filter((text) => text !== undefined).join("; "), tone }
 }
 
 const factsText = ({ sequencer, database, time }: ClusterStatus): string => {

@@ -1,6 +1,6 @@
 /** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
 import { isLive, type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
-import { maintenanceOf, problemText } from "#regions/status/words.ts"
+import { isDown, maintenanceOf, problemText } from "#regions/status/words.ts"
 import { type Tone } from "#replication/status/cell.ts"
 import { hasReadyAgent, isPlanned } from "./conditions.ts"
 
@@ -24,6 +24,12 @@ export const headlineOf = (status: Overview): Headline => {
     return { tone: "bad", problem, title: "", lead: worst?.why ?? lead }
   }
   const ofTopics = problems.filter(isOfTopics)
+  const stranded = status.ifRegionLost.filter((loss) => isDown(loss) && loss.clients?.stranded.length)
+  if (stranded.length > 0) {
+    const causes = stranded.map(({ clients }) => sentence(clients!.why!))
+    const lead = [...causes, ...ofTopics.map((each) => problemSentence(each, status))].join(" ")
+    return { tone: "bad", problem, title: "Clients cannot fail over.", lead }
+  }
   if (ofTopics.length > 0) return topicsHeadline(status, isOfTopics(worst!) ? undefined : problem, ofTopics)
   const isMaintenance = worst !== undefined && isPlanned(worst, status)
   const incomplete = isMaintenance ? incompleteHeadline(status) : undefined
@@ -65,16 +71,26 @@ const healthyHeadline = (status: Overview): Headline => {
   return { tone: "good", problem: "", title, lead: forecastOf(status) }
 }
 
+/** The sentence about a region that is down names all such regions. */
 const problemSentence = (problem: StatusProblem, status: Overview): string => {
-  // A region that has lost only its serving agents is not down.
-  const isUp = status.regions.some(({ name, agents }) => name === problem.name && agents.some(isLive))
-  if (problem.kind === "region" && (isPlanned(problem, status) || !isUp)) {
-    const buckets = status.buckets.filter(({ region }) => region === problem.name)
-    return `${problem.name} is ${isPlanned(problem, status) ? maintenanceOf(buckets) : "down"}.`
+  if (isPlanned(problem, status)) {
+    return `${problem.name} is ${maintenanceOf(status.buckets.filter(({ region }) => region === problem.name))}.`
   }
-  const text = problemText(problem)
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+  // A region that has lost only its serving agents is not down.
+  const down = status.problems.filter(
+    (each) =>
+      each.kind === "region" &&
+      !isPlanned(each, status) &&
+      !status.regions.some(({ name, agents }) => name === each.name && agents.some(isLive))
+  )
+  if (!down.includes(problem)) return sentence(problemText(problem))
+  return `${listOf(
+    down.map(({ name }) => name),
+    "and"
+  )} ${down.length === 1 ? "is" : "are"} down.`
 }
+
+const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 
 /** For a region that is already down, its entry in `ifRegionLost` describes the current state. */
 const readable = ({ ifRegionLost }: Overview): ReadonlyArray<string> =>
@@ -86,12 +102,16 @@ const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "e
 
 const numberText = (count: number): string => NUMBERS[count] ?? String(count)
 
-const anyOf = (names: ReadonlyArray<string>): string =>
-  names.length === 1 ? names[0]! : `${names.slice(0, -1).join(", ")} or ${names.at(-1)}`
+const listOf = (names: ReadonlyArray<string>, conjunction: string): string =>
+  names.length === 1 ? names[0]! : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`
+
+const anyOf = (names: ReadonlyArray<string>): string => listOf(names, "or")
 
 const forecastOf = ({ ifRegionLost }: Overview): string => {
-  const remaining = ifRegionLost.filter(({ isLost }) => !isLost)
-  const isOneDown = remaining.length < ifRegionLost.length
+  // The buckets of a region that is down may still work, and be needed.
+  const remaining = ifRegionLost.filter((loss) => !loss.isLost && !(isDown(loss) && isHarmless(loss)))
+  const downCount = ifRegionLost.filter(isDown).length
+  const isOneDown = downCount > 0
   const needed = remaining.filter((loss) => !isHarmless(loss)).map(({ region }) => region)
   if (needed.length === 0) {
     return `If ${isOneDown ? "another" : "any one"} region failed now, clients would continue to write and read.`
@@ -99,11 +119,18 @@ const forecastOf = ({ ifRegionLost }: Overview): string => {
   if (remaining.every((loss) => isHarmless(loss) || (loss.writes.goOn && loss.reads.isByPlacement))) {
     return `Quorum topics would survive the loss of any one region. Losing ${anyOf(needed)} would affect async or local topics.`
   }
+  const stranding = remaining
+    .filter(({ writes }) => writes.isByClients && !writes.isUnknown)
+    .map(({ region }) => region)
+  if (stranding.length > 0 && remaining.every(({ writes }) => writes.goOn || writes.isUnknown || writes.isByClients))
+    return `If ${anyOf(stranding)} failed now, its clients could not fail over, because guest listeners are missing.`
+  if (remaining.every((loss) => isHarmless(loss) || (loss.writes.isUnknown && loss.writes.isByClients)))
+    return "It is not known whether clients could fail over to another region."
   if (remaining.every((loss) => isHarmless(loss) || loss.writes.isUnknown)) {
     return "It is not known whether the metadata database would survive the loss of a region."
   }
   if (isOneDown && needed.length === remaining.length)
-    return "The cluster cannot lose another region until the failed one is back."
+    return `The cluster cannot lose another region until ${downCount === 1 ? "the" : "a"} failed one is back.`
   return `Losing ${anyOf(needed)} now would interrupt writes or reads.`
 }
 

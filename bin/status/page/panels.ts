@@ -1,7 +1,16 @@
 /** The panels beside the map: the effects of losing one more region, the current problems, and a suggested command. */
 import { agoText } from "#core/model/text/formatting.ts"
 import { type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
-import { lossTone, problemText, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
+import {
+  clientsText,
+  isDown,
+  lossTone,
+  problemText,
+  quorumText,
+  sequencerText,
+  strandedText,
+  writesVerdict
+} from "#regions/status/words.ts"
 import { isPlanned } from "./conditions.ts"
 import { type Markup, tag } from "./markup.ts"
 import { isHarmless } from "./headline.ts"
@@ -13,13 +22,13 @@ export interface Preview {
 }
 
 export const renderLoss = (loss: RegionLoss, { pressed }: Preview, change: (preview: Preview) => void): Markup => {
-  const { region, isLost } = loss
+  const { region } = loss
   const [enter, leave] = [() => change({ hovered: region }), () => change({ hovered: undefined })]
-  const [verdict, details] = isLost ? ["already down", "missing copies are repaired when it is back"] : forecastOf(loss)
+  const { tone, verdict, details } = isDown(loss) ? outageOf(loss) : forecastOf(loss)
   const button = tag(
     "button",
     {
-      class: `loss ${isLost ? "gone" : lossTone(loss)}`,
+      class: `loss ${tone}`,
       "aria-pressed": String(pressed === region),
       onpointerenter: enter,
       onpointerleave: leave,
@@ -37,13 +46,37 @@ export const renderLoss = (loss: RegionLoss, { pressed }: Preview, change: (prev
 
 const READS = { all: "reads continue", some: "some reads fail", none: "reads stop" } as const
 
-const forecastOf = (loss: RegionLoss): readonly [verdict: string, details: string] => {
+interface Forecast {
+  readonly tone: ReturnType<typeof lossTone> | "gone"
+  readonly verdict: string
+  readonly details: string
+}
+
+const forecastOf = (loss: RegionLoss): Forecast => {
   const { writes, reads } = loss
-  const readsVerdict = reads.isByPlacement ? "some topics are affected" : READS[reads.extent]
-  return [
-    isHarmless(loss) ? "writes and reads continue" : `${writesVerdict(writes)}, ${readsVerdict}`,
-    writes.why ?? reads.why ?? quorumText(loss) ?? sequencerText(loss)
-  ]
+  const details =
+    writes.why ??
+    reads.why ??
+    quorumText(loss) ??
+    [clientsText(loss), sequencerText(loss)].filter(Boolean).join(", and ")
+  return { tone: lossTone(loss), verdict: verdictOf(loss), details }
+}
+
+const verdictOf = (loss: RegionLoss): string => {
+  const { writes, reads } = loss
+  if (isHarmless(loss)) return "writes and reads continue"
+  if (writes.isByClients && reads.extent === "all") return writesVerdict(writes)
+  if (reads.isUnchanged) return `${writesVerdict(writes)}, no other topic is affected`
+  return `${writesVerdict(writes)}, ${reads.isByPlacement ? "some topics are affected" : READS[reads.extent]}`
+}
+
+/** The cluster may still depend on the buckets of a region whose agents are down. */
+const outageOf = (loss: RegionLoss): Forecast => {
+  const [verdict, stranded] = ["already down", strandedText(loss)]
+  if (stranded !== undefined) return { tone: "bad", verdict, details: stranded }
+  if (loss.isLost) return { tone: "gone", verdict, details: "missing copies are repaired when it is back" }
+  const tone = lossTone(loss) === "bad" ? "bad" : "gone"
+  return { tone, verdict, details: `its buckets still work. Without them: ${verdictOf(loss)}` }
 }
 
 export const renderProblems = (status: Overview): ReadonlyArray<Markup> => {

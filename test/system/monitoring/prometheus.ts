@@ -7,6 +7,7 @@
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import { dashboardQueries, ruleQueries, rulesFile } from "../../support/dashboards.ts"
@@ -22,6 +23,8 @@ const topic = "orders"
 const group = 'shipping "1"\\2'
 const count = 50
 const committed = 30
+/** The group has missed the records between its committed offset and the log start offset. */
+const logStartOffset = 32
 const startOffset = 35
 const stepDeadlineMs = 60_000
 const regionPortStride = 100
@@ -44,19 +47,21 @@ export const prometheus: SystemTest = {
     assert.equal((await platformaticConsume({ bootstrap: cluster.bootstrap[1]!, topic })).length, count)
     await kafkajsCommit(cluster.bootstrap[2]!, group, topic, committed)
     await createShareGroup(cluster.bootstrap[0]!)
+    await deleteRecords(cluster.bootstrap[0]!)
     const { agents } = cluster
     for (const agent of agents) {
       await until(`${agent.name} tells the lag`, stepDeadlineMs, async () => {
         const { text } = await agent.http("/metrics")
         const lag =
           /^meridian_consumer_group_lag\{group="shipping \\"1\\"\\\\2",topic="orders",partition="0",.*\} (\d+)$/m
-        return Number(lag.exec(text)?.[1]) === count - committed
+        return Number(lag.exec(text)?.[1]) === count - logStartOffset
       })
       await until(`${agent.name} reports the lag of the share group`, stepDeadlineMs, async () => {
         return (await agent.metrics())!.sum("meridian_share_group_lag", `topic="${topic}"`) === count - startOffset
       })
     }
     const [writer, reader] = [await agents[0]!.metrics(), await agents[1]!.metrics()]
+    assert.equal(writer!.sum("meridian_group_missed_records"), logStartOffset - committed)
     assert.equal(writer!.sum("meridian_topic_produce_records_total", `topic="${topic}"`), count)
     assert.equal(reader!.sum("meridian_topic_fetch_records_total", `topic="${topic}"`), count)
 
@@ -88,6 +93,14 @@ async function createShareGroup(bootstrap: string): Promise<void> {
   const { errorCode } = await client.request(AlterShareGroupOffsets, 0, { groupId: "workers", topics })
   client.close()
   assert.equal(errorCode, 0)
+}
+
+async function deleteRecords(bootstrap: string): Promise<void> {
+  const client = await KafkaClient.connect(Number(bootstrap.split(":").at(-1)))
+  const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset: logStartOffset }] }]
+  const response = await client.request(DeleteRecords, 0, { topics, timeoutMs: stepDeadlineMs })
+  client.close()
+  assert.equal(response.topics[0]!.partitions[0]!.errorCode, 0)
 }
 
 /** The panels that have no data in a healthy playground without authentication, mirrors or tiering. */

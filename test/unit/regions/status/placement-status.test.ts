@@ -79,6 +79,19 @@ describe("the status by placement", () => {
     assert.deepEqual(statesOf(status), ["people unavailable", "payments available"])
   })
 
+  it("does not blame other regions for a topic that is already unavailable", () => {
+    const topics = [...PINNED, topic("claims", `local:${WEST}`)]
+    const status = placed({ answers: { [EUROPE]: { kind: "gone", forMs: 5_000 } }, topics })
+    assert.deepEqual(
+      status.ifRegionLost.map(({ reads }) => [reads.why, reads.isUnchanged]),
+      [
+        ["already unavailable: topic people", true],
+        ["topic claims would be unavailable; already unavailable: topic people", undefined],
+        ["already unavailable: topic people", true]
+      ]
+    )
+  })
+
   it("shows that a drained region serves its local topics, although its agents are no longer members", () => {
     const status = placed({ answers: { [EUROPE]: { kind: "gone", forMs: 5_000 } }, leasedRegions: [EUROPE] })
     assert.deepInclude(writable(status), [`local:${EUROPE}`, true])

@@ -48,6 +48,7 @@ export const report = (changes: Partial<AgentReport> = {}): AgentReport => ({
   ...NO_TRAFFIC,
   topics: [],
   buckets: REGIONS.map((name) => bucketReport(name)),
+  listeners: REGIONS.map((clientsOf) => ({ clientsOf, protocol: "PLAINTEXT" })),
   database: { silentForMs: 100, latencyMs: 1.25 },
   sequencer: { epoch: 3, isActing: false },
   ...changes
