@@ -70,6 +70,6 @@ const OUTCOMES: Readonly<Record<"configured" | "changed" | "unknown" | "full", O
   unknown: { errorCode: errorCodes.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "the topic was deleted meanwhile" },
   full: {
     errorCode: errorCodes.POLICY_VIOLATION,
-    errorMessage: `at most ${limits.configResourcesMax} brokers, groups and quotas may have configs of their own: delete some`
+    errorMessage: `at most ${limits.configResourcesMax} brokers, groups and quotas may have configs of their own, and the total size of all configs is limited: delete some, or give all agents more memory if meridian status shows config_bytes as full`
   }
 }

@@ -5,6 +5,7 @@
 import { Context, Effect, Latch, Schema } from "effect"
 import { type ResultOf, type SubmittableCommand } from "./format/command.ts"
 import { type LogState, type AppliedEntry } from "./state/log-state.ts"
+import { hasRoomFor, NO_LIMITS, type StateLimits, type StateSize } from "./state/state-size.ts"
 
 /** A command failed. If the outcome is `definite`, it did not take effect. If it is `indefinite`, it may have. */
 export class CommitLogError extends Schema.TaggedError<CommitLogError>()("CommitLogError", {
@@ -47,6 +48,8 @@ export class CommitLog extends Context.Service<
     readonly submit: <C extends SubmittableCommand>(command: C) => Effect.Effect<ResultOf<C>, CommitLogError>
     /** The live, read-only log state. Values that are read from it are consistent until the next await. */
     readonly state: LogState
+    /** Returns the limits on the size of the log state. A log that has no agents, and so no limits, omits it. */
+    readonly stateLimits?: () => StateLimits
     /**
      * Queries the database for the end of the log, and waits until the log state has reached it. This makes reads
      * linearizable.
@@ -79,6 +82,10 @@ export class CommitLog extends Context.Service<
     readonly onApplied: (listener: (applied: AppliedEntry) => void) => () => void
   }
 >()("meridian/core/log/CommitLog") {}
+
+/** Predicts whether the sequencer will refuse this growth, which saves a command that cannot succeed. */
+export const lacksRoomFor = (log: CommitLog["Service"], growth: Partial<StateSize>): boolean =>
+  !hasRoomFor(log.state, log.stateLimits?.() ?? NO_LIMITS, growth)
 
 export const unavailable = (outcome: "definite" | "indefinite", cause: unknown): CommitLogError =>
   new CommitLogError({ reason: "Unavailable", outcome, cause })

@@ -75,6 +75,23 @@ export const logLimits = {
    */
   keptTopicsMax: 10_000,
   keptPartitionsMax: 200_000,
+  /**
+   * The most topics, partitions and bytes of configs for each GiB of the smallest agent's memory, up to `stateGiBMax`.
+   * A topic takes about 1 KiB. A partition takes 0.13 KiB, and 0.6 KiB while it has runs in memory.
+   */
+  topicsMax: 100_000,
+  partitionsMax: 250_000,
+  configsBytesMax: 64 * MiB,
+  stateGiBMax: 4,
+  /** The memory that is counted for each config, in addition to its key and value. */
+  configOverheadBytes: 64,
+  /**
+   * The most producer states of all principals for each GiB, at about 300 bytes each. It is above half of the limit of
+   * `User:ANONYMOUS`, so that principal's idle producers expire early before it is reached.
+   */
+  producersMax: 1_200_000,
+  /** The number of reserved and retired names above which a mirror creates no topic with a new name. */
+  mirrorReservedNamesMax: 100_000,
   /** How many deleted topics are purged at a time. */
   purgesAtOnce: 64,
   /** The total size of the newest entries that stay in memory. Older entries are read from the database when needed. */

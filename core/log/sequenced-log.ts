@@ -71,7 +71,7 @@ import { backoff, untilSuccess } from "./retry.ts"
 import { effectOf, type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"
 import { makeFailoverWatch, type FailoverWatch, logEndOf } from "./sequencer/failover-watch.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { offsetsMaxOf } from "./features/groups/group-limits.ts"
+import { type StateLimits, stateLimitsOf } from "./state/state-size.ts"
 import { trackStateLimits } from "./sequencer/state-usage.ts"
 import { type EpochHolder } from "./state/base-state.ts"
 
@@ -171,7 +171,7 @@ const make = Effect.fnUntraced(function* (
   const residentLimits = yield* followResidentLimits({ tail, peers }, options)
   const backPressure = new SegmentBackPressure(tail.state, () => residentLimits().refuseAbove)
   const queue = new CommandQueue(backPressure)
-  const offsetsMax = (): number => offsetsMaxOf(stateMemoryOf(tail.state, peers.members()))
+  const stateLimits = (): StateLimits => stateLimitsOf(stateMemoryOf(tail.state, peers.members()))
   const depth = options.pipelineDepth ?? limits.pipelineDepth
   const sequencer = new Sequencer({
     self: { name, session, region },
@@ -180,10 +180,10 @@ const make = Effect.fnUntraced(function* (
     tail,
     writer,
     queue,
-    offsetsMax,
+    stateLimits,
     depth
   })
-  yield* trackStateLimits(tail.state, offsetsMax)
+  yield* trackStateLimits(tail.state, stateLimits)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)
   const common = { tail, sequencer, peers, clock }
   const submitter = new Submitter(common)
@@ -215,6 +215,7 @@ const make = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(() => failover.leave)
   return Context.make(CommitLog, {
     ...log,
+    stateLimits,
     submit: withWriteHold(yield* WriteHold, withPinDelay(tail, clock, log.submit))
   }).pipe(
     Context.add(SegmentCommits, makeSegmentCommits(segmentSubmitter)),

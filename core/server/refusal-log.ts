@@ -4,6 +4,7 @@
  */
 import { type Clock, Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
+import { NO_ROOM_FOR_TOPICS } from "#core/log/state/state-size.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -87,6 +88,11 @@ export class RefusalLog {
     })
   }
 
+  /** Metadata has no field for a message, so the client sees only POLICY_VIOLATION. */
+  noRoomForTopic({ peer }: Client, topic: string): Effect.Effect<void> {
+    return this.#warn("topic.limit_reached", { clientId: null, peer }, { topic, fix: NO_ROOM_FOR_TOPICS })
+  }
+
   commitMarker(client: Client): Effect.Effect<void> {
     return this.#warn("transaction.commit_marker_refused", client, {
       fix: "let the producer commit the transaction, or abort it with kafka-transactions.sh"
@@ -110,7 +116,7 @@ export class RefusalLog {
       { clientId: null, peer },
       {
         principal: truncate(principal),
-        fix: "let the application keep its producers, or name it in max.producers.per.principal.overrides"
+        fix: "let the application keep its producers, or name it in max.producers.per.principal.overrides. If meridian status shows all_producers as full, give all agents more memory"
       }
     )
   }

@@ -25,6 +25,10 @@ export interface CapacityLimit {
 
 const count = (value: number): string => value.toLocaleString("en-US")
 
+const perGiB = (value: number, unit = ""): string =>
+  `${count(value)}${unit} per GiB of the smallest agent, up to ${count(value * logLimits.stateGiBMax)}${unit}`
+
+const FEWER_TOPICS = "give all agents more memory, or delete unused topics"
 const MORE_MEMORY = "give the agents more memory, or add agents"
 
 const TABLE = {
@@ -144,6 +148,76 @@ const TABLE = {
     effect: "A commit that is retried for long is rejected as too old",
     fix: "raise segment.bytes or flush.interval.ms"
   },
+  topics: {
+    scope: "cluster",
+    title: "the topics",
+    value: `${perGiB(logLimits.topicsMax)}. Deleted topics count while they can be restored`,
+    effect: "Topics cannot be created",
+    fix: FEWER_TOPICS
+  },
+  partitions: {
+    scope: "cluster",
+    title: "the partitions",
+    value: `${perGiB(logLimits.partitionsMax)}. Those of deleted topics count while they can be restored`,
+    effect: "Topics and partitions cannot be created",
+    fix: FEWER_TOPICS
+  },
+  deleted_topics: {
+    scope: "cluster",
+    title: "the deleted topics that can be restored",
+    value: `${count(logLimits.keptTopicsMax)} topics, with ${count(logLimits.keptPartitionsMax)} partitions in total`,
+    effect: "A topic that is deleted next cannot be restored",
+    fix: "wait until earlier deletions become permanent"
+  },
+  config_bytes: {
+    scope: "cluster",
+    title: "the size of all configs",
+    value: `${perGiB(logLimits.configsBytesMax / MiB, " MiB")}. Each config counts ${logLimits.configOverheadBytes} bytes more than its name and value`,
+    effect: "The configs of topics, groups and quotas cannot grow",
+    fix: "give all agents more memory, or delete unused configs and topics"
+  },
+  config_resources: {
+    scope: "cluster",
+    title: "the groups, quotas and mirrors that have configs",
+    value: `${count(limits.configResourcesMax)}, including declared replica assignments and the records of mirrors`,
+    effect: "Further groups and quotas cannot get configs, and mirrors cannot be added",
+    fix: "delete unused quotas, group configs and mirrors"
+  },
+  reserved_names: {
+    scope: "cluster",
+    title: "the protected names of deleted mirror topics",
+    value: count(logLimits.mirrorReservedNamesMax),
+    effect: "Mirrors cannot create topics with new names",
+    fix: "release names that no producer uses by creating and deleting their topics"
+  },
+  credentials: {
+    scope: "cluster",
+    title: "the users' credentials",
+    value: `${count(logLimits.securityRowsMax.credentials)}, and ${logLimits.securityTableBytesMax / MiB} MiB. A user has one for each SCRAM mechanism`,
+    effect: "Users cannot be added",
+    fix: "delete unused users"
+  },
+  acls: {
+    scope: "cluster",
+    title: "the ACLs",
+    value: `${count(logLimits.securityRowsMax.acls)}, and ${logLimits.securityTableBytesMax / MiB} MiB`,
+    effect: "ACLs cannot be added",
+    fix: "delete unused ACLs, or replace literal ACLs with prefixed ones"
+  },
+  snapshots: {
+    scope: "cluster",
+    title: "the snapshots",
+    value: `${count(logLimits.snapshotsMax)} snapshots, with ${count(logLimits.snapshotPartitionsMax)} partitions in total`,
+    effect: "Snapshots cannot be taken",
+    fix: "delete unused snapshots"
+  },
+  abandoned_ranges: {
+    scope: "cluster",
+    title: "the abandoned segments and offset ranges",
+    value: count(logLimits.abandonedItemsMax),
+    effect: "Further lost records cannot be abandoned",
+    fix: "delete the affected topics before you abandon their records"
+  },
   committed_offsets: {
     scope: "cluster",
     title: "the committed offsets",
@@ -214,6 +288,20 @@ const TABLE = {
     value: "`max.transactional.ids.per.principal`",
     effect: "The principal's new transactional ids are rejected",
     fix: "reuse transactional ids, or raise max.transactional.ids.per.principal.overrides"
+  },
+  all_producers: {
+    scope: "cluster",
+    title: "the producers of all principals",
+    value: `${count(logLimits.producersMax)} per GiB of the smallest agent. A producer counts once for each partition`,
+    effect: "New producers are rejected",
+    fix: "reuse producers, or give all agents more memory"
+  },
+  transaction_memory: {
+    scope: "cluster",
+    title: "the memory for transactions",
+    value: `${logLimits.transactionalIdBytesMax / MiB} MiB of transactional ids, and ${logLimits.openTransactionsBytesMax / MiB} MiB of partitions and offsets in open transactions`,
+    effect: "New transactional ids are rejected, or transactions cannot grow",
+    fix: "reuse transactional ids, or use smaller transactions"
   },
   database_connections: {
     scope: "cluster",

@@ -7,8 +7,6 @@ export const mirrorLimits = {
   mirrorsMax: 32,
   /** The number of retired names above which no mirror can be added (ownership/retired-names.ts). */
   mirrorRetiredNamesMax: 50_000,
-  /** The number of reserved and retired names above which a mirror creates no topic with a new name. */
-  mirrorReservedNamesMax: 100_000,
   /** The smallest `limits.bytesPerSecond` that a document may specify. */
   mirrorBytesPerSecondMin: 64 * KiB,
   /** How often the source's topics, configs and groups are read. */

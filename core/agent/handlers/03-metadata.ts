@@ -16,7 +16,8 @@
  *
  * If auto-creation is allowed, a missing topic is created before the response, whereas Kafka first returns
  * UNKNOWN_TOPIC_OR_PARTITION. Internal topics are never auto-created, because tools check their existence to see
- * whether groups are in use. A name that a mirror's source may own gets a retriable error (name-guard.ts).
+ * whether groups are in use. A name that a mirror's source may own gets a retriable error (name-guard.ts). So do
+ * the topics beyond the partitions that one request may create, and the client's next request creates more of them.
  *
  * A topic reports the number of replicas that it was created with. When an agent dies, the in-sync list gets shorter
  * (regions/replicas.ts), but durability is not affected, because the records are in the buckets.
@@ -25,6 +26,9 @@
  * clients with the same permissions and routes share a cached response.
  */
 import { Effect, Semaphore } from "effect"
+import { lacksRoomFor } from "#core/log/commit-log.ts"
+import { sizeOfTopic } from "#core/log/state/state-size.ts"
+import { agentLimits } from "../limits.ts"
 import { type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { inSlices } from "#core/runtime/slices.ts"
@@ -80,7 +84,7 @@ const createOnDemand = (
   context: RequestContext,
   name: string
 ): Effect.Effect<TopicState | number> => {
-  const { log, entropy, settings } = services
+  const { log, entropy, settings, refusals } = services
   const command = {
     kind: "create-topic" as const,
     topicId: topicIdOf(entropy.uuid(), defaultReplicationFactor(services, context.listener)),
@@ -88,17 +92,20 @@ const createOnDemand = (
     partitions: settings.numPartitions,
     configs: [...withDefaultPlacement(new Map(), log.state.configsOf(ALL_BROKERS))]
   }
+  const refuseAsFull = () => Effect.as(refusals.noRoomForTopic(context, name), errorCodes.POLICY_VIOLATION)
+  if (lacksRoomFor(log, sizeOfTopic(command.partitions, command.configs))) return refuseAsFull()
   const audit = auditChange("audit.create_topic", context, {
     topic: name,
     partitions: command.partitions,
     configs: Object.fromEntries(command.configs)
   })
-  return Effect.match(Effect.andThen(audit, log.submit(command)), {
-    onFailure: () => errorCodes.LEADER_NOT_AVAILABLE,
-    onSuccess: ({ result }) =>
-      result === "collides"
-        ? errorCodes.INVALID_TOPIC_EXCEPTION
-        : (log.state.topicByName(name) ?? errorCodes.LEADER_NOT_AVAILABLE)
+  return Effect.matchEffect(Effect.andThen(audit, log.submit(command)), {
+    onFailure: () => Effect.succeed(errorCodes.LEADER_NOT_AVAILABLE),
+    onSuccess: ({ result }): Effect.Effect<TopicState | number> => {
+      if (result === "full") return refuseAsFull()
+      if (result === "collides") return Effect.succeed(errorCodes.INVALID_TOPIC_EXCEPTION)
+      return Effect.succeed(log.state.topicByName(name) ?? errorCodes.LEADER_NOT_AVAILABLE)
+    }
   })
 }
 
@@ -107,7 +114,7 @@ const resolveTopic = Effect.fnUntraced(function* (
   services: AgentServices,
   context: RequestContext,
   reference: TopicReference,
-  may: { readonly access: Access; readonly create: boolean; readonly certainty: Certainty }
+  may: { readonly access: Access; readonly create: boolean; readonly certainty: Certainty; partitionsLeft: number }
 ): Effect.fn.Return<TopicState | TopicResponse> {
   const { name } = reference
   const isByName = reference.topicId === UUID_ZERO
@@ -128,6 +135,8 @@ const resolveTopic = Effect.fnUntraced(function* (
   if (!may.create || isInternalTopic(name)) return refused(reference, errorCodes.UNKNOWN_TOPIC_OR_PARTITION)
   if ((yield* services.checkName(name, "automatic")) !== undefined)
     return refused(reference, errorCodes.LEADER_NOT_AVAILABLE)
+  may.partitionsLeft -= services.settings.numPartitions
+  if (may.partitionsLeft < 0) return refused(reference, errorCodes.LEADER_NOT_AVAILABLE)
   const created = yield* createOnDemand(services, context, name)
   return typeof created === "number" ? refused(reference, created) : created
 })
@@ -142,11 +151,10 @@ const buildTopicResponses = Effect.fnUntraced(function* (
   const references = distinct(request.topics!)
   const certainty = yield* confirmIfMissingOrDenied(services.log, access, "Describe", references)
   const create = services.settings.autoCreateTopics && (context.apiVersion < 4 || request.allowAutoTopicCreation)
-  const topics = yield* Effect.forEach(
-    references,
-    (reference) => resolveTopic(services, context, reference, { access, create, certainty }),
-    { concurrency: CREATED_AT_ONCE }
-  )
+  const may = { access, create, certainty, partitionsLeft: agentLimits.partitionsPerRequestMax }
+  const topics = yield* Effect.forEach(references, (reference) => resolveTopic(services, context, reference, may), {
+    concurrency: CREATED_AT_ONCE
+  })
   const topicIds = topics.flatMap((topic) => ("configs" in topic ? [topic.topicId] : []))
   const routes = services.cluster.routesFor(context, topicIds)
   return topics.map((topic) => ("configs" in topic ? described(routes, topic) : topic))
@@ -154,9 +162,12 @@ const buildTopicResponses = Effect.fnUntraced(function* (
 
 /**
  * Removes duplicate topics, as Kafka does, because a topic's description can be ten thousand times as long as its name.
+ * A topic that is requested by id is found whatever name comes with it.
  */
 const distinct = (requested: ReadonlyArray<TopicReference>): ReadonlyArray<TopicReference> => [
-  ...new Map(requested.map(({ name, topicId }) => [`${topicId} ${name}`, { name, topicId }])).values()
+  ...new Map(
+    requested.map(({ name, topicId }) => [topicId === UUID_ZERO ? ` ${name}` : topicId, { name, topicId }])
+  ).values()
 ]
 
 /** Returns INVALID_REQUEST for each topic, because these versions have no top-level error. */

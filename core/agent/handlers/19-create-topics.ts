@@ -12,7 +12,9 @@
  * configs, and then assignments and counts. A name that is listed twice gets a single INVALID_REQUEST.
  */
 import { Effect } from "effect"
-import { CLUSTER_METADATA } from "#core/model/internal-topics.ts"
+import { lacksRoomFor } from "#core/log/commit-log.ts"
+import { NO_ROOM_FOR_TOPICS, sizeOfTopic } from "#core/log/state/state-size.ts"
+import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { declaredReplicasOf, topicIdOf } from "#core/model/topic-id.ts"
@@ -125,6 +127,7 @@ const refused = (name: string, outcome: Outcome): TopicResult => ({
 })
 
 const TOO_MANY_PARTITIONS = refusal(errorCodes.POLICY_VIOLATION, "Excessively large number of partitions per request.")
+const FULL = refusal(errorCodes.POLICY_VIOLATION, NO_ROOM_FOR_TOPICS)
 const DENIED = refusal(errorCodes.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
 const REPEATED = refusal(errorCodes.INVALID_REQUEST, "Duplicate topic name.")
 const UNSETTLED = refusal(errorCodes.REQUEST_TIMED_OUT, "the metadata database is not responding")
@@ -204,6 +207,7 @@ const create = Effect.fnUntraced(function* (
   if (!validateOnly)
     yield* auditChange("audit.create_topic", context, { topic: name, partitions, configs: Object.fromEntries(configs) })
   if (unavailable !== undefined) return refused(name, unavailable)
+  if (!isInternalTopic(name) && lacksRoomFor(services.log, sizeOfTopic(partitions, configs))) return refused(name, FULL)
   if (validateOnly) return { ...created(services, command), topicId: UUID_ZERO }
   const assignment = new Map(assignments.map(({ partitionIndex, brokerIds }) => [partitionIndex, brokerIds]))
   const declared = yield* declareReplicas(services, topicId, 0, assignment)
@@ -226,6 +230,7 @@ const submit = (services: AgentServices, command: CreateTopic): Effect.Effect<To
     onFailure: (error) => refused(name, outcomeOfCommand(error, "the topic may or may not have been created")),
     onSuccess: ({ result }) => {
       if (result === "created") return created(services, command)
+      if (result === "full") return refused(name, FULL)
       if (result === "evacuated") return refused(name, REGION_EVACUATED)
       const existed = refusal(errorCodes.TOPIC_ALREADY_EXISTS, `Topic '${name}' existed.`)
       return refused(name, takenProblem(services, name) ?? existed)

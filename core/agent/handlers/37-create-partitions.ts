@@ -6,6 +6,8 @@
  * INVALID_REQUEST.
  */
 import { Effect } from "effect"
+import { lacksRoomFor } from "#core/log/commit-log.ts"
+import { NO_ROOM_FOR_TOPICS } from "#core/log/state/state-size.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
@@ -83,6 +85,7 @@ const grow = (
   }
   const malformed = assignmentProblem(requested, count - current, topic.topicId)
   if (malformed !== undefined) return refuse(errorCodes.INVALID_REPLICA_ASSIGNMENT, malformed)
+  if (lacksRoomFor(services.log, { partitions: count - current })) return Effect.succeed(FULL)
   if (options.validateOnly) return Effect.succeed(DONE)
   const audit = auditChange("audit.create_partitions", options.actor, { topic: name, partitions: count })
   const assignment = new Map(requested.assignments?.map(({ brokerIds }, index) => [current + index, brokerIds]))
@@ -91,6 +94,8 @@ const grow = (
     (outcome) => (outcome.errorCode === errorCodes.NONE ? submit(services, topic, count) : Effect.succeed(outcome))
   )
 }
+
+const FULL = refusal(errorCodes.POLICY_VIOLATION, NO_ROOM_FOR_TOPICS)
 
 const submit = ({ log }: AgentServices, topic: TopicState, count: number): Effect.Effect<Outcome> => {
   const { name, topicId } = topic
@@ -104,6 +109,7 @@ const submit = ({ log }: AgentServices, topic: TopicState, count: number): Effec
     onSuccess: (decided) => {
       if (decided === undefined) return afterRollback(log.state.topicById(topicId) ?? topic, count)
       if (decided.result === "created") return DONE
+      if (decided.result === "full") return FULL
       return decided.result === "not-more" ? notMore(name, decided.partitions, count) : missing(name, "confirmed")
     }
   })

@@ -11,6 +11,7 @@ import { type BatchSummary } from "../format/run.ts"
 import { type BaseOverlay } from "../state/base-overlay.ts"
 import { type BaseState } from "../state/base-state.ts"
 import { type PartitionLog } from "../state/partition-log.ts"
+import { type StateLimits } from "../state/state-size.ts"
 import { type NewTopic } from "../state/topic-state.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
@@ -181,8 +182,7 @@ export interface DecideContext<OwnEffect = never, Overlay = SharedOverlay> {
   readonly nowMs: number
   readonly databaseMs: number
   readonly reportedMs: number
-  /** The limit on the committed offsets of all groups. */
-  readonly offsetsMax: number
+  readonly stateLimits: StateLimits
   readonly isRecovery: boolean
   /** The batches that a recovery does not restore. */
   readonly omitted: ReadonlySet<BatchSummary> | undefined

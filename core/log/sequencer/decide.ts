@@ -25,8 +25,8 @@ import {
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
-import { logLimits } from "#core/log/limits.ts"
 import { createOverlay, type LogOverlay, type MutableLogState } from "#core/log/state/log-state.ts"
+import { NO_LIMITS, type StateLimits } from "#core/log/state/state-size.ts"
 import { type LogTimes } from "#core/log/tail/log-clock.ts"
 
 export interface Decided {
@@ -44,8 +44,8 @@ export interface DecideOptions extends LogTimes {
    * log. The only requirement is then that the run starts at the end of its partition.
    */
   readonly isRecovery?: boolean
-  /** The default is the limit for the smallest agents, or the highest possible limit during a recovery. */
-  readonly offsetsMax?: number
+  /** Only the sequencer sets limits. A recovery must not, because it restores what the cluster has already accepted. */
+  readonly stateLimits?: StateLimits
   /** A recovery accepts every transactional batch, and every batch without a producer id, except these. */
   readonly omitted?: ReadonlySet<BatchSummary>
 }
@@ -83,7 +83,7 @@ export const decide = (
     nowMs,
     databaseMs: Math.min(options.databaseMs ?? nowMs, nowMs),
     reportedMs: options.reportedMs ?? nowMs,
-    offsetsMax: options.offsetsMax ?? (isRecovery ? logLimits.offsetsCeiling : logLimits.offsetsMax),
+    stateLimits: options.stateLimits ?? NO_LIMITS,
     isRecovery,
     omitted: options.omitted
   }

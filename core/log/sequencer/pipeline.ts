@@ -14,6 +14,7 @@
 import { type Clock, Effect, Latch, Result } from "effect"
 import { type CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
 import { type CommitSegmentResult, isRefusedWhole } from "#core/log/features/segments/format.ts"
+import { type StateLimits } from "#core/log/state/state-size.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { backoff } from "#core/log/retry.ts"
 import { type LogClock } from "#core/log/tail/log-clock.ts"
@@ -33,7 +34,7 @@ export interface PipelineOptions {
   readonly tail: LogTail
   readonly writer: SlotWriter
   readonly queue: CommandQueue
-  readonly offsetsMax: () => number
+  readonly stateLimits: () => StateLimits
   /** The most entries in flight. */
   readonly depth: number
 }
@@ -111,7 +112,7 @@ export class Pipeline {
   }
 
   private sendNext(): Effect.Effect<unknown> {
-    const { tail, queue, writer, health, logClock, offsetsMax } = this.parts
+    const { tail, queue, writer, health, logClock, stateLimits } = this.parts
     const submissions = queue.take()
     const commands = submissions.map(({ command }) => command)
     const missing = entriesNeeded(tail.state, commands).filter((seq) => !this.oldEntries.has(seq))
@@ -121,7 +122,7 @@ export class Pipeline {
       queue.putBack(submissions)
       return this.isIdle ? this.readOldEntries(missing) : Effect.void
     }
-    const options = { ...logClock.times(), entries: this.oldEntries, offsetsMax: offsetsMax() }
+    const options = { ...logClock.times(), entries: this.oldEntries, stateLimits: stateLimits() }
     this.oldEntries = new Map()
     let decided: DecidedEntry
     try {

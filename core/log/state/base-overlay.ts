@@ -17,6 +17,7 @@ import { type BaseState } from "./base-state.ts"
 import { type KeptTopic } from "./kept-topic.ts"
 import { PartitionOverlay } from "./partition-overlay.ts"
 import { isReservationResource, keyOfResource, sortedConfigs } from "./resource-configs.ts"
+import { hasRoomFor, sizeWith, type StateSize } from "./state-size.ts"
 import { type TopicLog } from "./topic-log.ts"
 import { type NewTopic } from "./topic-state.ts"
 
@@ -60,6 +61,8 @@ export class BaseOverlay {
   formatLevel: number
   /** The number of resources, other than topics and reservations, that have configs. */
   configuredCount: number
+  /** The size of the state with all growth that `takeRoom` has granted. A purge frees room only for later entries. */
+  size: StateSize
   /** The topics by id. An undefined value marks a topic that was deleted in this overlay. */
   private readonly touched = new Map<Uuid, TopicOverlay | undefined>()
   /** The deleted topics that can be restored, by id. They still receive transaction markers. */
@@ -81,6 +84,14 @@ export class BaseOverlay {
     this.indexedSeq = state.indexedSeq
     this.formatLevel = state.formatLevel
     this.configuredCount = state.configs.count
+    this.size = state.size
+  }
+
+  /** Reserves room for more topics, partitions or configs. Returns false if there is none. */
+  takeRoom(limits: StateSize, growth: Partial<StateSize>): boolean {
+    if (!hasRoomFor(this, limits, growth)) return false
+    this.size = sizeWith(this.size, growth)
+    return true
   }
 
   topic(topicId: Uuid): TopicOverlay | undefined {

@@ -15,6 +15,7 @@ import { Captures } from "./captures.ts"
 import { type KeptTopic } from "./kept-topic.ts"
 import { RememberedSegments } from "./remembered-segments.ts"
 import { ResourceConfigs } from "./resource-configs.ts"
+import { NO_SIZE, sizeOfTopic, sizeWith, type StateSize } from "./state-size.ts"
 import { NO_CONFIGS, type TopicLog } from "./topic-log.ts"
 import { type TopicState } from "./topic-state.ts"
 import { record, text, uuid } from "../format/field.ts"
@@ -82,6 +83,7 @@ export interface BaseView {
   readonly configured: (type: Exclude<ConfigResource["type"], "topic">) => ReadonlyArray<ConfigResource>
   /** The configs of all resources except topics. */
   readonly configs: Pick<ResourceConfigs, "count" | "reservationCount" | "values">
+  readonly size: StateSize
 }
 
 /** The scalar fields of a log state, as stored in a checkpoint. */
@@ -148,10 +150,16 @@ export class BaseState implements BaseView {
   private readonly byCollisionKey = new Map<string, TopicLog>()
   private readonly liveByName = new SortedValues<TopicLog>()
   private readonly storedById = new SortedValues<TopicLog>()
+  /** The size of the live and the kept topics. */
+  private topicsSize = NO_SIZE
   private readonly purgeListeners: Array<(topicId: Uuid) => void> = []
 
   constructor(shard: number) {
     this.shard = shard
+  }
+
+  get size(): StateSize {
+    return sizeWith(this.topicsSize, { configBytes: this.configs.bytes })
   }
 
   topicByName(name: string): TopicLog | undefined {
@@ -211,14 +219,18 @@ export class BaseState implements BaseView {
     this.liveByName.clear()
     this.storedById.clear()
     this.producersByOwner = new Tally()
+    this.topicsSize = NO_SIZE
     for (const topic of topics) this.addTopic(topic)
     for (const each of kept) {
       this.keptTopics.set(each.topic.topicId, each)
       this.storedById.set(each.topic.topicId, each.topic)
+      this.countSize(each.topic, 1)
     }
   }
 
+  /** Adds a new topic, or restores a kept one. */
   addTopic(topic: TopicLog): void {
+    if (!this.keptTopics.delete(topic.topicId)) this.countSize(topic, 1)
     this.countProducers(topic, 1)
     this.byId.set(topic.topicId, topic)
     this.byName.set(topic.name, topic)
@@ -228,13 +240,17 @@ export class BaseState implements BaseView {
   }
 
   growTopic(topic: TopicLog, partitions: number): void {
+    this.countSize(topic, -1)
     topic.growTo(partitions)
+    this.countSize(topic, 1)
     // Readers notice the change because `topics()` returns a new array.
     this.liveByName.set(topic.name, topic)
   }
 
   configureTopic(topic: TopicLog, configs: Configs): void {
+    this.countSize(topic, -1)
     topic.configure(configs)
+    this.countSize(topic, 1)
     this.liveByName.set(topic.name, topic)
   }
 
@@ -248,7 +264,9 @@ export class BaseState implements BaseView {
     if (!this.keptTopics.has(topicId)) this.purgeTopic(topic)
   }
 
-  purgeTopic({ topicId, partitions }: TopicLog): void {
+  purgeTopic(topic: TopicLog): void {
+    const { topicId, partitions } = topic
+    this.countSize(topic, -1)
     this.keptTopics.delete(topicId)
     this.storedById.delete(topicId)
     this.deletedTopicIds.set(topicId, this.seq)
@@ -264,6 +282,10 @@ export class BaseState implements BaseView {
       this.deletedTopicIds.delete(topicId)
       tooMany -= 1
     }
+  }
+
+  private countSize({ partitions, configs }: TopicLog, sign: 1 | -1): void {
+    this.topicsSize = sizeWith(this.topicsSize, sizeOfTopic(partitions.length, configs), sign)
   }
 
   private countProducers({ partitions }: TopicLog, sign: 1 | -1): void {

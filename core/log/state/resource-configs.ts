@@ -4,6 +4,7 @@
  * Invariant: it contains only resources that have at least one config.
  */
 import { type ConfigResource, type Configs } from "../format/resource.ts"
+import { configBytesOf } from "./state-size.ts"
 
 /** The key is unique, because a type never contains a colon. */
 export const keyOfResource = ({ type, name }: ConfigResource): string => `${type}:${name}`
@@ -40,6 +41,8 @@ export interface ResourceConfig {
 export class ResourceConfigs {
   private readonly byKey = new Map<string, ResourceConfig>()
   private reservations = 0
+  /** The estimated memory of all resources, other than reservations. */
+  bytes = 0
 
   get reservationCount(): number {
     return this.reservations
@@ -68,13 +71,14 @@ export class ResourceConfigs {
   /** Replaces all configs from a checkpoint. */
   replaceWith(all: Iterable<ResourceConfig>): void {
     this.byKey.clear()
-    this.reservations = 0
+    this.reservations = this.bytes = 0
     for (const { resource, configs } of all) this.set(resource, configs)
   }
 
   set(resource: ConfigResource, configs: ReadonlyMap<string, string>): void {
     const key = keyOfResource(resource)
     if (isReservationResource(resource)) this.reservations += Math.sign(configs.size) - Number(this.byKey.has(key))
+    else this.bytes += configBytesOf(configs, resource.name) - configBytesOf(this.get(resource) ?? [], resource.name)
     if (configs.size === 0) this.byKey.delete(key)
     else this.byKey.set(key, { resource, configs })
   }

@@ -51,7 +51,7 @@ const PINNED = "this topic is pinned to another region: produce to the partition
 const SPREAD = "this producer can use further broker ids: request metadata, and send the batch again"
 const LATE = "the batch may be a delayed part of an aborted transaction: send it again"
 const TOO_MANY =
-  "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
+  "this principal (max.producers.per.principal) or the cluster has too many producers: reuse producers instead of creating new ones"
 
 /** The placeholder for the response of an accepted batch. */
 const UNDECIDED = refused(-1, errorCodes.UNKNOWN_SERVER_ERROR)

@@ -1,5 +1,6 @@
 /**
- * Refuses new producers from a principal that has reached `max.producers.per.principal` (docs/internals/decisions/0029).
+ * Refuses new producers from a principal that has reached `max.producers.per.principal` (docs/internals/decisions/0029),
+ * and from all principals while the log state has no room for more.
  *
  * The limit is checked at a producer's first batch for a partition, not at InitProducerId. There are two reasons: a
  * producer id uses no memory until that batch, and a client can invent an id without calling InitProducerId. The count
@@ -26,6 +27,7 @@ export class ProducerAdmission {
   refusedCount = 0
   readonly #state: LogState
   readonly #nowMs: () => number
+  readonly #totalMax: () => number
   readonly #owners = new BoundedMap<string, ProducerOwner>(produceLimits.ownersCached)
   /**
    * The batches that were refused here. They are tracked separately from the lane router's `LostBatches`, so that a
@@ -33,7 +35,8 @@ export class ProducerAdmission {
    */
   readonly #refused = new LostBatches()
 
-  constructor(state: LogState, nowMs: () => number) {
+  constructor(state: LogState, nowMs: () => number, totalMax: () => number = () => Infinity) {
+    this.#totalMax = totalMax
     this.#state = state
     this.#nowMs = nowMs
   }
@@ -60,20 +63,23 @@ export class ProducerAdmission {
 
   #hasRoomFor({ topicId, partition, summary: { owner, producerId } }: ProducedBatch): boolean {
     const state = this.#state
-    return (
-      state.producersByOwner.of(owner) < principalLimitsOf(state.configsOf(ALL_BROKERS)).producersMax(owner) ||
-      state.topicById(topicId)?.partitions[partition]?.producers?.get(producerId) !== undefined
-    )
+    const { producersByOwner: counts } = state
+    // The first comparison saves computing the limit, which is never lower.
+    const hasRoom =
+      (counts.total < logLimits.producersMax || counts.total < this.#totalMax()) &&
+      counts.of(owner) < principalLimitsOf(state.configsOf(ALL_BROKERS)).producersMax(owner)
+    return hasRoom || state.topicById(topicId)?.partitions[partition]?.producers?.get(producerId) !== undefined
   }
 }
 
 /** Also publishes the metrics, and keeps the log's time advancing while producers are being refused. */
 export const makeProducerAdmission = Effect.fnUntraced(function* (
-  log: Pick<CommitLog["Service"], "state" | "submit">,
+  log: Pick<CommitLog["Service"], "state" | "submit" | "stateLimits">,
   metrics: Metrics["Service"]
 ): Effect.fn.Return<ProducerAdmission, never, Scope.Scope> {
   const clock = yield* Clock.Clock
-  const admission = new ProducerAdmission(log.state, () => monotonicMsOf(clock))
+  const totalMax = (): number => log.stateLimits?.().producers ?? Infinity
+  const admission = new ProducerAdmission(log.state, () => monotonicMsOf(clock), totalMax)
   yield* metrics.observe("producers", () => [{ value: log.state.producersByOwner.total }])
   yield* metrics.observe("principalProducersMax", () => [{ value: log.state.producersByOwner.largest }])
   yield* metrics.observe("principalBatchesRefused", () => [{ value: admission.refusedCount }])

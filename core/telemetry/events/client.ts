@@ -12,7 +12,9 @@ export const CLIENT_EVENTS = {
   "produce.transactions_unsupported": warning(
     "delayed a transactional producer: the cluster has not reached the format level of transactions"
   ),
-  "produce.producer_limit_reached": warning("refused a new producer: the principal has reached its producer limit"),
+  "produce.producer_limit_reached": warning(
+    "refused a new producer: the principal or the cluster has reached its producer limit"
+  ),
   "produce.segment_not_committed": warning("could not commit a segment: its producers receive an error"),
   "produce.inline_not_committed": warning("could not commit inline batches: their producers receive an error"),
   "produce.inline_paused": info(
@@ -46,6 +48,7 @@ export const CLIENT_EVENTS = {
   "fetch.internal_topic_refused": warning(
     "refused a fetch from an internal topic: Meridian stores no records in internal topics"
   ),
+  "topic.limit_reached": warning("could not create a topic automatically: the cluster has reached a limit"),
   "topic.assignment_not_stored": warning(
     "could not store a topic's replica assignment: Metadata responses will list replicas that differ from the assignment"
   ),

@@ -15,6 +15,7 @@ import {
 } from "#core/log/features/ownership/reserved-names.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { asRetired } from "#core/model/ownership.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { mirrorLimits } from "../limits.ts"
 import { namesText } from "../mirrored-topic.ts"
 
@@ -40,7 +41,7 @@ export const retiredNamesProblem = (state: LogState, mirror: string): string | u
 /** Each mirror topic can leave a reservation, so a mirror takes no further name while there are too many. */
 export const reservedNamesProblem = (state: LogState, name: string): string | undefined => {
   const count = state.configs.reservationCount
-  const excess = count - mirrorLimits.mirrorReservedNamesMax
+  const excess = count - logLimits.mirrorReservedNamesMax
   if (excess <= 0 || vacancyOf(state, name).kind !== "free") return undefined
   const reservations = Iterator.from(state.configs.values()).filter(({ resource }) => isReservationResource(resource))
   const oldest = Array.from(reservations.take(mirrorLimits.mirrorNamesShown), ({ configs }) => configs.get("name")!)

@@ -3,6 +3,7 @@
  * (`syncTopics`).
  */
 import { isDeepStrictEqual } from "node:util"
+import { NO_ROOM_FOR_TOPICS } from "#core/log/state/state-size.ts"
 import { Effect } from "effect"
 import { auditConfigs } from "#core/agent/topics/alter-configs.ts"
 import { type ClusterError } from "#core/client/cluster.ts"
@@ -245,13 +246,12 @@ const applyPlan = Effect.fnUntraced(function* (
   const { partitions } = source
   if (partitions <= topic.partitions.length) return
   const { topicId } = topic
-  yield* submitWhile(mirror.log, isMirrorTopic(topicId), {
-    kind: "create-partitions",
-    topicId,
-    partitions,
-    mayBeDone: true
-  })
+  const command = { kind: "create-partitions", topicId, partitions, mayBeDone: true } as const
+  yield* failIfFull(yield* submitWhile(mirror.log, isMirrorTopic(topicId), command))
 })
+
+const failIfFull = (decided: { readonly result: string } | undefined): Effect.Effect<void, MirrorError> =>
+  decided?.result === "full" ? Effect.fail(new MirrorError({ message: NO_ROOM_FOR_TOPICS })) : Effect.void
 
 const create = Effect.fnUntraced(function* (
   mirror: OpenMirror,
@@ -296,5 +296,6 @@ const create = Effect.fnUntraced(function* (
   }
   // If another client created a topic with this name first, the next call of `surveyTopics` reports the conflict.
   const topicId = topicIdOf(entropy.uuid(), source.replicas)
-  yield* submitWhile(log, isWanted, { kind: "create-topic", topicId, name, partitions, configs: [...configs] })
+  const command = { kind: "create-topic", topicId, name, partitions, configs: [...configs] } as const
+  yield* failIfFull(yield* submitWhile(log, isWanted, command))
 })

@@ -17,6 +17,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { digest } from "../../support/log-digest.ts"
 import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { applyEffects, commitOf, idempotent, NOW_MS, runOf, TOPIC } from "../log/log-builders.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { newProducers, ProducerWorld } from "./producer-world.ts"
 import { checkLevel } from "#core/log/format/effect.ts"
 
@@ -37,6 +38,12 @@ it("refuses only new producers, and only those of the principal at its limit", (
   assert.include(world.send(LEAKY, [{ id: 200 }, { id: 100, partition: 1 }]), { refused: 2 })
   assert.include(world.send(LEAKY, [{ id: 100, sequence: 1 }, { id: 101 }]), { appended: 1, duplicates: 1 })
   assert.include(world.send(STEADY, [{ id: 2 }]), { appended: 1 })
+})
+
+it("refuses the new producers of every principal while the cluster is at its limit", ({ onTestFinished }) => {
+  onTestFinished(changeLimits({ producersMax: 11 }))
+  const world = filled()
+  assert.include(world.send(STEADY, [{ id: 2 }, { id: 1, sequence: 1 }]), { refused: 1, appended: 1 })
 })
 
 it("makes room by expiring that principal's idle producers, but only once they can no longer retry", () => {

@@ -5,6 +5,7 @@
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { ownerOf } from "#core/security/producer-owner.ts"
 import {
@@ -28,7 +29,11 @@ export interface Sent {
 
 export class ProducerWorld {
   readonly state = createLogState(0)
-  readonly admission = new ProducerAdmission(this.state, () => this.#nowMs)
+  readonly admission = new ProducerAdmission(
+    this.state,
+    () => this.#nowMs,
+    () => logLimits.producersMax
+  )
   #nowMs = NOW_MS
 
   constructor({ partitions = 2, level = FORMAT_LEVEL, configs = {} as Readonly<Record<string, string>> } = {}) {

@@ -5,10 +5,12 @@ import { isPromotionResource, promotionIn } from "../ownership/topic-ownership.t
 import { conflictsWithEvacuation } from "../placement/placement-rules.ts"
 import { noteUseOf } from "../placement/topic-moves.ts"
 import { type SharedState } from "../shared.ts"
+import { isAssignmentResource } from "../topics/declared-replicas.ts"
 import { configsBytesMax, EFFECT_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
 import { list, record, uuid, verdict } from "#core/log/format/field.ts"
 import { type Configs, configsField, resourceField } from "#core/log/format/resource.ts"
 import { areSameConfigs } from "#core/log/state/resource-configs.ts"
+import { configBytesOf, NO_LIMITS } from "#core/log/state/state-size.ts"
 import { configMapOf } from "#core/log/state/topic-log.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
@@ -55,7 +57,8 @@ const configureTopics = (context: DecideContext, command: ConfigureTopics): Conf
   }
   if (all.some((each) => isOutdatedRollback(context.overlay, each) || conflictsWithEvacuation(context, each)))
     return { result: "changed" }
-  for (const each of all) configure(context, each)
+  // Mirrors change the owners of topics with this command, which must take effect for all topics or for none.
+  for (const each of all) configure({ ...context, stateLimits: NO_LIMITS }, each)
   return { result: "configured" }
 }
 
@@ -66,12 +69,23 @@ const configure = (context: DecideContext, command: Configure): ConfigureResult 
   const configs = overlay.configsOf(resource)
   if (areSameConfigs(configs, after)) return { result: "configured" }
   if (!areSameConfigs(configs, before) || conflictsWithEvacuation(context, command)) return { result: "changed" }
-  // A promotion checks the limit before it seals its topics, because it cannot be undone after that.
-  const isNew = resource.type !== "topic" && before.length === 0 && !isPromotionResource(resource)
-  if (isNew && overlay.configuredCount >= limits.configResourcesMax) return { result: "full" }
+  if (!takeRoom(context, command)) return { result: "full" }
   overlay.configure(resource, after)
   emit({ kind: "configured", resource, configs: after })
   return { result: "configured" }
+}
+
+/** The cluster keeps its own records as configs of brokers. Clients that fill the table must not block them. */
+const takeRoom = ({ overlay, stateLimits, isRecovery }: DecideContext, command: Configure): boolean => {
+  const { resource, before, after } = command
+  const { type, name } = resource
+  // There is one resource for each agent, and a fixed number for the cluster, such as the states of its regions.
+  const isFixed = type === "broker" && !name.includes("/")
+  // A promotion checks the limit before it seals its topics, because it cannot be undone after that.
+  if (isRecovery || isFixed || isPromotionResource(resource)) return true
+  if (type !== "topic" && before.length === 0 && overlay.configuredCount >= limits.configResourcesMax) return false
+  const configBytes = configBytesOf(after, name) - configBytesOf(before, name)
+  return (type === "broker" && !isAssignmentResource(resource)) || overlay.takeRoom(stateLimits, { configBytes })
 }
 
 const applyConfigured = (state: SharedState, { resource, configs }: Configured): void => {

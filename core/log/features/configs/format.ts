@@ -13,7 +13,7 @@ export interface Configure {
 
 /**
  * `changed` means that the configs match neither `before` nor `after`, so there was a concurrent change. `unknown`
- * means that the topic does not exist. `full` means that too many resources have configs.
+ * means that the topic does not exist. `full` means that too many resources have configs, or that all configs are too large.
  */
 export type ConfigureResult = Verdict<"configured" | "changed" | "unknown" | "full">
 

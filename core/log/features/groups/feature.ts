@@ -183,7 +183,7 @@ export const GROUPS: LogFeature<{
       },
       bytesMax: ({ groupId, offsets }) => EFFECT_BYTES_MAX + stringBytesMax(groupId) + offsetsBytesMax(offsets),
       isPipelined: always,
-      decide: ({ overlay, emit, databaseMs, offsetsMax }, command) => {
+      decide: ({ overlay, emit, databaseMs, stateLimits }, command) => {
         const { groupId } = command
         const unknown: Array<number> = []
         const known = command.offsets.filter((offset, index) => {
@@ -194,7 +194,8 @@ export const GROUPS: LogFeature<{
         const offsets =
           command.copy === undefined ? known : dueCopiedOffsets(overlay, { groupId, ...command.copy }, known)
         if (offsets.length === 0) return { result: "committed", unknown }
-        if (!hasRoomForOffsets(overlay.groups, offsetsMax, groupId, offsets)) return { result: "full", unknown: [] }
+        if (!hasRoomForOffsets(overlay.groups, stateLimits.offsets, groupId, offsets))
+          return { result: "full", unknown: [] }
         const effect: OffsetsCommitted = { kind: "offsets-committed", groupId, offsets, committedAtMs: databaseMs }
         overlay.transactions.discardStaged(groupId, offsets)
         overlay.groups.commit(effect)

@@ -5,7 +5,6 @@
  * Invariant: a group that has reached a limit can continue to work as long as it does not grow. It can commit new
  * offsets for partitions that already have a committed offset, shrink its records, and be deleted.
  */
-import { GiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { bytesOfRecord, type GroupChanged, type GroupLogs } from "./group-log.ts"
@@ -26,13 +25,6 @@ export const hasRoomForRecords = (
     groups.bytes + added <= logLimits.groupLogsBytesMax
   )
 }
-
-/**
- * Returns the limit on all committed offsets. Only the sequencer checks it, and applying an entry does not, so the limit
- * may change when agents join or leave.
- */
-export const offsetsMaxOf = (smallestMemoryBytes: number): number =>
-  Math.min(Math.floor((logLimits.offsetsMax * smallestMemoryBytes) / GiB), logLimits.offsetsCeiling)
 
 export const hasRoomForOffsets = (
   groups: GroupLogs,

@@ -18,6 +18,9 @@ const PREFIX = "replicas/"
 
 export const assignmentResourceOf = (topicId: string): ConfigResource => ({ type: "broker", name: PREFIX + topicId })
 
+export const isAssignmentResource = ({ type, name }: ConfigResource): boolean =>
+  type === "broker" && name.startsWith(PREFIX)
+
 /** Returns the ids of the topics that have an assignment, oldest first. Some of these topics may not exist. */
 export const assignedTopicIds = (state: Pick<BaseView, "configured">): ReadonlyArray<string> =>
   state.configured("broker").flatMap(({ name }) => (name.startsWith(PREFIX) ? [name.slice(PREFIX.length)] : []))

@@ -113,7 +113,7 @@ const mismatchOfGrowth = (
       ? partitions === command.partitions
       : result === "unknown"
         ? partitions === 0
-        : partitions >= command.partitions
+        : partitions >= command.partitions === (result === "not-more")
   return isFitting ? undefined : `${partitions} partitions, but ${command.partitions} were requested: ${result}`
 }
 
@@ -164,7 +164,10 @@ export const TOPICS: LogFeature<{
       number: 2,
       fields: record({ topicId: topicIdField, name: nameField, partitions: partitionsField, configs: configsField }),
       result: resultCodec(
-        record({ result: oneOf("result", ["created", "exists", "collides", "evacuated"]), topicId: topicIdField }),
+        record({
+          result: oneOf("result", ["created", "exists", "collides", "evacuated", "full"]),
+          topicId: topicIdField
+        }),
         (command, { result, topicId }) =>
           result === "created" && topicId !== command.topicId
             ? `topic ${topicId} was created, not ${command.topicId}`
@@ -190,7 +193,7 @@ export const TOPICS: LogFeature<{
       number: 4,
       fields: record({ topicId: topicIdField, partitions: partitionsField, mayBeDone }),
       result: resultCodec(
-        record({ result: oneOf("result", ["created", "unknown", "not-more"]), partitions: partitionsField }),
+        record({ result: oneOf("result", ["created", "unknown", "not-more", "full"]), partitions: partitionsField }),
         mismatchOfGrowth
       ),
       check: (command) => {
@@ -343,7 +346,6 @@ export const TOPICS: LogFeature<{
       },
       apply: (state, { topicId, name, restoredAtMs }) => {
         const { topic: restored, committedOffsets } = state.keptTopics.get(topicId)!
-        state.keptTopics.delete(topicId)
         restored.rename(name)
         if (!hasFeature(state, "transactions")) for (const each of restored.partitions) each.abortOpenTransactions()
         addTopic(state, restored)

@@ -11,6 +11,8 @@ import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS, type Configs } from "#core/log/format/resource.ts"
 import { type Verdict } from "../../format/field.ts"
 import { type KeptGroupOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
+import { NO_LIMITS, sizeOfTopic } from "#core/log/state/state-size.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { decodeOwnership, withOwnership } from "#core/model/mirror-config.ts"
 import { LOCAL } from "#core/model/ownership.ts"
@@ -34,8 +36,9 @@ export interface CreateTopicResult {
    * `collides` means that the name differs from an existing topic's name only in `.` and `_` (Kafka's rule).
    * `exists` is also the result for a name that is reserved for a mirror (features/ownership/reserved-names.ts).
    * `evacuated` means that the topic would be pinned to an evacuated region.
+   * `full` means that the log state has no room for the topic (state/state-size.ts).
    */
-  readonly result: "created" | "exists" | "collides" | "evacuated"
+  readonly result: "created" | "exists" | "collides" | "evacuated" | "full"
   /** For `exists`, the id of the existing topic. */
   readonly topicId: Uuid
 }
@@ -86,7 +89,7 @@ export interface CreatePartitions {
 }
 
 export interface CreatePartitionsResult {
-  readonly result: "created" | "unknown" | "not-more"
+  readonly result: "created" | "unknown" | "not-more" | "full"
   readonly partitions: number
 }
 
@@ -131,18 +134,24 @@ export const createTopic = (context: Context, command: CreateTopic): CreateTopic
   const colliding = overlay.topicColliding(name)
   if (colliding !== undefined) return { result: "collides", topicId: colliding.topicId }
   if (isEvacuated(context, pinnedRegionOf(new Map(configs)))) return { result: "evacuated", topicId }
+  // Consumer groups create `__consumer_offsets` on first use.
+  const limits = isInternalTopic(name) ? NO_LIMITS : context.stateLimits
+  if (!overlay.takeRoom(limits, sizeOfTopic(partitions, configs))) return { result: "full", topicId }
   if (!takeName(context, name, decodeOwnership(new Map(configs)))) return { result: "exists", topicId }
   overlay.createTopic(command)
   emit({ kind: "topic-created", topicId, name, partitions, configs, createdAtMs: databaseMs })
   return { result: "created", topicId }
 }
 
-export const createPartitions = ({ overlay, emit }: Context, command: CreatePartitions): CreatePartitionsResult => {
+export const createPartitions = (context: Context, command: CreatePartitions): CreatePartitionsResult => {
+  const { overlay, emit, stateLimits } = context
   const { topicId, partitions, mayBeDone } = command
   const topic = overlay.topic(topicId)
   if (topic === undefined) return { result: "unknown", partitions: 0 }
   if (mayBeDone && partitions === topic.partitionCount) return { result: "created", partitions }
   if (partitions <= topic.partitionCount) return { result: "not-more", partitions: topic.partitionCount }
+  if (!overlay.takeRoom(stateLimits, { partitions: partitions - topic.partitionCount }))
+    return { result: "full", partitions: topic.partitionCount }
   topic.partitionCount = partitions
   emit({ kind: "partitions-created", topicId, partitions })
   return { result: "created", partitions }
@@ -241,12 +250,12 @@ export const purgeTopic = ({ overlay, emit }: Context, command: PurgeTopic): Ver
 }
 
 const hasRoomForKeptOffsets = (
-  { overlay, offsetsMax }: Context,
+  { overlay, stateLimits }: Context,
   committedOffsets: ReadonlyArray<KeptGroupOffsets>
 ): boolean => {
   const tried = new GroupLogs(overlay.groups)
   return committedOffsets.every(({ groupId, offsets }) => {
-    if (!hasRoomForOffsets(tried, offsetsMax, groupId, offsets)) return false
+    if (!hasRoomForOffsets(tried, stateLimits.offsets, groupId, offsets)) return false
     tried.commit({ groupId, offsets, committedAtMs: 0 })
     return true
   })

@@ -186,7 +186,7 @@ export const stageOffsets = (context: Context, command: StageOffsets): Decision 
   if (isOvertaken) return "stale"
   // The commit must not fail, so the limits of groups are checked now. Open transactions can exceed those limits only
   // by what they have staged.
-  if (!hasRoomForOffsets(context.overlay.groups, context.offsetsMax, groupId, offsets)) return "too-large"
+  if (!hasRoomForOffsets(context.overlay.groups, context.stateLimits.offsets, groupId, offsets)) return "too-large"
   return extend(context, producer, { partitions: [], groups: [{ groupId, offsets }] })
 }
 

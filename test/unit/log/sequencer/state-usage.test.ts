@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
-import { offsetsMaxOf } from "#core/log/features/groups/group-limits.ts"
+import { NO_LIMITS, stateLimitsOf } from "#core/log/state/state-size.ts"
 import { stateMemoryOf } from "#core/log/sequencer/resident-limits.ts"
 import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
 import { ROLES, sessionWith } from "#core/model/agent-profile.ts"
@@ -27,6 +27,8 @@ const commitOf = (groupId: string, partitions: ReadonlyArray<number>) => ({
   }))
 })
 
+const offsetsMaxOf = (memoryBytes: number): number => stateLimitsOf(memoryBytes).offsets
+
 const OLDER = memberOf(1, "east", "older")
 const withGiB = (gib: number) => ({ session: sessionWith(OLDER.session, { roles: ROLES, memoryBytes: gib * GiB }) })
 
@@ -45,9 +47,10 @@ describe("the limit on committed offsets", () => {
     const state = stateWithTopic()
     settle(state, [commitOf("g", [0, 1])])
     const resultsAt = (offsetsMax: number) =>
-      decide(state, [commitOf("g", [0, 1]), commitOf("h", [0])], { nowMs: NOW_MS, offsetsMax }).results.map(
-        ({ result }) => result
-      )
+      decide(state, [commitOf("g", [0, 1]), commitOf("h", [0])], {
+        nowMs: NOW_MS,
+        stateLimits: { ...NO_LIMITS, offsets: offsetsMax }
+      }).results.map(({ result }) => result)
     assert.deepStrictEqual(resultsAt(3), ["committed", "committed"])
     assert.deepStrictEqual(resultsAt(1), ["committed", "full"])
   })
@@ -55,16 +58,25 @@ describe("the limit on committed offsets", () => {
   it.effect("does not reject the offsets that a recovery restores", () =>
     Effect.gen(function* () {
       yield* withLimits({ offsetsMax: 1 })
-      const resultOf = (isRecovery: boolean) =>
-        decide(stateWithTopic(), [commitOf("g", [0, 1])], { nowMs: NOW_MS, isRecovery }).results[0].result
-      assert.deepStrictEqual([resultOf(false), resultOf(true)], ["full", "committed"])
+      const resultOf = (options: object) =>
+        decide(stateWithTopic(), [commitOf("g", [0, 1])], { nowMs: NOW_MS, ...options }).results[0].result
+      assert.deepStrictEqual([{ stateLimits: stateLimitsOf(GiB) }, { isRecovery: true }].map(resultOf), [
+        "full",
+        "committed"
+      ])
     })
   )
 })
 
 it.effect("the log state reports the usage of its limits", () =>
   Effect.gen(function* () {
-    yield* withLimits({ groupOffsetsMax: 4, groupsMax: 10, segmentsRemembered: 100 })
+    yield* withLimits({
+      groupOffsetsMax: 4,
+      groupsMax: 10,
+      segmentsRemembered: 100,
+      mirrorReservedNamesMax: 5,
+      securityTableBytesMax: 10
+    })
     const state = stateWithTopic()
     settle(state, [commitOf("g", [0, 1]), commitOf("h", [0])])
     const member = { memberId: "m", clientId: "", clientHost: "", topicNames: [], assigned: [] }
@@ -78,15 +90,29 @@ it.effect("the log state reports the usage of its limits", () =>
       const effect = { segmentId: idOf("segment", number), createdAtMs: NOW_MS }
       state.segments.add(effect, { seq: 1, effectIndex: 0, entry: new Uint8Array() })
     }
+    state.configs.set({ type: "broker", name: "reserved/gone" }, new Map([["name", "gone"]]))
+    state.security.acls.change([["acl", ""]])
     const usages = new LimitUsages()
     yield* Effect.provideService(
-      trackStateLimits(state, () => 30),
+      trackStateLimits(state, () => ({ topics: 10, partitions: 8, configBytes: 840, offsets: 30, producers: 350_000 })),
       LimitUsage,
       usages
     )
     usages.sample(true)
     assert.deepStrictEqual(usages.ratios(), {
       segment_rate: 0.05,
+      topics: 0.1,
+      partitions: 0.25,
+      deleted_topics: 0,
+      config_bytes: 0.1,
+      config_resources: 0,
+      reserved_names: 0.2,
+      credentials: 0,
+      acls: 0.3,
+      snapshots: 0,
+      abandoned_ranges: 0,
+      transaction_memory: 0,
+      all_producers: 0.5,
       committed_offsets: 0.1,
       group_offsets: 0.5,
       groups: 0.2,
