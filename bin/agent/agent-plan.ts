@@ -3,12 +3,14 @@ import { PORT_MAX } from "#core/model/host.ts"
 import { type LogFormat } from "#core/telemetry/log.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
+import { exposureProblem } from "#regions/topology/exposure.ts"
+import { automaticGuestProblem, automaticGuestRegions } from "#regions/topology/automatic-guests.ts"
 import { type ClientListener, listenersOf } from "#regions/topology/listeners.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { agentPlace } from "#regions/topology/topology.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type TopologySource } from "../process/topology-source.ts"
-import { advertisedHost, type HostFlags } from "./ports.ts"
+import { advertisedHost, type HostFlags, httpListenHost } from "./ports.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 
 export interface AgentFlags extends HostFlags {
@@ -49,7 +51,7 @@ export interface AgentPlan extends AgentFlags {
   readonly unknownGuests: ReadonlyArray<string>
 }
 
-/** Returns the plan, or a message that says what is wrong with the flags. */
+/** Returns the plan, or a message that says why the agent cannot start with these flags and this topology. */
 export const planAgent = (flags: AgentFlags, file: TopologyFile): OrProblem<AgentPlan> => {
   const { topology } = file
   const place = agentPlace(topology, flags)
@@ -65,17 +67,21 @@ export const planAgent = (flags: AgentFlags, file: TopologyFile): OrProblem<Agen
     ...flags,
     ...place,
     guestPorts,
+    guestRegions: automaticGuestRegions(topology),
     advertisedHost: advertised
   })
   // An agent in a region with `agents: false` opens no guest listeners, so that no client is ever sent to it.
   const isOpened = ({ clientsOf }: ClientListener): boolean => regions.has(place.region) || clientsOf === place.region
+  const listeners = [own, ...others.filter(isOpened)] as const
+  const problem = exposureProblem(topology, flags.host, httpListenHost(flags)) ?? automaticGuestProblem(listeners)
+  if (problem !== undefined) return problem
   return {
     ...flags,
     ...place,
     guestPorts,
     file,
     topology,
-    listeners: [own, ...others.filter(isOpened)],
+    listeners,
     unknownGuests: [...flags.guestPorts.keys()].filter((region) => !regions.has(region))
   }
 }

@@ -14,17 +14,19 @@
  * - / is a web page that shows the live status.
  *
  * If a token is configured, all routes except /live require it. Without the token, /started and /ready still return
- * their status code, but no reasons, because the health checks of many load balancers cannot send a header.
+ * their status code, but no reasons, because the health checks of many load balancers cannot send a header. A
+ * port on loopback that has no token treats a request for a foreign host name in the same way.
  *
  * All routes except /status respond from memory, so probes are fast even while the database or a bucket hangs.
  * bin/limits.ts limits connections, header sizes and request times. The server never reads a request body.
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
-import { type AddressInfo, type Socket } from "node:net"
+import { type AddressInfo, isIP, type Socket } from "node:net"
 import { hash, timingSafeEqual } from "node:crypto"
 import { Cause, Effect, FiberSet, type Scope } from "effect"
 import { listenErrorOf } from "#backends/network/listen-error.ts"
 import { type ListenError } from "#core/ports/network.ts"
+import { canonicalHost } from "#core/model/host.ts"
 import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { programLimits } from "../limits.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
@@ -48,6 +50,11 @@ interface HttpOptions {
    * required.
    */
   readonly tokens?: () => ReadonlyArray<string> | undefined
+  /**
+   * Returns the names that the Host header may have if no token is required. IP addresses are always accepted. If the
+   * function returns undefined, so is every name.
+   */
+  readonly hostNames?: () => ReadonlyArray<string> | undefined
   readonly serveMetrics: RequestListener
   /**
    * Gets the cluster's status within a limited time. It returns undefined while the agent starts. If this option is
@@ -99,10 +106,12 @@ const respond = (options: ServerContext, request: IncomingMessage, response: Ser
     response.setHeader("allow", "GET, HEAD")
     return sendJson(response, 405, { status: "method not allowed" })
   }
-  const [tokens, { authorization }] = [options.tokens?.(), request.headers]
-  if (tokens !== undefined && path !== "/live" && !hasToken(authorization, tokens)) {
+  const [tokens, { authorization, host }] = [options.tokens?.(), request.headers]
+  const isAdmitted = tokens === undefined ? isOwnHost(host, options.hostNames?.()) : hasToken(authorization, tokens)
+  if (!isAdmitted && path !== "/live") {
     if (path === "/started") return sendStarted(response, options, [])
-    if (path !== "/ready" || authorization !== undefined) return sendUnauthorized(response)
+    if (tokens === undefined && path !== "/ready") return sendForeignHost(response)
+    if (tokens !== undefined && (path !== "/ready" || authorization !== undefined)) return sendUnauthorized(response)
     const isReady = options.notReady().length === 0
     return sendJson(response, isReady ? 200 : 503, { status: isReady ? "ready" : "not ready" })
   }
@@ -138,6 +147,20 @@ const sendStarted = (response: ServerResponse, { hasStarted }: ServerContext, re
 const sendUnauthorized = (response: ServerResponse): void => {
   const reasons = ["send security.http.token as `Authorization: Bearer TOKEN`, or as the password of any user"]
   sendJson(response, 401, { status: "unauthorized", reasons }, { "www-authenticate": CHALLENGES, ...NO_KEEP_ALIVE })
+}
+
+const sendForeignHost = (response: ServerResponse): void => {
+  const reasons = [
+    "the Host header is not a name of this machine: use localhost or an IP address, or set security.http.token"
+  ]
+  sendJson(response, 403, { status: "forbidden", reasons }, NO_KEEP_ALIVE)
+}
+
+/** Browsers always send the header, and an IP address cannot be pointed at another machine. */
+const isOwnHost = (header: string | undefined, names: ReadonlyArray<string> | undefined): boolean => {
+  if (header === undefined || names === undefined) return true
+  const host = header.replace(/:\d*$/, "").toLowerCase()
+  return isIP(canonicalHost(host)) !== 0 || names.some((name) => name.toLowerCase() === host)
 }
 
 const sendStatus = ({ status, notReady }: ServerContext, response: ServerResponse): Effect.Effect<void> =>

@@ -20,6 +20,8 @@ export class HttpState {
    * agent has read the new ones.
    */
   tokens: () => ReadonlyArray<string> | undefined = () => undefined
+  /** The host names under which the HTTP port responds without a token (see `HttpOptions`). */
+  hostNames: ReadonlyArray<string> | undefined
 
   readonly notReady = (): ReadonlyArray<string> => {
     const [first, ...others] = this.reasons()

@@ -13,6 +13,7 @@ import { Effect, type Scope } from "effect"
 import { layer as loggerLayer } from "#core/telemetry/log.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
+import { agentPlace } from "#regions/topology/topology.ts"
 import { removedProtections } from "#regions/topology/warnings.ts"
 import { checkCredentials } from "../security/agent-credentials.ts"
 import { loadCertificate } from "../security/certificate-files.ts"
@@ -29,7 +30,14 @@ import * as HttpServer from "./http-server.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { makeLogWriter } from "./log-writer.ts"
 import { PeerRollout } from "#regions/topology/peer-rollout.ts"
-import { httpListenHost, listenFailure, portFlag, requireFreeNewPorts, requireFreePorts } from "./ports.ts"
+import {
+  httpHostNames,
+  httpListenHost,
+  listenFailure,
+  portFlag,
+  requireFreeNewPorts,
+  requireFreePorts
+} from "./ports.ts"
 import { RestartTurns } from "#regions/topology/restart-turns.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { clientSubnetsOf, placeBySubnets } from "./subnets.ts"
@@ -95,6 +103,7 @@ const keepRunning = Effect.fnUntraced(function* (
   const http = new HttpState()
   // Reject all tokens until the configured one has been read.
   if (first.topology.security.httpToken !== undefined) http.tokens = () => []
+  http.hostNames = httpHostNames(first)
   const httpPort = yield* HttpServer.listen({
     host: httpListenHost(flags),
     port: flags.httpPort,
@@ -103,6 +112,7 @@ const keepRunning = Effect.fnUntraced(function* (
     degraded: http.degraded,
     status: http.status,
     tokens: () => http.tokens(),
+    hostNames: () => http.hostNames,
     serveMetrics: http.serveMetrics
   }).pipe(Effect.mapError((error) => listenFailure(error, portFlag(flags, "--http-port"))))
   const restartTurns = new RestartTurns()
@@ -151,7 +161,7 @@ const keepRunning = Effect.fnUntraced(function* (
 })
 
 /**
- * Reads the topology file. It fails if a new port is in use or a certificate is invalid, so that the agent detects
+ * Reads the topology file. It fails if a new port is in use or unprotected, or a certificate is invalid, so that the agent detects
  * these problems before it stops for a restart.
  */
 const readUsable = Effect.fnUntraced(function* (
@@ -162,6 +172,8 @@ const readUsable = Effect.fnUntraced(function* (
   const file = yield* readTopologyFile(flags.config, flags.settings)
   const plan = planAgent(flags, file)
   if (typeof plan !== "string") yield* requireFreeNewPorts(plan, present)
+  // The watch has its own explanation for a removed region or zone.
+  else if (!("path" in agentPlace(file.topology, flags))) return yield* invalid(plan)
   const { tls } = file.topology.security
   if (tls !== undefined && file.form !== present.file.form) yield* loadCertificate(tls)
   if (file.form !== present.file.form) yield* Effect.scoped(openKeySet(file.topology.settings))

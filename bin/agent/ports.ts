@@ -5,8 +5,10 @@
  */
 import { hostname } from "node:os"
 import { Effect } from "effect"
+import { isLoopback } from "#core/model/host.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type ListenError } from "#core/ports/network.ts"
+import { automaticGuestAdvice } from "#regions/topology/automatic-guests.ts"
 import { type ClientListener } from "#regions/topology/listeners.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type CommandFailed, invalid } from "../process/command-failed.ts"
@@ -26,6 +28,7 @@ interface PortOptions extends HostFlags {
   readonly region: string
   /** Whether a playground has started this agent. */
   readonly supervised: boolean
+  readonly httpPort: number
   /** The port for the clients of each other region. */
   readonly guestPorts: ReadonlyMap<string, number>
   readonly topology: Pick<Topology, "listeners">
@@ -39,6 +42,17 @@ export const peerListenHost = ({ peerHost, host }: HostFlags): string => peerHos
 /** Returns the address that the HTTP port listens on. */
 export const httpListenHost = (flags: { readonly httpHost: string | undefined; readonly host: string }): string =>
   flags.httpHost ?? flags.host
+
+/**
+ * Returns the names of an HTTP port on loopback, or undefined if the port accepts any name. A web page can point its own
+ * name at loopback (DNS rebinding), and would then be allowed to read the responses.
+ */
+export const httpHostNames = (
+  plan: HostFlags & { readonly httpHost: string | undefined; readonly topology: Pick<Topology, "settings"> }
+): ReadonlyArray<string> | undefined =>
+  isLoopback(httpListenHost(plan)) && !plan.topology.settings.allowsAnonymousHttp
+    ? ["localhost", hostname(), advertisedHost(plan)]
+    : undefined
 
 /**
  * Returns the host that is advertised to clients. It defaults to the listen address, or to the machine's hostname if
@@ -116,7 +130,8 @@ export const portClash = (options: PortOptions): string | undefined => {
   for (const listener of options.listeners) {
     const { port, clientsOf } = listener
     const own = { what: `clients of ${clientsOf}`, source: portSource(options, listener) }
-    const other = users.get(port)
+    const isHttp = listener.mirrors !== undefined && port === options.httpPort
+    const other = isHttp ? { what: "HTTP", source: portFlag(options, "--http-port") } : users.get(port)
     if (port !== 0 && other !== undefined) {
       return `port ${port} would be used both for ${other.what} and for ${own.what}: change ${other.source} or ${own.source}`
     }
@@ -132,8 +147,12 @@ export const portFlag = ({ supervised }: Pick<PortOptions, "supervised">, agentF
 }
 
 /** Returns the flag or field that determines the port of a client listener. */
-const portSource = (options: PortOptions, { clientsOf, protocol }: ClientListener): string => {
+const portSource = (options: PortOptions, listener: ClientListener): string => {
   const { region, guestPorts, topology } = options
+  const { clientsOf, protocol, mirrors } = listener
+  const mirrored = options.listeners.find(({ name }) => name === mirrors)
+  if (mirrored !== undefined)
+    return `${portSource(options, mirrored)}, from which this guest port is derived (or ${automaticGuestAdvice(listener)})`
   const isGuest = clientsOf !== region
   if (isGuest && protocol === "PLAINTEXT" && guestPorts.has(clientsOf))
     return portFlag(options, `--guest-port ${clientsOf}`)

@@ -23,7 +23,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
 import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
-import { ignoredAcls, openHttpPort, topologyWarnings } from "#regions/topology/warnings.ts"
+import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
@@ -44,7 +44,7 @@ import { logLifecycle } from "./lifecycle-log.ts"
 import { type LogWriter } from "./log-writer.ts"
 import { sourceSecurity } from "./source-security.ts"
 import { observeAgent } from "./metrics.ts"
-import { advertisedHost, explainListenError, httpListenHost, peerListenHost } from "./ports.ts"
+import { advertisedHost, explainListenError, httpHostNames, peerListenHost } from "./ports.ts"
 import { observeCost } from "#replication/cost/metrics.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -94,6 +94,7 @@ export const runAgent = (plan: AgentPlan, process: AgentProcess): Effect.Effect<
     const tokens = yield* watchBearerTokens(plan.topology.settings)
     const credentials = yield* watchCredentials(plan.topology.security)
     process.http.tokens = credentials.httpTokens
+    process.http.hostNames = httpHostNames(plan)
     yield* configureBufferPool(plan.topology.settings)
     return yield* agent({ ...plan, ...process, certificate, tokens, credentials })
   }).pipe(Effect.scoped, Effect.provide(threadsLayer(plan.topology.settings)))
@@ -186,17 +187,12 @@ const createFirstUser = ({ security: { firstUser } }: Topology) =>
       )
 
 const logTopologyWarnings = (options: Options): Effect.Effect<void> =>
-  Effect.forEach(
-    topologyWarnings(options.topology, httpListenHost(options)),
-    (why) => logEvent("topology.weakness", { why }),
-    { discard: true }
-  )
+  Effect.forEach(topologyWarnings(options.topology), (why) => logEvent("topology.weakness", { why }), { discard: true })
 
 const warningsOf = (options: Options, { security }: CommitLog["Service"]["state"]): ReadonlyArray<string> => [
   ...(options.certificate?.warnings() ?? []),
   ...options.credentials.warnings(),
   ...ignoredAcls(options.topology, security.acls.rows.size),
-  ...openHttpPort(options.topology, httpListenHost(options)),
   ...options.unknownGuests.map(unknownGuestText)
 ]
 

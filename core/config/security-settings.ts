@@ -133,6 +133,23 @@ export const TLS_SETTINGS = {
   })
 } as const satisfies Record<string, Setting>
 
+export const ACCESS_SETTINGS = {
+  allowsRemoteAnonymous: boolean({
+    name: "allow.remote.anonymous.clients",
+    defaultValue: false,
+    doc:
+      "Whether listeners without authentication may listen beyond loopback. With false, an agent that would do so " +
+      "does not start."
+  }),
+  allowsAnonymousHttp: boolean({
+    name: "allow.anonymous.http",
+    defaultValue: false,
+    doc:
+      "Whether an HTTP port without a token shows the status and the metrics to anyone: on any address, under any " +
+      "host name, and even if ACLs are enforced."
+  })
+} as const satisfies Record<string, Setting>
+
 const superUsersProblem = (written: string): string | undefined => {
   const wrong = principalItems(written).find((principal) => !/^User:./.test(principal) || /,\s*User:/.test(principal))
   return (

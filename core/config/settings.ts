@@ -12,7 +12,7 @@ import { type BucketClass, FLUSH_DEFAULTS } from "./bucket-class.ts"
 import { GROUP_SETTINGS } from "./group-settings.ts"
 import { LEADER_SETTINGS } from "./leader-settings.ts"
 import { configLimits } from "./limits.ts"
-import { ACL_SETTINGS, SASL_SETTINGS, saslProblems, TLS_SETTINGS } from "./security-settings.ts"
+import { ACCESS_SETTINGS, ACL_SETTINGS, SASL_SETTINGS, saslProblems, TLS_SETTINGS } from "./security-settings.ts"
 import { budgetsOf, MEMORY_SETTINGS } from "./memory-budgets.ts"
 import { MIRROR_SETTINGS, REPAIR_SETTINGS, REWRITE_SETTINGS } from "./background-settings.ts"
 import { nearestName, type Problem } from "./problem.ts"
@@ -290,6 +290,13 @@ const CONNECTION_SETTINGS = {
     max: 1_000_000,
     doc: "The maximum number of client connections to one agent. Further connections are closed at once."
   }),
+  opensGuestListeners: boolean({
+    name: "guest.listeners.auto.enable",
+    defaultValue: true,
+    doc:
+      "Whether an agent opens a guest listener for each protocol and each other region that has none in the topology " +
+      "or the flags. Clients need guest listeners to fail over."
+  }),
   ...LEADER_SETTINGS,
   connectionIdleMs: integer({
     name: "connections.max.idle.ms",
@@ -383,6 +390,7 @@ export const SETTINGS = {
   ...TOPIC_SETTINGS,
   ...GROUP_SETTINGS,
   ...TRANSACTION_SETTINGS,
+  ...ACCESS_SETTINGS,
   ...SASL_SETTINGS,
   ...REWRITE_SETTINGS,
   ...MIRROR_SETTINGS,
@@ -401,7 +409,7 @@ export const SETTING_SECTIONS: Readonly<Record<string, Readonly<Record<string, S
   "Retention, scrub, upgrades": UPKEEP_SETTINGS,
   Connections: { ...CONNECTION_SETTINGS, ...TLS_SETTINGS },
   "New topics": TOPIC_SETTINGS,
-  Authentication: SASL_SETTINGS,
+  Authentication: { ...ACCESS_SETTINGS, ...SASL_SETTINGS },
   "Consumer groups": GROUP_SETTINGS,
   Transactions: TRANSACTION_SETTINGS,
   "Merging and compaction": REWRITE_SETTINGS,

@@ -7,6 +7,8 @@
 /** The highest TCP port. */
 export const PORT_MAX = 65_535
 
+export const DEFAULT_KAFKA_PORT = 9092
+
 const IPV4_MAPPED = /^::ffff:([\da-f]{1,4}):([\da-f]{1,4})$/
 
 /**

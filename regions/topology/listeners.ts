@@ -4,6 +4,9 @@
  * For each protocol, one listener serves the clients of the agent's own region. A guest listener serves the clients of
  * one other region. Those clients learn its address while their region is up, and connect to it when their region
  * fails. Each guest listener therefore needs a port that all clients of that region can reach.
+ *
+ * A guest listener that neither the topology nor a flag declares is *automatic*. It mirrors the listener that has the
+ * same protocol, at a port that depends only on that listener's port and the region's name.
  */
 import { type Problem } from "#core/config/problem.ts"
 import { PORT_MAX } from "#core/model/host.ts"
@@ -30,6 +33,8 @@ export interface ClientListener {
   readonly advertised: { readonly host: string; readonly port: number }
   /** The region whose clients use this listener. */
   readonly clientsOf: string
+  /** Present if this is an automatic guest listener. It is the name of the mirrored listener. */
+  readonly mirrors?: string
 }
 
 /**
@@ -51,6 +56,24 @@ export interface ListenerFlags {
   readonly portOffset?: number
   /** The ports for plaintext clients of other regions, by region, as set by command-line flags. */
   readonly guestPorts: ReadonlyMap<string, number>
+  /** The regions that get automatic guest listeners. */
+  readonly guestRegions?: ReadonlyArray<string>
+}
+
+/**
+ * Returns the distance from a listener's port to its automatic guest port for a region: a multiple of 10 from 100 to
+ * 880. It is derived from the Adler-32 checksum of the name, so no other region affects it. The steps leave room for
+ * neighboring listeners and agents, and the modulus keeps the large clouds' most used regions apart.
+ *
+ * Clients and firewalls store these ports, so the formula must never change. The Helm chart has it too.
+ */
+export const guestPortOffset = (region: string): number => {
+  let [low, high] = [1, 0]
+  for (const byte of Buffer.from(region)) {
+    low = (low + byte) % 65_521
+    high = (high + low) % 65_521
+  }
+  return 100 + 10 * ((high * 65_536 + low) % 79)
 }
 
 /**
@@ -60,7 +83,7 @@ export interface ListenerFlags {
  */
 export const listenersOf = (
   declared: ReadonlyArray<TopologyListener>,
-  { region, port, advertisedHost, guestPorts, portOffset = 0 }: ListenerFlags
+  { region, port, advertisedHost, guestPorts, guestRegions = [], portOffset = 0 }: ListenerFlags
 ): readonly [ClientListener, ...ReadonlyArray<ClientListener>] => {
   const made = ({ name, port: listened, protocol, advertised, guests = region }: TopologyListener): ClientListener => ({
     name,
@@ -84,7 +107,20 @@ export const listenersOf = (
     ...shifted.filter((each) => !(isPlaintext(each) && guestPorts.has(each.guests ?? ""))),
     ...(isPlaintext(first) ? byFlag : [])
   ].filter((each) => each.guests !== undefined && each.guests !== region)
-  return [made(first), ...[...own, ...guests].map(made)]
+  // Port 0 stands for any free port, from which no predictable port follows.
+  const mirrored = [first, ...own].map(made).filter((each) => each.port !== 0)
+  const automatic = mirrored.flatMap(({ name, port: listened, protocol, advertised: { host } }) =>
+    guestRegions
+      .filter(
+        (other) => other !== region && !guests.some((each) => each.guests === other && each.protocol === protocol)
+      )
+      .map((clientsOf): ClientListener => {
+        const guestPort = listened + guestPortOffset(clientsOf)
+        const address = { port: guestPort, advertised: { host, port: guestPort } }
+        return { name: `${name} for guests of ${clientsOf}`, protocol, clientsOf, mirrors: name, ...address }
+      })
+  )
+  return [made(first), ...[...own, ...guests].map(made), ...automatic]
 }
 
 /**

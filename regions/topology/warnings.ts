@@ -4,16 +4,13 @@
  */
 import { listItems, principalItems } from "#core/config/config-definition.ts"
 import { isLoopback } from "#core/model/host.ts"
-import { agentRegions } from "./agent-regions.ts"
 import { principalOf } from "#core/security/principal.ts"
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "./topology.ts"
 
-/** `httpHost` is the address of the HTTP port, if the caller is an agent. */
-export const topologyWarnings = (topology: Topology, httpHost?: string): ReadonlyArray<string> => [
+export const topologyWarnings = (topology: Topology): ReadonlyArray<string> => [
   ...[...topology.bucketSets.values()].flatMap((set) => warningOf(set, topology) ?? []),
   ...[...topology.bucketSets.values()].flatMap((set) => movesWarningOf(set, topology) ?? []),
-  ...listenerWarnings(topology),
-  ...openHttpPort(topology, httpHost),
+  ...unusedClientAuth(topology),
   ...ignoredSuperUsers(topology),
   ...firstUserWithoutRights(topology),
   ...tokensWithoutAudience(topology),
@@ -56,24 +53,10 @@ const keysInClear = ({ settings }: Topology): ReadonlyArray<string> => {
     : []
 }
 
-/** Skips plaintext listeners, because flags can add plaintext guest listeners that the topology does not show. */
-const listenerWarnings = ({ listeners, regions, settings }: Topology): ReadonlyArray<string> => {
-  const served = agentRegions(regions)
-  const secured = listeners.filter(({ protocol, guests }) => protocol !== "PLAINTEXT" && guests === undefined)
-  const stranded = secured.flatMap(({ name, protocol }) => {
-    const welcome = new Set(listeners.filter((other) => other.protocol === protocol).map(({ guests }) => guests))
-    const left = served.filter((region) => !welcome.has(region))
-    return served.length === 1 || left.length === 0
-      ? []
-      : `listener ${name}: its clients in ${left.join(", ")} have nowhere to go when their region is lost: add a ${protocol} listener with \`guests\` for each`
-  })
-  return settings.sslClientAuth === "none" || secured.some(({ protocol }) => protocol === "SSL")
-    ? stranded
-    : [
-        ...stranded,
-        "ssl.client.auth: no client is asked for a certificate: the setting applies only to listeners with protocol SSL"
-      ]
-}
+const unusedClientAuth = ({ listeners, settings }: Topology): ReadonlyArray<string> =>
+  settings.sslClientAuth === "none" || listeners.some(({ protocol }) => protocol === "SSL")
+    ? []
+    : ["ssl.client.auth: no client is asked for a certificate: the setting applies only to listeners with protocol SSL"]
 
 /** Returns the number of regions that these buckets are in. */
 export const regionCountOf = ({ buckets }: Pick<Topology, "buckets">, names: ReadonlyArray<string>): number =>
@@ -122,15 +105,6 @@ const warningOf = (set: TopologyBucketSet, { buckets, regions }: Topology): stri
 
 type Secured = Pick<Topology, "security" | "settings">
 
-/** `httpHost` is the address that an agent's HTTP port listens on. `meridian topology check` does not know it. */
-export const openHttpPort = ({ security }: Secured, httpHost?: string): ReadonlyArray<string> =>
-  security.clientsLogIn && security.httpToken === undefined && (httpHost === undefined || !isLoopback(httpHost))
-    ? [
-        "security.http: clients authenticate, but anybody who reaches the HTTP port can read topic names, group names and lag: " +
-          "add security.http.token, or start agents with --http-host 127.0.0.1"
-      ]
-    : []
-
 /** Warns of stored ACLs that are not enforced, for example after a rollback to an older topology file. */
 export const ignoredAcls = ({ settings }: Secured, storedAclCount: number): ReadonlyArray<string> =>
   settings.aclMode === "off" && storedAclCount > 0
@@ -142,6 +116,8 @@ export const ignoredAcls = ({ settings }: Secured, storedAclCount: number): Read
 
 const PROTECTIONS: Readonly<Record<string, (topology: Secured) => boolean>> = {
   "client authentication": ({ security }) => security.clientsLogIn,
+  "allow.remote.anonymous.clients: false": ({ settings }) => !settings.allowsRemoteAnonymous,
+  "allow.anonymous.http: false": ({ settings }) => !settings.allowsAnonymousHttp,
   "acl.mode: enforce": ({ settings }) => settings.aclMode === "enforce",
   "security.tls": ({ security }) => security.tls !== undefined,
   "security.http.token": ({ security }) => security.httpToken !== undefined,

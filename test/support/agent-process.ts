@@ -1,5 +1,6 @@
 /** Starts a real agent as a child process, for system tests and benchmarks. */
 import { ENVIRONMENT, NODE_FLAGS } from "../../bin/launcher/process-settings.mjs"
+import { isLoopback } from "#core/model/host.ts"
 import { FIXED_MEMORY } from "./fixed-memory.ts"
 import { type Running, start, type StartOptions } from "../peers/child-process.ts"
 
@@ -9,23 +10,30 @@ export interface AgentFlags {
   readonly region: string
   readonly zone?: string
   readonly name?: string
-  /** The default is the loopback address. */
+  /** The default is the loopback address. On any other address, the agent accepts anonymous clients. */
   readonly host?: string
   readonly port?: number
   readonly peerPort?: number
   readonly httpPort?: number
   readonly roles?: string | undefined
   readonly logFormat?: "pretty"
-  /** Further arguments. The default is `FIXED_MEMORY`, which the older releases do not accept. */
+  /** Further arguments. The default is `FIXED_MEMORY` and `NO_AUTOMATIC_GUESTS`, which the older releases do not accept. */
   readonly more?: readonly string[]
 }
 
+/** Automatic guest ports lie outside the range of ports that a test has claimed. */
+export const NO_AUTOMATIC_GUESTS = ["--setting", "guest.listeners.auto.enable=false"]
+
 /** Returns the arguments of `meridian`. A test that must go through the product's launcher uses them directly. */
-export const agentArguments = ({ more = FIXED_MEMORY, ...flags }: AgentFlags): string[] => [
+export const agentArguments = ({
+  more = [...FIXED_MEMORY, ...NO_AUTOMATIC_GUESTS],
+  ...flags
+}: AgentFlags): string[] => [
   "agent",
   ...Object.entries({ host: "127.0.0.1", ...flags }).flatMap(([name, value]) =>
     value === undefined ? [] : [`--${name.replaceAll(/[A-Z]/g, "-$&").toLowerCase()}`, String(value)]
   ),
+  ...(isLoopback(flags.host ?? "127.0.0.1") ? [] : ["--setting", "allow.remote.anonymous.clients=true"]),
   ...more
 ]
 

@@ -106,7 +106,9 @@ export function bucketDirectory(dir: string, region: number): string {
 export function firstAgentFlagsOf({ bootstrap, httpPort }: Cluster): string[] {
   const port = Number(bootstrap[0]!.split(":")[1])
   const flags = { region: PLAYGROUND_REGIONS[0], host: "127.0.0.1", port, "peer-port": port + peerPortOffset }
-  return Object.entries({ ...flags, "http-port": httpPort }).map(([name, value]) => `--${name}=${value}`)
+  return Object.entries({ ...flags, "http-port": httpPort, setting: "guest.listeners.auto.enable=false" }).map(
+    ([name, value]) => `--${name}=${value}`
+  )
 }
 
 interface Playground {

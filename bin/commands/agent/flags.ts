@@ -1,7 +1,7 @@
 /** The flags and help of `meridian agent`. */
 import { Flag } from "effect/cli"
 import { limits } from "#core/model/limits.ts"
-import { PORT_MAX } from "#core/model/host.ts"
+import { DEFAULT_KAFKA_PORT, PORT_MAX } from "#core/model/host.ts"
 import { version } from "../../version.ts"
 import { HEALTH_DEFAULTS } from "../health/probe.ts"
 import { listedIn, processCommand } from "../shared/command.ts"
@@ -28,7 +28,7 @@ const guestPorts = Flag.KeyValuePair("guest-port").pipe(
   ),
   Flag.map((ports) => new Map(Object.entries(ports).map(([region, value]) => [region, Number(value)]))),
   Flag.withDescription(
-    "Port for plaintext clients that fail over from another region (default: from the topology's `listeners`); may be repeated"
+    "Port for plaintext clients that fail over from another region (default: from the topology's `listeners`, or else derived from the region's name); may be repeated"
   )
 )
 
@@ -74,8 +74,12 @@ export const agent = processCommand("agent", {
       "read-only",
       "With --group, refuse all changes except those of consumer groups (default: MERIDIAN_READ_ONLY, or else false)"
     ),
-    host: defaulted(text("host"), "0.0.0.0", "Address to listen on for Kafka clients (default 0.0.0.0)"),
-    port: defaulted(port("port"), 9092, "Port for Kafka clients (default 9092)"),
+    host: defaulted(
+      text("host"),
+      "0.0.0.0",
+      "Address to listen on for Kafka clients; beyond loopback, they must authenticate unless the topology allows anonymous clients (default 0.0.0.0)"
+    ),
+    port: defaulted(port("port"), DEFAULT_KAFKA_PORT, "Port for Kafka clients (default 9092)"),
     advertisedHost: optional(
       text("advertised-host"),
       "Address to advertise to clients (default: from --subnet, or else --host, or the host name if --host is 0.0.0.0)"

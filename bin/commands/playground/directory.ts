@@ -8,11 +8,13 @@
  * the playground's buckets are usable only with the commit log in that database. The server is tested before any agent
  * starts, so that a mistake produces one error line.
  */
+import { randomBytes } from "node:crypto"
 import { chmodSync, existsSync, readdirSync, renameSync, writeFileSync } from "node:fs"
 import { dirname, join, resolve, sep } from "node:path"
 import { Effect, Logger, Redacted } from "effect"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
+import { exposureProblem } from "#regions/topology/exposure.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { isPostgresUrl, parsePostgresUrl, type PostgresLocation } from "#regions/topology/postgres-url.ts"
@@ -20,8 +22,8 @@ import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { explainFileError, makeDirectories, readTextFile } from "../../process/files.ts"
 import { parseTopologyText } from "../../process/topology-file.ts"
 import { openPostgres } from "../../stores/metadata-database.ts"
-import { topologyText } from "./plan.ts"
-import { type TopologyFlags, withFlags } from "./topology-flags.ts"
+import { LOOPBACK, topologyText } from "./plan.ts"
+import { hasOwnToken, PLAYGROUND_TOKEN_FILE, type TopologyFlags, withAccess, withFlags } from "./topology-flags.ts"
 
 interface PlaygroundTopology {
   readonly file: string
@@ -34,26 +36,29 @@ interface PlaygroundTopology {
 /** Reads the topology and applies the flags to it, without writing anything. */
 export const findTopology = Effect.fnUntraced(function* (
   dir: string,
-  flags: TopologyFlags & { readonly metadata: string | undefined }
+  flags: TopologyFlags & { readonly metadata: string | undefined },
+  host: string = LOOPBACK
 ): Effect.fn.Return<PlaygroundTopology, CommandFailed> {
   const file = join(dir, "topology.yaml")
   const isNew = !existsSync(file)
   const text = isNew ? topologyText(flags.metadata) : yield* readTextFile(file, "the topology file")
-  const topology = yield* parseTopologyText(file, text)
-  const keepsEmulation = (flags.realistic === true) === (topology.emulation !== undefined)
-  if (flags.listeners.length + flags.settings.length === 0 && keepsEmulation)
-    return { file, topology, isNew, newText: isNew ? text : undefined }
-  const edited = withFlags(text, flags, agentRegions(topology.regions))
+  const written = yield* parseTopologyText(file, text)
+  const parseEdited = (edited: string, cause: string): Effect.Effect<Topology, CommandFailed> =>
+    edited === text
+      ? Effect.succeed(written)
+      : Effect.mapError(parseTopologyText(file, edited), ({ message }) => invalid(`${cause}: ${message}`))
+  const keepsEmulation = (flags.realistic === true) === (written.emulation !== undefined)
+  const hasNoFlags = flags.listeners.length + flags.settings.length === 0 && keepsEmulation
+  const edited = hasNoFlags ? { text } : withFlags(text, flags, agentRegions(written.regions))
   if ("problem" in edited) return yield* invalid(edited.problem)
-  const changed = yield* Effect.mapError(parseTopologyText(file, edited.text), ({ message }) =>
-    invalid(
-      `${flags.realistic === true ? "--realistic, " : ""}--listener and --setting conflict with the topology; change them, or edit the file instead: ${message}`
-    )
-  )
-  return { file, topology: changed, isNew, newText: edited.text }
+  const conflict = `${flags.realistic === true ? "--realistic, " : ""}--listener and --setting conflict with the topology; change them, or edit the file instead`
+  const flagged = yield* parseEdited(edited.text, conflict)
+  const final = withAccess(edited.text, flagged, host)
+  const topology = yield* parseEdited(final, exposureProblem(flagged, host, host) ?? conflict)
+  return { file, topology, isNew, newText: isNew || final !== text ? final : undefined }
 })
 
-/** Creates the missing directories and writes the topology file. Fails if agents could not use the database. */
+/** Creates the missing directories and token, and writes the topology file. Fails if agents could not use the database. */
 export const makeMissing = Effect.fnUntraced(function* (
   found: PlaygroundTopology
 ): Effect.fn.Return<void, CommandFailed> {
@@ -68,6 +73,9 @@ export const makeMissing = Effect.fnUntraced(function* (
     const directories = metadata.kind === "sqlite" ? [...buckets, dirname(metadata.file)] : buckets
     for (const directory of directories) yield* making(directory, () => makeDirectories(directory))
   }
+  const tokenFile = join(dirname(file), PLAYGROUND_TOKEN_FILE)
+  if (hasOwnToken(topology) && !existsSync(tokenFile))
+    yield* making(tokenFile, () => writeFileSync(tokenFile, `${randomBytes(32).toString("hex")}\n`, { mode: 0o600 }))
   if (newText === undefined) return
   yield* making(file, () => {
     // The file may contain a password.

@@ -68,7 +68,8 @@ type PortOptions = Pick<PlaygroundOptions, "portBase" | "httpPortBase" | "agents
 export const planAgents = (
   options: PortOptions,
   regions: ReadonlyArray<TopologyRegion>,
-  declared: ReadonlyArray<TopologyListener> = []
+  declared: ReadonlyArray<TopologyListener> = [],
+  guestRegions: ReadonlyArray<string> = []
 ): OrProblem<ReadonlyArray<AgentPlan>> => {
   const agentGroups = parseAgentGroups(options)
   if (typeof agentGroups === "string") return agentGroups
@@ -89,7 +90,7 @@ export const planAgents = (
         httpPort: options.httpPortBase + portOffset,
         guestPorts,
         portOffset,
-        listeners: listenersOf(declared, { region, port, portOffset, guestPorts, advertisedHost: "" })
+        listeners: listenersOf(declared, { region, port, portOffset, guestPorts, guestRegions, advertisedHost: "" })
       }
     })
   )
@@ -131,7 +132,7 @@ const parseAgentGroups = ({ groups = [], agentsPerRegion }: PortOptions): OrProb
 
 /**
  * An agent's guest ports serve the clients of other regions. Each is its Kafka port plus one of these offsets, so at
- * most four other regions get one.
+ * most four other regions get one. Further regions get automatic guest listeners.
  */
 const GUEST_PORT_OFFSETS = [16, 32, 66, 82]
 

@@ -17,6 +17,7 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { renderJson } from "#core/telemetry/log.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
+import { automaticGuestRegions } from "#regions/topology/automatic-guests.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainFileError, makeDirectories, shownPath } from "../../process/files.ts"
@@ -49,10 +50,11 @@ const playground = Effect.fnUntraced(function* (options: PlaygroundOptions) {
   const problem = metadata === undefined ? undefined : flagProblem(metadata)
   if (problem !== undefined) return yield* invalid(problem)
   const dir = resolve(options.dir)
-  const found = yield* findTopology(dir, options)
+  const found = yield* findTopology(dir, options, address.listen)
   const conflict = metadata === undefined ? undefined : conflictProblem(found.topology, metadata, found.file)
   if (conflict !== undefined) return yield* invalid(conflict)
-  const agents = planAgents(options, found.topology.regions.filter(hasAgents), found.topology.listeners)
+  const { regions, listeners } = found.topology
+  const agents = planAgents(options, regions.filter(hasAgents), listeners, automaticGuestRegions(found.topology))
   if (typeof agents === "string") return yield* invalid(agents)
   yield* makeDirectory(dir)
   const lock = yield* DirectoryLock.acquire(join(dir, DirectoryLock.LOCK_FILE))

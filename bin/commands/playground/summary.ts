@@ -4,10 +4,11 @@ import { wanOf } from "#backends/emulation/wan.ts"
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { agentGroupText } from "#regions/status/words.ts"
+import { anonymousListener } from "#regions/topology/exposure.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { shownHost } from "../../process/host-name.ts"
 import { type AgentPlan, type PlaygroundAddress } from "./plan.ts"
-import { PLAYGROUND_TLS } from "./topology-flags.ts"
+import { hasOwnToken, PLAYGROUND_TLS, PLAYGROUND_TOKEN_FILE } from "./topology-flags.ts"
 
 interface SummaryOptions {
   readonly agents: ReadonlyArray<AgentPlan>
@@ -36,13 +37,15 @@ export const summaryText = ({ agents, address, topology, dir, readySeconds }: Su
   const [first, last] = [regions.at(0)!, regions.at(-1)!].map(([, own]) => portOf(own[0]!, protocols[0]!))
   const options = kcatOptions(protocols[0]!, dir)
   const security = [
+    hasOwnToken(topology) ? `  its password (any user)  cat ${dir}/${PLAYGROUND_TOKEN_FILE}\n` : "",
     protocols.some(hasTls) ? `  clients trust            ${dir}/${PLAYGROUND_TLS.ca}\n` : "",
     protocols.some(hasSasl)
       ? `  create a user            npx meridian users set NAME --config ${dir}/topology.yaml\n`
       : ""
   ].join("")
+  const isOpen = anonymousListener(topology) !== undefined
   const fromOthers = address.isForOthers
-    ? `use the same addresses; ${address.advertised} must resolve to this machine`
+    ? `use the same addresses; ${address.advertised} must resolve to this machine${isOpen ? "; anyone can connect, without authentication" : ""}`
     : "start with --host 0.0.0.0 --advertised-host NAME"
   return `
 Meridian playground: ${plural(regions.length, "region")} on this machine

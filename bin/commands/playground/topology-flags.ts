@@ -5,10 +5,13 @@
  * start without `--realistic` undoes that flag's changes. The user's other edits in the file are preserved.
  */
 import { problemText } from "#core/config/problem.ts"
+import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
 import { overrideOfFlag } from "#core/config/setting-sources.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { hasSasl, hasTls, SECURITY_PROTOCOLS, type SecurityProtocol } from "#core/security/security-protocol.ts"
+import { httpExposure, kafkaExposure } from "#regions/topology/exposure.ts"
+import { type Topology } from "#regions/topology/topology.ts"
 import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION, SHORTCUTS } from "./plan.ts"
 
 /** These paths are relative to the playground's directory. */
@@ -42,6 +45,26 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
     edited = withField(edited, { section: "settings", name: parsed.name, value: JSON.stringify(parsed.value) })
   }
   return { text: edited }
+}
+
+/** The file with the token that a playground creates, relative to its directory. */
+export const PLAYGROUND_TOKEN_FILE = "http-token"
+const TOKEN_REFERENCE = `\${file:${PLAYGROUND_TOKEN_FILE}}`
+
+export const hasOwnToken = ({ security }: Topology): boolean => security.httpToken?.written === TOKEN_REFERENCE
+
+/**
+ * Adds what agents need in order to listen on `host`. A playground is on loopback unless its user has passed `--host`, so
+ * the topology records that choice. If the HTTP port needs a token, it gets one.
+ */
+export const withAccess = (text: string, topology: Topology, host: string): string => {
+  const { name } = ACCESS_SETTINGS.allowsRemoteAnonymous
+  const opens = kafkaExposure(topology, host) !== undefined && !topology.settingSources.has(name)
+  const settings = opens ? { ...topology.settings, allowsRemoteAnonymous: true } : topology.settings
+  const opened = opens ? withField(text, { section: "settings", name, value: "true" }) : text
+  return httpExposure({ ...topology, settings }, host) === undefined
+    ? opened
+    : withField(opened, { section: "security", name: "http", value: `{ token: "${TOKEN_REFERENCE}" }` })
 }
 
 const EMULATION_FIELD = "emulation: realistic # A start without --realistic removes this line.\n"
@@ -114,7 +137,8 @@ const withField = (
   text: string,
   { section, name, value }: { readonly section: string; readonly name: string; readonly value: string }
 ): string => {
-  const whole = sectionOf(section).test(text) ? text : `${text}${section}:\n`
+  const ended = text.endsWith("\n") ? text : `${text}\n`
+  const whole = sectionOf(section).test(ended) ? ended : `${ended}${section}:\n`
   return whole.replace(sectionOf(section), (old) => {
     const field = `${/^ +(?=[^ #])/m.exec(old)?.[0] ?? "  "}${name}:`
     const others = old.split("\n").filter((line) => !line.startsWith(field))

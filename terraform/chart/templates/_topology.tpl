@@ -32,16 +32,50 @@
 {{- dig .Values.region "zones" list (include "meridian.regions" . | fromJson) | toStrings | toJson }}
 {{- end }}
 
-{{/* The listeners that an agent in this region opens, starting with those for the region's own clients. */}}
+{{/* The value of the setting .name in lower case, or an empty string. A flag overrides a variable, which overrides the topology. */}}
+{{- define "meridian.setting" -}}
+{{- $value := dig .name "" ((include "meridian.topology" .root | fromJson).settings | default dict) }}
+{{- range .root.Values.extraEnv }}
+{{- if eq .name (printf "MERIDIAN_SETTING_%s" ($.name | upper | replace "." "_")) }}{{ $value = .value }}{{ end }}
+{{- end }}
+{{- range .root.Values.extraArgs }}
+{{- $written := trimPrefix "--setting=" (toString .) }}
+{{- if hasPrefix (printf "%s=" $.name) $written }}{{ $value = trimPrefix (printf "%s=" $.name) $written }}{{ end }}
+{{- end }}
+{{- toString $value | lower }}
+{{- end }}
+
+{{/*
+The listeners that an agent in this region opens, starting with those for the region's own clients. The ports of automatic guest listeners
+follow guestPortOffset in regions/topology/listeners.ts.
+*/}}
 {{- define "meridian.listeners" -}}
+{{- $topology := include "meridian.topology" . | fromJson }}
 {{- $own := list }}
 {{- $guests := list }}
-{{- range (include "meridian.topology" . | fromJson).listeners }}
+{{- $declared := dict }}
+{{- range $topology.listeners }}
 {{- if not .guests }}{{ $own = append $own . }}
-{{- else if ne (toString .guests) $.Values.region }}{{ $guests = append $guests . }}
+{{- else if ne (toString .guests) $.Values.region }}
+{{- $guests = append $guests . }}
+{{- $_ := set $declared (printf "%v %s" .guests (.protocol | default "PLAINTEXT")) true }}
 {{- end }}
 {{- end }}
-{{- concat ($own | default (list (dict "port" 9092))) $guests | toJson }}
+{{- $own = $own | default (list (dict "port" 9092)) }}
+{{- $served := list }}
+{{- range $topology.regions }}{{ if dig "agents" true . }}{{ $served = append $served (toString .name) }}{{ end }}{{ end }}
+{{- if and (has .Values.region $served) (ne (include "meridian.setting" (dict "root" . "name" "guest.listeners.auto.enable")) "false") }}
+{{- range $listener := $own }}
+{{- $protocol := $listener.protocol | default "PLAINTEXT" }}
+{{- range without $served $.Values.region }}
+{{- if not (hasKey $declared (printf "%s %s" . $protocol)) }}
+{{- $port := add (int $listener.port) 100 (mul 10 (mod (adler32sum . | int64) 79)) }}
+{{- $guests = append $guests (dict "port" $port "protocol" $protocol "guests" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- concat $own $guests | toJson }}
 {{- end }}
 
 {{/* Returns a non-empty string if agents take their zone from their node's label. */}}

@@ -60,6 +60,26 @@
 {{- if ne (len $ports) (len (uniq $ports)) }}
 {{- fail (printf "ports.peer, ports.http and the topology's listeners must use different ports, but they use %s" (join ", " $ports)) }}
 {{- end }}
+{{- /* These rules are those of regions/topology/exposure.ts. The settings in extraEnvFrom are unknown, so agents check them alone. */}}
+{{- if not .extraEnvFrom }}
+{{- $settings := dict }}
+{{- range list "acl.mode" "ssl.client.auth" "allow.remote.anonymous.clients" "allow.anonymous.http" }}
+{{- $_ := set $settings . (include "meridian.setting" (dict "root" $ "name" .)) }}
+{{- end }}
+{{- $isAnonymous := false }}
+{{- range $listeners }}
+{{- $protocol := .protocol | default "PLAINTEXT" }}
+{{- if or (eq $protocol "PLAINTEXT") (and (eq $protocol "SSL") (ne (get $settings "ssl.client.auth") "required")) }}{{ $isAnonymous = true }}{{ end }}
+{{- end }}
+{{- $advice := "to the topology's settings (while pods of 0.4.0 run, add --setting=%s=true to extraArgs instead)" }}
+{{- if and $isAnonymous (ne (get $settings "allow.remote.anonymous.clients") "true") }}
+{{- fail (printf "agents would accept clients without authentication: use only listeners with SASL or required client certificates, or add `allow.remote.anonymous.clients: true` %s" (printf $advice "allow.remote.anonymous.clients")) }}
+{{- end }}
+{{- $isHttpChosen := or (dig "security" "http" "token" "" $topology) (eq (get $settings "allow.anonymous.http") "true") }}
+{{- if and (not $isHttpChosen) (or (not $isAnonymous) (eq (get $settings "acl.mode") "enforce")) }}
+{{- fail (printf "the HTTP port would show the names of topics and groups to anyone: add security.http.token, or add `allow.anonymous.http: true` %s" (printf $advice "allow.anonymous.http")) }}
+{{- end }}
+{{- end }}
 {{- if not (contains "$(" .advertisedHost) }}
 {{- fail "advertisedHost is the same for all agents: include $(POD_IP), $(POD_NAME) or $(NODE_IP)" }}
 {{- end }}

@@ -1,7 +1,7 @@
 # Defaults that depend on when a cluster was created.
 #
 # A new cluster gets the current defaults. An existing cluster keeps an earlier default if the change needs an operator's help, and
-# each plan warns until the input is set. The global state records the version and passes it to the regions in the foundation.
+# each plan warns or fails until the input is set. The global state records the version and passes it to the regions in the foundation.
 #
 #   version 1: guests bootstrap through Cloud Map, the HTTP port needs no token, and quotas are not read
 #   version 2: guests bootstrap through the load balancer, the HTTP port needs a token, and quotas are read
@@ -25,11 +25,6 @@ check "earlier_defaults" {
   assert {
     condition     = var.cloud_map != null || !local.keeps_cloud_map || !local.ports_fit_load_balancer
     error_message = "This cluster still uses Cloud Map, so agents in every region depend on Route 53's API in us-east-1. Apply the global state first. Then set cloud_map = false, apply each region, and apply the global state again."
-  }
-
-  assert {
-    condition     = var.require_http_token != null || local.requires_http_token
-    error_message = "This cluster's status page and metrics need no token, and they show the names of topics and groups. Give your collectors the token from the output http_token_command, then set require_http_token = true."
   }
 
   assert {

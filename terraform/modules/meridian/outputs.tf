@@ -44,6 +44,11 @@ output "http_token_command" {
 output "topology" {
   description = "The contents of the topology file, for `meridian cost` and other commands."
   value       = local.topology
+
+  precondition {
+    condition     = var.require_http_token != null || local.requires_http_token
+    error_message = "This cluster's status page and metrics need no token, and they show the names of topics and groups. Set require_http_token = false to keep them open. Once your collectors have the token from the output http_token_command, set it to true."
+  }
 }
 
 output "networks" {

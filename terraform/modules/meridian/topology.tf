@@ -6,7 +6,8 @@ locals {
 
   settings = merge(
     { "super.users" = "User:admin" },
-    contains(var.login_methods, "plaintext") ? {} : { "acl.mode" = "enforce" },
+    contains(var.login_methods, "plaintext") ? { "allow.remote.anonymous.clients" = "true" } : { "acl.mode" = "enforce" },
+    var.require_http_token == false ? { "allow.anonymous.http" = "true" } : {},
     contains(var.login_methods, "mtls") ? { "ssl.client.auth" = "required" } : {},
     var.settings,
   )

@@ -379,7 +379,7 @@ variable "existing_database_ca_certificate" {
 # --- clients ---------------------------------------------------------------------------------------------------------
 
 variable "login_methods" {
-  description = "The client listeners: `scram` (SASL over TLS, port 9096), `mtls` (9094) and `plaintext` (9092). With `plaintext`, ACLs are off on all listeners unless `settings` has `acl.mode`. If you use only `mtls`, set `super.users`."
+  description = "The client listeners: `scram` (SASL over TLS, port 9096), `mtls` (9094) and `plaintext` (9092). With `plaintext`, clients need no authentication, and ACLs are off on all listeners unless `settings` has `acl.mode`. If you use only `mtls`, set `super.users`."
   type        = set(string)
   default     = ["scram"]
   nullable    = false
@@ -461,7 +461,7 @@ variable "secrets_version" {
 }
 
 variable "require_http_token" {
-  description = "Whether the status page and `/metrics` require [the HTTP token](../../../docs/reference/aws.md#the-http-token). Null means true, except for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
+  description = "Whether the status page and `/metrics` require [the HTTP token](../../../docs/reference/aws.md#the-http-token). Null means true, and is an error for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
   default     = null
 }

@@ -66,7 +66,12 @@ const portsFrom = (port: number): SecuredBroker["ports"] => ({ PLAINTEXT: port, 
 function securedTopology(credentials: Credentials, portBase: number, security: Security): string {
   const { protocols = ["PLAINTEXT", "SSL", "SASL_SSL"] } = security
   const tls = { certificate: credentials.broker.certFile, key: credentials.broker.keyFile, ca: credentials.caFile }
-  const settings = { ...credentials.settings, "acl.mode": "enforce", ...security.settings }
+  const settings = {
+    ...credentials.settings,
+    "acl.mode": "enforce",
+    "allow.anonymous.http": "true",
+    ...security.settings
+  }
   const flags = {
     portBase,
     listeners: protocols.map((protocol) => `${protocol}=${portsFrom(portBase)[protocol]}`),

@@ -18,6 +18,7 @@ import { PLAYGROUND_REGIONS, topologyText } from "../../../bin/commands/playgrou
 import { checkPort } from "../../../bin/process/port-check.ts"
 import { startByNpm, startMeridian } from "../../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
+import { NO_AUTOMATIC_GUESTS } from "../../support/agent-process.ts"
 import { until } from "../../support/until.ts"
 import { isAlive } from "#backends/is-alive.ts"
 import { recordsOf } from "../connected-clients.ts"
@@ -122,7 +123,7 @@ describe("playground", () => {
     assert.include(await refusal(...agent, ...onItsPort), `port ${kafka} is in use`)
 
     const [clients, peers, http] = [kafka + 5, kafka + 6, kafka + 7].map(String) as [string, string, string]
-    const ports = ["--port", clients, "--peer-port", peers, "--http-port", http]
+    const ports = ["--port", clients, "--peer-port", peers, "--http-port", http, ...NO_AUTOMATIC_GUESTS]
     assert.include(
       await refusal(...agent, "--region", "us-west-2", ...ports),
       `"us-east-1-1" is taken by an agent that runs at ${HOST}:${kafka} in region us-east-1`

@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { type AgentFlags, startAgentProcess } from "../../support/agent-process.ts"
+import { type AgentFlags, NO_AUTOMATIC_GUESTS, startAgentProcess } from "../../support/agent-process.ts"
 import { FIXED_MEMORY } from "../../support/fixed-memory.ts"
 import { freePort } from "../../support/free-ports.ts"
 import { bundle, runMeridian } from "../../unit/bin/meridian-process.ts"
@@ -59,7 +59,11 @@ describe("agents in pools", () => {
     const guestPort = `--guest-port=east=${await freePort()}`
     const [server, farServer, worker] = await Promise.all([
       startAgent(config, "server", { region: "east", roles: "serve,background" }),
-      startAgent(config, "far-server", { region: "west", roles: "serve", more: [...FIXED_MEMORY, guestPort] }),
+      startAgent(config, "far-server", {
+        region: "west",
+        roles: "serve",
+        more: [...FIXED_MEMORY, ...NO_AUTOMATIC_GUESTS, guestPort]
+      }),
       startAgent(config, "worker", { region: "cloud", roles: "background" })
     ])
     // The clients know only the address of an agent that does not serve.

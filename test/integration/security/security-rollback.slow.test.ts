@@ -2,7 +2,7 @@
  * Goal: a secured playground on loopback is healthy, and stops being healthy when an older topology file switches its ACLs off. A user
  * who is created through the database appears in the agent's audit log. Method: the real playground and command line.
  */
-import { statSync, writeFileSync } from "node:fs"
+import { readFileSync, statSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
 import { assert, it, vi } from "vitest"
@@ -29,7 +29,10 @@ it("reports a rollback that switches ACLs off, and audits `users set --config`",
   const [config, passwordFile] = [join(dir, "topology.yaml"), join(dir, "password")]
   writeFileSync(config, `${OPEN}  acl.mode: enforce\n  super.users: User:ANONYMOUS\n`)
   const { kafka, http, meridian } = await start(dir, "--listener", "PLAINTEXT", "--listener", "SASL_PLAINTEXT")
-  const status = async () => (await fetch(`http://${HOST}:${http}/status`)).json()
+  const url = `http://${HOST}:${http}/status`
+  const headers = { authorization: `Bearer ${readFileSync(join(dir, "http-token"), "utf8").trim()}` }
+  const status = async () => (await fetch(url, { headers })).json()
+  assert.strictEqual((await fetch(url)).status, 401)
   const client = await KafkaClient.connect(kafka)
   onTestFinished(() => client.close())
   const acl = encodeAcl(aclOf("Allow app Read Topic payments"))

@@ -54,7 +54,7 @@ const readExpected = (folder: string): unknown =>
   JSON.parse(readFileSync(join(goldens, folder, "expected.json"), "utf8"))
 
 const start = async (program: string, dir: string): Promise<GoldenAgent> => {
-  const agent = await startAgent(program, dir)
+  const agent = await startAgent(program, dir, { env: { MERIDIAN_SETTING_ALLOW_ANONYMOUS_HTTP: "true" } })
   onTestFinished(agent.stop)
   return agent
 }

@@ -93,7 +93,7 @@ function writeTopology(dir: string, url: string, ports: { readonly plain: number
       peers: { mode: "require", secret: `\${file:${secretFile}}` },
       firstUser: { name: "admin", password: `\${file:${join(dir, "password")}}` }
     },
-    settings: { "acl.mode": "enforce", "super.users": "User:admin" }
+    settings: { "acl.mode": "enforce", "allow.anonymous.http": true, "super.users": "User:admin" }
   }
   writeFileSync(config, JSON.stringify(topology))
   return config

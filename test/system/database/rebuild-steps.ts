@@ -12,7 +12,11 @@ import { type Cluster } from "../harness.ts"
 import { metadata } from "./metadata-command.ts"
 
 /** With these settings, only the resources that have an ACL are protected, so a test's clients need no user. */
-export const ENFORCED_ACLS = { "acl.mode": "enforce", "allow.everyone.if.no.acl.found": "true" }
+export const ENFORCED_ACLS = {
+  "acl.mode": "enforce",
+  "allow.anonymous.http": "true",
+  "allow.everyone.if.no.acl.found": "true"
+}
 
 export const batchOf = (value: string): NewBatch => ({
   records: [{ key: null, value: Buffer.from(value) }],

@@ -55,7 +55,12 @@ export const mirrorsOfOld = oldVersions.map((version): SystemTest => ({
     })
     onEnd(kafka.stop)
     const copy = await startCluster({
-      settings: { ...SOON_READY, "acl.mode": "enforce", "super.users": "User:ANONYMOUS" }
+      settings: {
+        ...SOON_READY,
+        "acl.mode": "enforce",
+        "allow.anonymous.http": "true",
+        "super.users": "User:ANONYMOUS"
+      }
     })
     const topics = await at(kafka.bootstrap, (source) =>
       Effect.forEach(topicsOf(version), (topic) =>

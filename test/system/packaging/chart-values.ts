@@ -30,6 +30,7 @@ export const withZones = (zones: readonly string[]): Values => ({
 
 const zoned = withTopology(withZones(["a", "b"]))
 const withCloud = withTopology({ regions: [...(topology["regions"] as object[]), { name: "cloud", agents: false }] })
+const ANONYMOUS = { "allow.remote.anonymous.clients": true }
 const network = [{ ipBlock: { cidr: "10.0.0.0/8" } }]
 
 /** Each set is applied on top of `documented`. */
@@ -68,7 +69,7 @@ export const accepted = {
     extraEnvFrom: [{ secretRef: { name: "more" } }]
   },
   stateful: {
-    ...withTopology({ ...withZones(["a", "b"]), listeners: [], security: {} }),
+    ...withTopology({ ...withZones(["a", "b"]), listeners: [], security: {}, settings: ANONYMOUS }),
     kind: "StatefulSet",
     zone: "b",
     advertisedHost: "$(POD_NAME).meridian-agents.$(POD_NAMESPACE).svc.cluster.local",
@@ -87,6 +88,11 @@ export const accepted = {
     service: { type: "LoadBalancer", annotations: { "external-dns.alpha.kubernetes.io/hostname": "kafka.example.com" } }
   },
   background: { ...withCloud, region: "cloud", roles: ["background"] },
+  upgrading: {
+    ...withTopology({ listeners: [], security: {} }),
+    extraArgs: ["--setting=allow.remote.anonymous.clients=true"],
+    extraEnv: [{ name: "MERIDIAN_SETTING_ALLOW_ANONYMOUS_HTTP", value: "true" }]
+  },
   nodes: { hostNetwork: true, serviceAccount: { create: false }, podDisruptionBudget: { enabled: false } }
 } satisfies Record<string, Values>
 
@@ -107,7 +113,14 @@ export const refused: ReadonlyArray<readonly [Values, RegExp]> = [
   [{ ...zoned, zone: "c" }, /c is not a zone of us-east-1: the topology lists \[a, b\]/],
   [{ ...zoned, zone: "a", clientSubnets: { c: ["10.0.0.0/8"] } }, /c is not a zone of us-east-1/],
   [zoned, /Kubernetes v1.34.0 does not expose a pod's zone/],
-  [{ ports: { http: 9296 } }, /must use different ports, but they use 7092, 9296, 9096, 9296, 9396/],
+  [{ ports: { http: 9366 } }, /must use different ports, but they use 7092, 9366, 9096, 9366, 9626/],
+  [withTopology({ listeners: [] }), /without authentication: .*allow.remote.anonymous.clients/],
+  [withTopology({ listeners: [{ name: "a", port: 9094, protocol: "SSL" }] }), /without authentication/],
+  [withTopology({ security: {}, settings: {} }), /the HTTP port would show the names/],
+  [
+    withTopology({ listeners: [], security: {}, settings: { ...ANONYMOUS, "acl.mode": "enforce" } }),
+    /the HTTP port would/
+  ],
   [{ advertisedHost: "kafka.example.com" }, /advertisedHost is the same for all agents/],
   [{ advertisedHost: "$(PODIP)" }, /advertisedHost has \$\(PODIP\), which is not set in the pods/],
   [{ listenHost: "127.0.0.1" }, /listenHost is loopback/],

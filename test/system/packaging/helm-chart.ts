@@ -8,6 +8,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Yaml } from "effect/encoding"
 import { parseAllDocuments } from "yaml"
+import { listenersOf } from "#regions/topology/listeners.ts"
 import { dashboards, dashboardsFolder, rules } from "../../support/dashboards.ts"
 import { run, stop } from "../../peers/child-process.ts"
 import { helmIn, type Program, startApiServer } from "../../peers/kubernetes.ts"
@@ -46,6 +47,7 @@ export const chartValues: SystemTest = {
       const args = ["template", chart, "--kube-version=1.34.0", "--values=-"]
       assert.match((await helm(args, { ...given(values), exitCodes: [1] })).stderr, reason)
     }
+    await checkGuestPorts(helm)
     await checkPools(helm)
     await checkAgentGroups(helm)
     say(`${Object.keys(accepted).length} sets of values pass, ${refused.length} mistakes are refused`)
@@ -62,6 +64,28 @@ export const chartValues: SystemTest = {
 async function render(helm: Program, values: Values): Promise<ReadonlyArray<KubernetesObject>> {
   const { stdout } = await helm(["template", "meridian", chart, "--values=-"], given(values))
   return parseAllDocuments(stdout.toString()).flatMap((document) => document.toJS() ?? [])
+}
+
+/** Checks that the bootstrap Service has exactly the ports that agents open. */
+async function checkGuestPorts(helm: Program): Promise<void> {
+  const names = ["us-east-1", "us-west-2", "eu-west-1", "z".repeat(64)]
+  const regions = [...names.map((name) => ({ name })), { name: "cloud", agents: false }]
+  const own = { name: "a", port: 9096, protocol: "SASL_SSL", advertised: {} } as const
+  const declared = [
+    own,
+    { ...own, name: "b", port: 9098, protocol: "SASL_PLAINTEXT" },
+    { ...own, name: "c", port: 1000, guests: "us-west-2" }
+  ] as const
+  const listeners = declared.map((listener) => ({ ...listener, advertised: undefined }))
+  for (const isAutomatic of [true, false]) {
+    const settings = isAutomatic ? {} : { "guest.listeners.auto.enable": false }
+    const objects = await render(helm, withTopology({ regions, listeners, settings }))
+    const flags = { region: "us-east-1", port: 9092, advertisedHost: "", guestPorts: new Map() }
+    assert.deepEqual(
+      objects.find((object) => object["kind"] === "Service")!["spec"].ports.map(({ port }) => port),
+      listenersOf(declared, { ...flags, guestRegions: isAutomatic ? names : [] }).map(({ port }) => port)
+    )
+  }
 }
 
 /** Checks that an agent group changes no other object, and that each bootstrap Service selects only its own pods. */
@@ -197,7 +221,7 @@ async function installAll(tools: Tools): Promise<void> {
   )
   const { ingress } = (await get(tools, "everything", "networkpolicy/meridian"))["spec"]
   const opened = ingress.map(({ ports, from }) => `${ports.map(({ port }) => port)} from ${from?.length ?? "all"}`)
-  assert.deepEqual(opened, ["9096,9296,9396 from all", "7092 from 2", "8080 from 1"])
+  assert.deepEqual(opened, ["9096,9366,9626 from all", "7092 from 2", "8080 from 1"])
   const { selector } = (await get(tools, "everything", "servicemonitor/meridian"))["spec"]
   const selected = Object.entries(selector.matchLabels).map(([label, value]) => `${label}=${String(value)}`)
   const { items } = await get(tools, "everything", "services", "-l", selected.join())
@@ -222,7 +246,7 @@ async function upgrade(tools: Tools): Promise<void> {
     "a new listener replaces no pod, and the count stays"
   )
   const { ports } = (await get(tools, "everything", "service/meridian"))["spec"]
-  assert.deepEqual(ports.map(({ port }) => port).sort(), [9096, 9100, 9296, 9396])
+  assert.deepEqual(ports.map(({ port }) => port).sort(), [9096, 9100, 9366, 9370, 9626, 9630])
   assert.match((await get(tools, "everything", "configmap/meridian"))["data"]["topology.yaml"], /"port":9100/)
 }
 

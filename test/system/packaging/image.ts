@@ -22,6 +22,7 @@ import {
 } from "../../peers/container-image.ts"
 import { startS3Proxy } from "../../peers/object-stores/s3proxy.ts"
 import { makeDatabase, startPostgres } from "../../peers/postgres/postgres.ts"
+import { NO_AUTOMATIC_GUESTS } from "../../support/agent-process.ts"
 import { until } from "../../support/until.ts"
 import { type Agent, agentAt } from "../cluster-agent.ts"
 import { type ClientCluster, createTopic, freePorts } from "../harness.ts"
@@ -161,7 +162,17 @@ function startAgent({ context, image: built, env, port }: Deployment, index: num
   const region = places[index]!
   const name = `${region}-${index}`
   const subnets = ["--subnet", `${region}-a=10.0.0.0/8`, "--subnet", `${region}-b=127.0.0.0/8`]
-  const flags = ["--region", region, "--name", name, ...subnets, ...portFlags(port + index), "--log-format", "json"]
+  const flags = [
+    "--region",
+    region,
+    "--name",
+    name,
+    ...subnets,
+    ...portFlags(port + index),
+    "--log-format",
+    "json",
+    ...NO_AUTOMATIC_GUESTS
+  ]
   // The last region can be drained only if another region has a guest port for its clients.
   if (region === "west") flags.push("--guest-port", `north=${port + 200}`)
   const command = [...built.config.Entrypoint, ...built.config.Cmd, ...flags]

@@ -21,7 +21,7 @@ import { FAST_GARBAGE_COLLECTION } from "./garbage-collection.ts"
 import { build, bundle, type Cluster, freePorts } from "../harness.ts"
 import { adminOf } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
-import { startAgentProcess } from "../../support/agent-process.ts"
+import { NO_AUTOMATIC_GUESTS, startAgentProcess } from "../../support/agent-process.ts"
 
 const deadlineMs = 120_000
 /** Kafka's config resource type for topics. */
@@ -133,7 +133,7 @@ async function startGroup({ context, cluster }: Stage): Promise<string> {
     port,
     peerPort: port + 1,
     httpPort: port + 2,
-    more: ["--group", "analytics", "--read-only"]
+    more: ["--group", "analytics", "--read-only", ...NO_AUTOMATIC_GUESTS]
   }
   const agent = startAgentProcess(bundle, flags, { logFile: join(context.dir, "analytics.log") })
   context.onEnd(async () => await stop(agent))

@@ -6,6 +6,7 @@ import { strict as assert } from "node:assert"
 import { copyFileSync, existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import { Result } from "effect"
+import { exposureProblem } from "#regions/topology/exposure.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 import {
   installTerraform,
@@ -54,6 +55,7 @@ export const terraformModule: SystemTest = {
       const references = new Map(Array.from(text.matchAll(/\$\{env:\w+\}/g), ([name]) => [name, { text: "value" }]))
       const parsed = parseTopology(text, join(dir, "topology.yaml"), references)
       assert.deepEqual(Result.isFailure(parsed) ? parsed.failure.problems : [], [], text)
+      assert.equal(exposureProblem(Result.getOrThrow(parsed), "0.0.0.0", "0.0.0.0"), undefined, text)
     }
     say(`${passed} tests, ${topologies.length} topologies`)
   }

@@ -32,13 +32,14 @@ export async function upgradeSingleState(tools: Tools): Promise<void> {
   const [example] = (await applyReleased(tools, FORMAT_4_COMMIT, ["all"])) as [Example]
   const servers = await example.output("bootstrap_servers")
   assert.deepEqual(await guestRoutes(tools), { ports: [9096], registries: 1 })
+  assert.match(wordsOf(await example.run(["plan"], [1])), /Set require_http_token = false/)
+  example.override({ require_http_token: false })
 
   assert.deepEqual(deletedTypes(await example.changes()), [TASK_DEFINITION, ...CLOUD_MAP])
   const words = wordsOf(await example.run(["apply", "-parallelism=50", "all.plan"]))
   const lastServiceUpdate = words.lastIndexOf('aws_ecs_service.agents["agents"]: Modifications complete')
   const firstCloudMapDelete = words.search(/aws_service_discovery_service\.agents\S*: Destroying/)
   assert(0 < lastServiceUpdate && lastServiceUpdate < firstCloudMapDelete, "Cloud Map is deleted after agents left it")
-  assert.match(words, /then set require_http_token = true/)
 
   await example.assertPlanIsEmpty()
   assert.deepEqual(await guestRoutes(tools), { ports: [9096, 9196, 9396], registries: 0 })
@@ -55,6 +56,7 @@ export async function upgradeSeparateStates(tools: Tools): Promise<void> {
     return wordsOf(await example.run(["apply", "-parallelism=50", `${state}.plan`]))
   }
 
+  global.override({ require_http_token: false })
   assert.deepEqual(deletedTypes(await region.changes()), [TASK_DEFINITION], "a region plans before the global state")
   assert.match(await apply(global, "global", []), /This cluster still uses Cloud Map/)
 

@@ -375,7 +375,11 @@ describe("ports in use", () => {
     // Kept for documentation: no machine has it.
     const foreign = "192.0.2.1"
     const told = `${foreign} is not an address of this machine: listen on 0.0.0.0, and pass the address as`
-    await assertRefused([...agent, "--host", foreign], `${told} --advertised-host`)
+    await assertRefused([...agent, "--host", foreign], "without authentication", "allow.remote.anonymous.clients")
+    await assertRefused(
+      [...agent, "--host", foreign, "--setting", "allow.remote.anonymous.clients=true"],
+      `${told} --advertised-host`
+    )
     await assertRefused([...flags, "--advertised-host", "kafka:9092"], "--advertised-host kafka:9092 has a port")
     const everywhere = await runMeridian(...flags, "--port", port, "--advertised-host", "0.0.0.0")
     assert.include(

@@ -2,6 +2,7 @@
  * Goal: probes and scrapers get what they rely on, and nothing else is answered. Method: a real server on a free port of
  * the loopback, with readiness and metrics in the test's hand.
  */
+import { get as httpGet } from "node:http"
 import { connect } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -128,6 +129,35 @@ describe("HTTP port", () => {
     })
   )
 })
+
+it.effect("tells a request for a foreign host name only whether the agent lives and is ready", () =>
+  Effect.gen(function* () {
+    let tokens
+    const port = yield* listen({
+      host: "127.0.0.1",
+      port: 0,
+      hasStarted: () => false,
+      notReady: () => ["secret"],
+      tokens: () => tokens,
+      hostNames: () => ["localhost", "Agent-1"],
+      serveMetrics: (_request, response) => response.end("secret")
+    })
+    const get = (path, headers) =>
+      Effect.callback((resume) => {
+        httpGet({ host: "127.0.0.1", port, path, headers, agent: false }, async (response) =>
+          resume(Effect.succeed([response.statusCode, (await response.toArray()).join("").includes("secret")]))
+        )
+      })
+    for (const host of ["localhost:8080", "agent-1", "127.0.0.1:1", "[::1]:8080"])
+      assert.deepStrictEqual(yield* get("/metrics", { host }), [200, true], host)
+    const expected = { "/": 403, "/status": 403, "/metrics": 403, "/ready": 503, "/started": 503, "/live": 200 }
+    for (const host of ["other.test:8080", "localhost.other.test", "127.0.0.1.other.test"])
+      for (const [path, code] of Object.entries(expected))
+        assert.deepStrictEqual(yield* get(path, { host }), [code, false], host + path)
+    tokens = ["t"]
+    assert.deepStrictEqual(yield* get("/metrics", { host: "proxy.test", authorization: "Bearer t" }), [200, true])
+  })
+)
 
 it.effect("with a token, tells who lacks it only whether the agent lives and is ready", () =>
   Effect.gen(function* () {

@@ -5,7 +5,6 @@
 import { assert, describe, it } from "vitest"
 import { agentPlace } from "#regions/topology/topology.ts"
 import { databaseRegions } from "#regions/topology/metadata.ts"
-import { topologyWarnings } from "#regions/topology/warnings.ts"
 import { problemsOf, RIGHT, topologyOf, withChange } from "../topology-document.ts"
 
 const SERVED = RIGHT.regions.map(({ name }) => name)
@@ -54,19 +53,6 @@ describe("a region with buckets only", () => {
     assert.deepStrictEqual(problemsOf(ofFive(({ regions }) => (regions[0].agents = 0))), [
       "regions[0].agents: 0 is not allowed here: write false for a region with buckets only, or true"
     ])
-  })
-
-  it("has no clients that would need a listener elsewhere", () => {
-    const text = ofFive((document) => {
-      const guests = SERVED.map((name, index) => ({
-        name,
-        port: 9193 + index,
-        protocol: "SASL_PLAINTEXT",
-        guests: name
-      }))
-      document.listeners = [{ name: "own", port: 9093, protocol: "SASL_PLAINTEXT" }, ...guests]
-    })
-    assert.isEmpty(topologyWarnings(topologyOf(text)).filter((warning) => warning.startsWith("listener")))
   })
 
   it("is a region of the database only where the topology names it as one", () => {

@@ -3,7 +3,6 @@ import { Result } from "effect"
 import { assert, describe, it } from "vitest"
 import { listenersOf } from "#regions/topology/listeners.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
-import { topologyWarnings } from "#regions/topology/warnings.ts"
 
 const topologyWith = (listeners, references) =>
   parseTopology(
@@ -83,13 +82,6 @@ describe("listeners of several protocols", () => {
   it("begin with the plaintext one, and no flag opens a plaintext port without it", () => {
     assert.deepStrictEqual(portsOf([...SASL, GUESTS[0]]), [1010, 2010, 2011, 88])
     assert.deepStrictEqual(portsOf(SASL), [2010, 2011])
-  })
-
-  it("are warned of where clients could not leave a lost region", () => {
-    assert.match(
-      topologyWarnings(Result.getOrThrow(topologyWith(SASL))).join(),
-      /login: its clients in east, north have nowhere/
-    )
   })
 })
 

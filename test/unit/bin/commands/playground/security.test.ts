@@ -13,7 +13,7 @@ import { temporaryDirectory } from "../../temporary-directory.ts"
 const FLAGS = { portBase: 9092, httpPortBase: 8080, agentsPerRegion: 16, listeners: [], settings: [] }
 
 const prepare = Effect.fnUntraced(function* (dir, flags = {}) {
-  const found = yield* findTopology(dir, { ...FLAGS, ...flags })
+  const found = yield* findTopology(dir, { ...FLAGS, ...flags }, flags.host)
   yield* makeMissing(found)
   const { regions, listeners } = found.topology
   return { ...found.topology, agents: planAgents(FLAGS, regions, listeners) }
@@ -30,6 +30,25 @@ it.live("a playground goes from plaintext over both to TLS alone, and remembers 
     yield* prepare(dir, { listeners: ["SSL"] })
     assert.deepStrictEqual(portsOf(yield* prepare(dir)), ["SSL 9192", "SSL 9208", "SSL 9258"])
     assert.deepStrictEqual(portsOf(yield* prepare(dir, { listeners: ["PLAINTEXT"] })), plain)
+  })
+)
+
+it.live("a playground records an open address in its topology, and creates the token that its HTTP port needs", () =>
+  Effect.gen(function* () {
+    const accessOf = ({ settings, security }) => [settings.allowsRemoteAnonymous, security.httpToken !== undefined]
+    const host = "0.0.0.0"
+    assert.deepStrictEqual(accessOf(yield* prepare(temporaryDirectory())), [false, false])
+    assert.deepStrictEqual(accessOf(yield* prepare(temporaryDirectory(), { host })), [true, false])
+    const secured = yield* prepare(temporaryDirectory(), { host, listeners: ["SASL_PLAINTEXT"] })
+    assert.deepStrictEqual(accessOf(secured), [false, true])
+
+    const dir = temporaryDirectory()
+    assert.deepStrictEqual(accessOf(yield* prepare(dir, { settings: ["acl.mode=enforce"] })), [false, true])
+    const token = readFileSync(join(dir, "http-token"), "utf8")
+    assert.match(token, /^[\da-f]{64}\n$/)
+    assert.strictEqual(statSync(join(dir, "http-token")).mode & 0o777, 0o600)
+    assert.deepStrictEqual(accessOf(yield* prepare(dir)), [false, true])
+    assert.strictEqual(readFileSync(join(dir, "http-token"), "utf8"), token)
   })
 )
 

@@ -1,0 +1,64 @@
+/**
+ * Decides whether an agent may open its Kafka listeners and its HTTP port on the given addresses [pure].
+ *
+ * A port without authentication stays on loopback, and ACLs also cover the names that the HTTP port shows, unless a
+ * setting says otherwise. An agent that would break one of these rules does not start. If it closed the port instead, an
+ * upgrade or a changed topology would cut off clients and metrics collectors without notice.
+ */
+import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
+import { isLoopback } from "#core/model/host.ts"
+import { hasSasl, hasTls } from "#core/security/security-protocol.ts"
+import { type Topology } from "./topology.ts"
+
+type Exposed = Pick<Topology, "listeners" | "security" | "settings">
+
+const REMOTE_CLIENTS = ACCESS_SETTINGS.allowsRemoteAnonymous.name
+const ANONYMOUS_HTTP = ACCESS_SETTINGS.allowsAnonymousHttp.name
+
+/** Explains how to apply a setting that agents of the last release reject in their topology file. */
+export const settingAdvice = (name: string, value: boolean): string =>
+  `add \`${name}: ${value}\` to the topology's settings (while agents of 0.4.0 use the file, pass --setting ${name}=${value} instead)`
+
+/** Names a listener that accepts clients without authentication. Guest listeners have the protocols of the others. */
+export const anonymousListener = ({ listeners, settings }: Exposed): string | undefined => {
+  const own = listeners.filter(({ guests }) => guests === undefined)
+  const open = own.find(
+    ({ protocol }) => !hasSasl(protocol) && !(hasTls(protocol) && settings.sslClientAuth === "required")
+  )
+  return own.length === 0 ? "the Kafka port" : open && `listener ${open.name}`
+}
+
+/** Returns the reason why the Kafka listeners must not listen on `host`. */
+export const kafkaExposure = (topology: Exposed, host: string): string | undefined => {
+  const open = anonymousListener(topology)
+  if (open === undefined || isLoopback(host) || topology.settings.allowsRemoteAnonymous) return undefined
+  return (
+    `${open} would accept clients without authentication on ${host}: use only listeners with SASL or required client ` +
+    `certificates, or start the agent with --host 127.0.0.1, or ${settingAdvice(REMOTE_CLIENTS, true)}`
+  )
+}
+
+/** Returns the reason why the HTTP port must not listen on `host`. */
+export const httpExposure = (topology: Exposed, host: string): string | undefined => {
+  const { security, settings } = topology
+  if (security.httpToken !== undefined || settings.allowsAnonymousHttp) return undefined
+  const token = 'add `security: { http: { token: "${file:PATH}" } }` and give the token to your metrics collectors'
+  const allow = settingAdvice(ANONYMOUS_HTTP, true)
+  if (settings.aclMode === "enforce")
+    return `acl.mode is enforce, but the HTTP port would show the names of topics and groups to anyone: ${token}, or ${allow}`
+  // Anonymous Kafka clients can read the same names.
+  if (isLoopback(host) || (settings.allowsRemoteAnonymous && anonymousListener(topology) !== undefined))
+    return undefined
+  return `the HTTP port would show the names of topics and groups to anyone on ${host}: ${token}, or start the agent with --http-host 127.0.0.1, or ${allow}`
+}
+
+/**
+ * Returns all reasons at once. Without ACLs, the statement that admits anonymous clients also opens the HTTP port, so
+ * one reason is enough.
+ */
+export const exposureProblem = (topology: Exposed, host: string, httpHost: string): string | undefined => {
+  const [kafka, http] = [kafkaExposure(topology, host), httpExposure(topology, httpHost)]
+  return kafka !== undefined && http !== undefined && topology.settings.aclMode === "enforce"
+    ? `${kafka}. Also, ${http}`
+    : (kafka ?? http)
+}
