@@ -2,9 +2,13 @@
  * Encodes SCRAM credentials as rows of the log's `credentials` table [pure]. This is a stored format.
  *
  *     key             value
- *     MECHANISM:USER  ITERATIONS,SALT,STORED KEY,SERVER KEY     the mechanism by its id, bytes in base64
+ *     MECHANISM:USER  ITERATIONS,SALT,STORED KEY,SERVER KEY[,separate]     the mechanism by its id, bytes in base64
  *     decoy           a random secret, from which all agents derive the same salt for a user that does not exist
  *     direct-change   the author of the last change made without an agent, as JSON (core/agent/security/direct-change-audit.ts)
+ *
+ * `separate` marks a credential that was set on its own, through Kafka's API or in the Kafka cluster that it was imported
+ * from. Unmarked credentials of a user are one password, as `meridian users set` stores it. Agents of format level 6
+ * ignore the mark and write none, so their credentials get the safer of the two meanings.
  */
 import { randomBytes } from "node:crypto"
 import { logLimits } from "#core/log/limits.ts"
@@ -29,7 +33,11 @@ export interface CredentialId {
   readonly mechanism: ScramMechanism
 }
 
-export interface UserCredential extends CredentialId, ScramCredential {}
+export interface UserCredential extends CredentialId, ScramCredential {
+  readonly isSeparate?: true
+}
+
+const SEPARATE = ",separate"
 
 export const DECOY_KEY = "decoy"
 export const DIRECT_CHANGE_KEY = "direct-change"
@@ -45,7 +53,7 @@ export const credentialIdOfKey = (key: string): CredentialId | undefined => {
 export const credentialRowOf = (credential: UserCredential): readonly [key: string, value: string] => {
   const { iterations, salt, storedKey, serverKey } = credential
   const encoded = [salt, storedKey, serverKey].map((bytes) => bytes.toString("base64"))
-  return [credentialKeyOf(credential), [iterations, ...encoded].join(",")]
+  return [credentialKeyOf(credential), [iterations, ...encoded].join(",") + (credential.isSeparate ? SEPARATE : "")]
 }
 
 export const credentialIn = (rows: Rows, id: CredentialId): UserCredential | undefined => {
@@ -56,7 +64,20 @@ export const credentialIn = (rows: Rows, id: CredentialId): UserCredential | und
 export const credentialOfValue = (id: CredentialId, value: string): UserCredential => {
   const fields = value.split(",")
   const bytesAt = (index: number): Buffer => Buffer.from(fields[index] ?? "", "base64")
-  return { ...id, iterations: Number(fields[0]), salt: bytesAt(1), storedKey: bytesAt(2), serverKey: bytesAt(3) }
+  const keys = { salt: bytesAt(1), storedKey: bytesAt(2), serverKey: bytesAt(3) }
+  return { ...id, iterations: Number(fields[0]), ...keys, ...(value.endsWith(SEPARATE) && { isSeparate: true }) }
+}
+
+export const withoutMark = (value: string | undefined): string | undefined => value?.replace(SEPARATE, "")
+
+/** Returns the deletions of the credentials that would otherwise keep a changed or deleted password valid. */
+export const impliedDeletions = (rows: Rows, changes: ReadonlyArray<SecurityRow>): ReadonlyArray<SecurityRow> => {
+  const changedKeys = new Set(changes.map(([key]) => key))
+  const isShared = (key: string): boolean => rows.get(key)?.endsWith(SEPARATE) === false
+  return [...changedKeys]
+    .flatMap((key) => (isShared(key) ? (credentialIdOfKey(key) ?? []) : []))
+    .flatMap(({ user }) => SCRAM_MECHANISMS.map((mechanism) => credentialKeyOf({ user, mechanism })))
+    .flatMap((key) => (isShared(key) && !changedKeys.has(key) ? [[key, undefined] as const] : []))
 }
 
 /** Returns why an imported credential cannot be used, or undefined if it is valid. */

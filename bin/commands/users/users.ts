@@ -85,7 +85,7 @@ export const remove = Effect.fnUntraced(function* (
 export const importUsers = Effect.fnUntraced(function* (
   flags: Target & { readonly path: string; readonly replace: boolean; readonly dryRun: boolean }
 ) {
-  const all = yield* usersOf(yield* readCredentials(flags.path))
+  const all = yield* usersOf((yield* readCredentials(flags.path)).map((each) => ({ ...each, isSeparate: true })))
   const store = yield* openUsers(flags)
   const changed: Record<UserChange, Array<string>> = { created: [], replaced: [], unchanged: [], kept: [] }
   for (const users of batchesOf(all)) {

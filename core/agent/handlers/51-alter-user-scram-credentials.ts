@@ -3,7 +3,8 @@
  *
  * As in Kafka 4.3, a request may list each user only once, even with different mechanisms. The salted password is not
  * stored, because anyone who read it could authenticate. Only the keys derived from it are stored. Unlike Kafka, the
- * handler rejects a credential with which no client could ever authenticate.
+ * handler rejects a credential with which no client could ever authenticate. It also deletes the user's other
+ * credential if Meridian derived both from one password (core/security/credentials.ts).
  */
 import { Effect } from "effect"
 import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
@@ -95,7 +96,11 @@ const validateAlteration = (rows: ReadonlyMap<string, string>, alteration: Alter
   if (iterations > saslLimits.iterationsMax) return unacceptable("Too many iterations")
   if (salt.length === 0) return unacceptable("the salt must not be empty")
   if (saltedPassword.length !== keyBytes) return unacceptable(`a salted password of ${mechanism} has ${keyBytes} bytes`)
-  const row = credentialRowOf({ user, ...credentialOf({ mechanism, salt, iterations }, saltedPassword) })
+  const row = credentialRowOf({
+    user,
+    isSeparate: true,
+    ...credentialOf({ mechanism, salt, iterations }, saltedPassword)
+  })
   const problem = rowProblem("credentials", row)
   return problem === undefined ? row : unacceptable(problem)
 }

@@ -46,9 +46,8 @@ const usersOf = (changes: ReadonlyArray<SecurityRow>): ReadonlySet<string> =>
   new Set(changes.flatMap(([key]) => credentialIdOfKey(key)?.user ?? []))
 
 /**
- * Warns about users whose credential for another SCRAM mechanism was not changed. Kafka's API changes one mechanism at
- * a time, but `meridian users set` creates a credential for each mechanism. So an administrator may believe that a
- * password was removed while it still works through the other mechanism, and through PLAIN.
+ * Warns about users who keep a separately set credential for another SCRAM mechanism, as they would in Kafka. Its
+ * password still works through that mechanism, and through PLAIN.
  */
 const warnOfUnchanged = Effect.fnUntraced(function* (
   rows: ReadonlyMap<string, string>,

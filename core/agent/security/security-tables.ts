@@ -1,8 +1,8 @@
 /**
  * Changes the credentials and ACLs that are stored in the log. Readers use `log.state.security`.
  *
- * Up to `logLimits.securityRowsPerCommand` rows change atomically. If a larger change fails, part of it may have been
- * applied, and it is safe to repeat.
+ * Up to `logLimits.securityRowsPerCommand` ACLs, or half as many credentials, change atomically. If a larger change
+ * fails, part of it may have been applied, and it is safe to repeat.
  */
 import { Effect, Result } from "effect"
 import { chunksOf } from "effect/Array"
@@ -15,6 +15,7 @@ import {
   type SecurityTableName
 } from "#core/log/features/security/security-tables.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { impliedDeletions } from "#core/security/credentials.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
@@ -43,7 +44,8 @@ export const changeSecurityRows = Effect.fnUntraced(function* (
   if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
   const gate = yield* Effect.result(requireFeature(log.state, "security", SUBJECT))
   if (Result.isFailure(gate)) return refusal(errorCodes.UNSUPPORTED_VERSION, gate.failure)
-  for (const some of chunksOf(distinct, logLimits.securityRowsPerCommand)) {
+  // The change of a credential can imply the deletion of one more.
+  for (const some of chunksOf(distinct, logLimits.securityRowsPerCommand / (table === "credentials" ? 2 : 1))) {
     const outcome = yield* changeTogether(log, table, some)
     if (outcome !== DONE) return outcome
   }
@@ -53,7 +55,10 @@ export const changeSecurityRows = Effect.fnUntraced(function* (
 const changeTogether = Effect.fnUntraced(
   function* (log: Log, table: SecurityTableName, rows: ReadonlyArray<SecurityRow>) {
     for (let attempt = 1; attempt <= logLimits.configAttemptsMax; attempt += 1) {
-      const changes = rows.map(([key, after]) => ({ key, before: log.state.security[table].rows.get(key), after }))
+      const stored = log.state.security[table].rows
+      // Each attempt decides again, so that it does not delete a credential that a concurrent request has just set.
+      const implied = table === "credentials" ? impliedDeletions(stored, rows) : []
+      const changes = [...rows, ...implied].map(([key, after]) => ({ key, before: stored.get(key), after }))
       const { result } = yield* log.submit({ kind: "change-security", table, changes })
       if (result === "changed") return DONE
       if (result === "full") return refusal(errorCodes.POLICY_VIOLATION, fullText(table))

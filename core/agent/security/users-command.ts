@@ -14,7 +14,8 @@ import {
   credentialOfValue,
   credentialProblem,
   credentialRowOf,
-  iterationsIn
+  iterationsIn,
+  withoutMark
 } from "#core/security/credentials.ts"
 import { SCRAM_MECHANISMS } from "#core/security/scram.ts"
 import {
@@ -114,7 +115,7 @@ const changeOf = (
   wanted: ReadonlyArray<SecurityRow>,
   { replaces }: StoreUsers
 ): UserChange => {
-  if (wanted.every(([key, value]) => rows.get(key) === value)) return "unchanged"
+  if (wanted.every(([key, value]) => withoutMark(rows.get(key)) === withoutMark(value))) return "unchanged"
   if (!wanted.some(([key]) => rows.has(key))) return "created"
   return replaces ? "replaced" : "kept"
 }
