@@ -9,6 +9,7 @@
  */
 import { Effect, FiberHandle, Layer, type Scope } from "effect"
 import * as Agent from "#core/agent/agent.ts"
+import { checksAccess } from "#core/agent/security/cut-off.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
 import { GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
@@ -22,7 +23,6 @@ import { LOCAL_DATABASE } from "#core/ports/database-survival.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { hasSasl } from "#core/security/security-protocol.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import * as ClusterView from "#regions/cluster-view.ts"
@@ -72,7 +72,7 @@ const read = Effect.fnUntraced(function* (parts: ReaderParts, report: (text: str
   const buckets = parts.ownership.buckets.map(({ bucket }) => readOnly(bucket))
   const stores = { buckets, region, zone, readPreference: topology.regions.map(({ name }) => name) }
   const custody = yield* custodyOf(topology.bucketSets)
-  if (exposesKey(custody) && checksAccess(parts)) {
+  if (exposesKey(custody) && checksAccess(topology.settings, parts.listeners)) {
     report(cannotServe("no secret protects it, so it cannot be trusted with users and ACLs"))
     return yield* Effect.never
   }
@@ -99,9 +99,6 @@ const read = Effect.fnUntraced(function* (parts: ReaderParts, report: (text: str
   })
   return yield* Effect.forever(round)
 })
-
-const checksAccess = ({ file, listeners }: ReaderParts): boolean =>
-  file.topology.settings.aclMode === "enforce" || listeners.some(({ protocol }) => hasSasl(protocol))
 
 const cannotServe = (why: string): string => `the agent cannot serve reads from the archive: ${why}`
 

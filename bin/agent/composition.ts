@@ -8,6 +8,7 @@
 import { Effect, Layer } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import * as Agent from "#core/agent/agent.ts"
+import * as CutOff from "#core/agent/security/cut-off.ts"
 import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
@@ -342,6 +343,7 @@ const kafkaListeners = ({ relay, gate, ...parts }: Parts) =>
   Agent.layer({ ...parts, commandHandlers: gate.handlers }).pipe(
     Layer.provide(PutRelay.layer({ ...relay, shard: SHARD })),
     Layer.provide(WriteForwarding.portLayer),
+    Layer.provide(CutOff.checksAccess(parts.settings, parts.listeners) ? CutOff.layer : Layer.empty),
     andThen(Leaving.layer({ membershipTtlMs: parts.settings.membershipTtlMs }))
   )
 

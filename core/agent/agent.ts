@@ -28,6 +28,7 @@ import { auditDirectChanges } from "./security/direct-change-audit.ts"
 import { followAborts } from "./late-requests/recent-aborts.ts"
 import { agentLimits } from "./limits.ts"
 import { makeLogins, serverTlsOf, subjectPrincipals } from "./security/authentication.ts"
+import { IsCutOff } from "./security/cut-off.ts"
 import { AclsCommand } from "./security/denials-request.ts"
 import { userHandlers } from "./security/users-command.ts"
 import { MetadataCache } from "./metadata-cache.ts"
@@ -154,6 +155,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     log: { ...log, barrier: clientBarrier(log.barrier, cluster, yield* DatabaseOutage) },
     archive: yield* ArchiveWaits,
     writeHold: yield* WriteHold,
+    isCutOff: yield* IsCutOff,
     cluster,
     coordinator: yield* GroupCoordinator,
     buffer: yield* SegmentBuffer,

@@ -94,6 +94,8 @@ export interface AgentServices {
   readonly recentAborts: RecentAborts
   /** See `LogCheck`. */
   readonly lastOutageMs: () => number
+  /** See security/cut-off.ts. */
+  readonly isCutOff: (() => boolean) | undefined
   readonly refusals: RefusalLog
   readonly entropy: Entropy["Service"]
   readonly clock: Clock.Clock

@@ -12,6 +12,7 @@ import { type RequestDispatcher } from "#core/server/request.ts"
 import { makeDispatcher, type ServedApi } from "#core/server/dispatcher.ts"
 import { type AgentServices, type Handler } from "./handler.ts"
 import { withCloseWait } from "./late-requests/close-wait.ts"
+import { CUT_OFF } from "./security/cut-off.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { apiVersions } from "./handlers/18-api-versions.ts"
 import * as all from "./handlers/all.ts"
@@ -57,6 +58,12 @@ const ARCHIVED_APIS: ReadonlySet<string> = new Set([
 const withArchiveWait = ({ archive }: AgentServices, api: Api, handle: ServedApi["handle"]): ServedApi["handle"] =>
   ARCHIVED_APIS.has(api.name) ? (request, context) => Effect.tap(handle(request, context), archive.forChanges) : handle
 
+/** ApiVersions is exempt, because some clients take a closed connection at that point for a very old broker. */
+const unlessCutOff = ({ isCutOff }: AgentServices, api: Api, handle: ServedApi["handle"]): ServedApi["handle"] =>
+  isCutOff === undefined || api.key === ApiVersions.key
+    ? handle
+    : (request, context) => (isCutOff() ? Effect.succeed(CUT_OFF) : handle(request, context))
+
 /** Limits the size of fetch responses to the client's quota, as Kafka does. */
 const withinQuota = ({ quotas }: AgentServices, handle: ServedApi["handle"]): ServedApi["handle"] => {
   const fetch = handle as (request: RequestOf<typeof Fetch>, context: RequestContext) => ReturnType<typeof handle>
@@ -79,7 +86,7 @@ export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher 
       api,
       overlaps: api.key === Produce.key,
       holdsUntilDurable: api.key === Produce.key,
-      handle: FETCH_APIS.has(api.key) ? withinQuota(services, handle) : handle
+      handle: unlessCutOff(services, api, FETCH_APIS.has(api.key) ? withinQuota(services, handle) : handle)
     }
   })
   return makeDispatcher({

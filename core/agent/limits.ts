@@ -2,6 +2,9 @@
 import { MiB } from "#core/model/byte-units.ts"
 
 export const agentLimits = {
+  /** How long an agent that is cut off uses its passwords and ACLs. It exceeds the time that a database failover takes. */
+  cutOffMs: 60_000,
+  cutOffCheckMs: 500,
   /** The number of running or queued requests at which a connection's socket is paused. */
   requestsInFlightPerConnection: 64,
   /** The longest that a fetch waits, even if the client requests more. */

@@ -87,7 +87,8 @@ class OutageWatch implements DatabaseOutage {
 
   readonly applied = ({ effects }: AppliedEntry): void => {
     this.#appliedAtMs = this.#nowMs
-    if (effects.some(({ kind }) => kind === "group-changed")) this.#groupsSeq = this.#parts.log.state.seq
+    if (effects.some(({ kind }) => kind === "group-changed" || kind === "security-changed"))
+      this.#groupsSeq = this.#parts.log.state.seq
   }
 
   readonly check = Effect.fnUntraced(function* (this: OutageWatch) {
@@ -148,7 +149,7 @@ class OutageWatch implements DatabaseOutage {
       return this.#latch.closeUnsafe() ? logEvent("database.outage_ended") : Effect.void
     }
     this.#confirmedUntilMs = this.#nowMs + peerLimits.outageReportMs
-    // This agent may have been cut off before the outage, while the groups rebalanced.
+    // This agent may have been cut off before the outage, while a group rebalanced or a permission was revoked.
     const isBehind = reports.some((report) => report !== undefined && report.groupsSeq > log.state.seq)
     this.#groupsFrozenUntilMs = isBehind ? -Infinity : this.#nowMs + coordinatorLimits.groupCoordinatorDoubtMs
     return this.#latch.openUnsafe() ? logEvent("database.outage_confirmed") : Effect.void

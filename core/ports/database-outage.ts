@@ -5,7 +5,7 @@ import { Context, Effect } from "effect"
 export interface OutageReport {
   /** How long the agent's writes to the database have been overdue, without a new log entry from any agent. */
   readonly stalledMs: number
-  /** No entry that the agent has applied after this seq changes a group. */
+  /** No entry that the agent has applied after this seq changes a group, a credential or an ACL. */
   readonly groupsSeq: number
 }
 
@@ -17,8 +17,8 @@ export interface DatabaseOutage {
   /** Completes when an outage is confirmed. */
   readonly confirmed: Effect.Effect<void>
   /**
-   * Returns whether the groups in this agent's log state were the latest ones a few seconds ago, because no agent could
-   * commit. The result stays true for a moment after an outage, while the next coordinator starts.
+   * Returns whether the groups, credentials and ACLs in this agent's log state were the latest ones a few seconds ago,
+   * because no agent could commit. The result stays true for a moment after an outage, while the next coordinator starts.
    */
   readonly areGroupsFrozen: () => boolean
   /**

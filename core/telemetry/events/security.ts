@@ -12,6 +12,10 @@ export const SECURITY_EVENTS = {
   "user.other_credential_unchanged": warning(
     "only one of a user's two SCRAM credentials was changed or deleted: the password of the unchanged credential still works"
   ),
+  "access.suspended": warning(
+    "the agent refuses all requests: it is cut off from the cluster, so its passwords and ACLs may be outdated"
+  ),
+  "access.resumed": info("the agent is in contact with the cluster again, and accepts requests"),
   "acl.denied": warning("access denied"),
   "acl.would_be_denied": warning("access was allowed, but would be denied if ACLs were enforced"),
   "acl.not_enforced": warning("the cluster has ACLs, but this agent does not enforce them"),
