@@ -9,6 +9,7 @@
  */
 import { Effect, FiberHandle, Layer, type Scope } from "effect"
 import * as Agent from "#core/agent/agent.ts"
+import { agentLimits } from "#core/agent/limits.ts"
 import { checksAccess } from "#core/agent/security/cut-off.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
 import { GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
@@ -72,7 +73,10 @@ const read = Effect.fnUntraced(function* (parts: ReaderParts, report: (text: str
   const buckets = parts.ownership.buckets.map(({ bucket }) => readOnly(bucket))
   const stores = { buckets, region, zone, readPreference: topology.regions.map(({ name }) => name) }
   const custody = yield* custodyOf(topology.bucketSets)
-  if (exposesKey(custody) && checksAccess(topology.settings, parts.listeners)) {
+  const isSecured = checksAccess(topology.settings, parts.listeners)
+  // A reader that is cut off from the buckets would not notice a revocation.
+  const options = { ...viewOptionsOf(parts), silenceMsMax: isSecured ? agentLimits.cutOffMs : Infinity }
+  if (exposesKey(custody) && isSecured) {
     report(cannotServe("no secret protects it, so it cannot be trusted with users and ACLs"))
     return yield* Effect.never
   }
@@ -95,7 +99,7 @@ const read = Effect.fnUntraced(function* (parts: ReaderParts, report: (text: str
   })
   const round = Effect.suspend(() => {
     if (failure === undefined) report(WAITING)
-    return Effect.catch(serveWhileStill(access, viewOptionsOf(parts), serve), noteFailure)
+    return Effect.catch(serveWhileStill(access, options, serve), noteFailure)
   })
   return yield* Effect.forever(round)
 })

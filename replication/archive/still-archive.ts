@@ -6,7 +6,7 @@
  * are when an agent is fenced. The same rule keeps a view valid without following the log. A change of users or ACLs, a
  * deletion of segments and a recovery all write to the archive first, or the archive has been turned off and deleted.
  */
-import { Effect, type Scope } from "effect"
+import { Effect, Schedule, type Scope } from "effect"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type ArchiveError, ArchiveGap } from "./archive-buckets.ts"
 import { claimKeyOf, prefixOf } from "./layout.ts"
@@ -20,17 +20,23 @@ export interface StillView extends Pick<ArchiveView, "store"> {
   readonly seq: number
 }
 
-/** Waits until the archive has been still for a while, and then runs `serve`. Completes when the archive grows or is deleted. */
+/**
+ * Waits until the archive has been still for a while, and then runs `serve`. Completes when the archive grows or is
+ * deleted, or when the buckets have not responded for `silenceMsMax`.
+ */
 export const serveWhileStill = Effect.fnUntraced(function* <E, R>(
   access: ArchiveAccess,
-  options: NewestViewOptions,
+  options: NewestViewOptions & { readonly silenceMsMax: number },
   serve: (view: StillView) => Effect.Effect<never, E, R | Scope.Scope>
 ): Effect.fn.Return<void, E | ArchiveError | MetadataError, Exclude<R, Scope.Scope>> {
   const known = new Set(yield* listNewestObjects(access))
   const differs = (keys: ReadonlyArray<string>): boolean =>
     keys.some((key) => !known.has(key)) || (known.values().some(isBase) && !keys.some(isBase))
-  // While the buckets do not respond, the agent keeps serving what it knows, as a running agent does.
-  const hasChanged = Effect.orElseSucceed(Effect.map(listNewestObjects(access), differs), () => false)
+  const listing = Effect.retry(listNewestObjects(access), Schedule.spaced(archiveLimits.stillCheckMs))
+  const hasChanged = Effect.timeoutOrElse(Effect.map(listing, differs), {
+    duration: options.silenceMsMax,
+    orElse: () => Effect.succeed(true)
+  })
   const change = Effect.repeat(Effect.delay(hasChanged, archiveLimits.stillCheckMs), { until: (has) => has })
   const serving = Effect.scoped(Effect.flatMap(openCompleteView(access, options), serve))
   yield* Effect.raceFirst(change, Effect.delay(serving, archiveLimits.stillMs))

@@ -19,8 +19,8 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { agentLimits } from "../limits.ts"
 
 /**
- * Undefined if the agent checks no access, and in the archive reader, which closes its ports as soon as another agent
- * may have committed.
+ * Undefined if the agent checks no access, and in the archive reader, which watches the buckets instead
+ * (replication/archive/still-archive.ts).
  */
 export const IsCutOff = Context.Reference<(() => boolean) | undefined>("meridian/core/agent/IsCutOff", {
   defaultValue: () => undefined

@@ -104,6 +104,19 @@ it("an agent with a new name uses a broker id that the database never assigns", 
   assert.strictEqual(records.fetch(0).error, "NONE")
 })
 
+it("a reader that enforces ACLs closes its port when it is cut off from the other regions' buckets", () => {
+  const { records, script, restart } = inOutage()
+  restart(({ file, ...parts }) => {
+    const settings = { ...file.topology.settings, aclMode: "enforce" } as const
+    return { ...parts, file: { ...file, topology: { ...file.topology, settings } } }
+  })
+  script.faults.begin({ kind: "isolate", region: script.cluster.agents[2]!.region })
+  script.run(30_000)
+  assert.isTrue(records.connect())
+  script.run(35_000)
+  assert.isFalse(records.connect())
+})
+
 it("an agent that alone lacks the database closes its port while the other agents write", () => {
   const { records, script, endOutage, restart } = inOutage()
   const agent = restart()
