@@ -13,7 +13,7 @@ import { isAbsolute, join } from "node:path"
 import { Redacted } from "effect"
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { PORT_MAX } from "#core/model/host.ts"
+import { isLoopback, PORT_MAX } from "#core/model/host.ts"
 import { isMangledPem, isPem, pemBlocks } from "./pem-text.ts"
 
 interface PostgresAddress {
@@ -99,7 +99,7 @@ export interface PostgresLocation extends PostgresAddress {
    * With `aws-iam`, each connection uses a token that is made from the agent's AWS credentials instead of a password.
    */
   readonly auth: "password" | "aws-iam"
-  /** PostgreSQL's `sslmode`. Only `verify-full` verifies the server's hostname. */
+  /** PostgreSQL's `sslmode`. Only `verify-full`, the default except on loopback, verifies the server's hostname. */
   readonly tls: TlsMode
   /**
    * The trusted CA certificates. The value `system` selects the machine's CA certificates. If the field is undefined,
@@ -181,9 +181,12 @@ export const parsePostgresUrl = (url: string, directory: string): OrProblem<Read
   if (typeof given === "string") return given
   const addresses = addressesOf(listed, given)
   if (typeof addresses === "string") return addresses
-  const parameters = parametersOf(given, directory)
-  if (typeof parameters === "string") return parameters
-  const locations = addresses.map((address) => ({ ...address, ...login, database, ...parameters }))
+  const locations: Array<PostgresLocation> = []
+  for (const address of addresses) {
+    const parameters = parametersOf(given, address, directory)
+    if (typeof parameters === "string") return parameters
+    locations.push({ ...address, ...login, database, ...parameters })
+  }
   return locations.map(iamProblemOf).find((problem) => problem !== undefined) ?? locations
 }
 
@@ -232,9 +235,13 @@ const splitQuery = (query: string): OrProblem<ReadonlyMap<string, string>> => {
     : `has target_session_attrs=${target}, but agents need the primary: write read-write, or leave it out`
 }
 
-const parametersOf = (given: ReadonlyMap<string, string>, directory: string): OrProblem<Parameters> => {
+const parametersOf = (
+  given: ReadonlyMap<string, string>,
+  { host }: PostgresAddress,
+  directory: string
+): OrProblem<Parameters> => {
   const authority = given.get("sslrootcert")
-  const written = given.get("sslmode") ?? (authority === "system" ? "verify-full" : "prefer")
+  const written = given.get("sslmode") ?? (isLoopback(host) && authority === undefined ? "prefer" : "verify-full")
   const tls = TLS_MODES.find((mode) => mode === written)
   if (tls === undefined) return `has sslmode=${written}${didYouMean(written, TLS_MODES)}: write ${TLS_MODES.join(", ")}`
   const authorityProblem = authorityProblemOf(tls, authority)

@@ -89,10 +89,13 @@ export const connectFailure = (error: unknown, server: ServerName): PostgresFail
   return code !== undefined && isTlsCode(code)
     ? failure(
         "Misconfigured",
-        `the certificate of ${at} is not trusted ${field}: ${textOf(error)}; specify its CA certificate with sslrootcert=FILE`
+        `the certificate of ${at} is not trusted ${field}: ${textOf(error)}; ${code === "ERR_TLS_CERT_ALTNAME_INVALID" ? WRONG_HOST_FIX : UNKNOWN_CA_FIX}`
       )
     : failure("Unavailable", `cannot connect to ${at} ${field}: ${textOf(error)}`)
 }
+
+const WRONG_HOST_FIX = "use a host name that the certificate lists, or verify only its CA with sslmode=verify-ca"
+const UNKNOWN_CA_FIX = "specify its CA certificate with sslrootcert=FILE, or accept any server with sslmode=require"
 
 type ConnectMessage = (
   server: ServerName,

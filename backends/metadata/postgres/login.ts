@@ -81,7 +81,7 @@ export const logIn = async (server: PostgresServer, opening: Opening): Promise<R
     throw refusal(
       "Misconfigured",
       `${addressOf(server)} does not support TLS, which sslmode=${tls} requires (${server.field}): ` +
-        "enable TLS on the server, or set sslmode=disable"
+        "enable TLS on the server, or add sslmode=disable to the URL to send passwords and records unencrypted"
     )
   }
 }

@@ -37,7 +37,7 @@ const planned: readonly object[] = [
   },
   { quorum_writes: 2 },
   { cockroachdb: { vcpus: 8 }, wait_for_agents: true },
-  { existing_database_url: `${DATABASE_URL}?sslmode=verify-full`, existing_database_ca_certificate: cert },
+  { existing_database_url: DATABASE_URL.replace("disable", "verify-full"), existing_database_ca_certificate: cert },
   { existing_database_password: "another", secrets_version: 2 },
   { login_methods: ["scram", "mtls", "plaintext"], client_ca_certificate: cert },
   { ca_certificate: cert, ca_key: key },

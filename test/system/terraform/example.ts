@@ -11,7 +11,7 @@ import { HERE } from "./tasks.ts"
 export const CLUSTER = "orders"
 export const REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 export const DATABASE_PORT = 5432
-export const DATABASE_URL = `postgres://${POSTGRES_USER}@${HERE}:${DATABASE_PORT}/postgres`
+export const DATABASE_URL = `postgres://${POSTGRES_USER}@${HERE}:${DATABASE_PORT}/postgres?sslmode=disable`
 
 /** An apply mostly waits for the provider's polls, as on real AWS, so high parallelism shortens it. */
 const parallelism = "-parallelism=50"

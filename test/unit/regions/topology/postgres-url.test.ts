@@ -42,7 +42,7 @@ describe("a database server's URL", () => {
       user: "app",
       password: undefined,
       auth: "password",
-      tls: "prefer",
+      tls: "verify-full",
       caFile: undefined,
       certificateFile: undefined,
       keyFile: undefined,
@@ -85,6 +85,13 @@ describe("a database server's URL", () => {
       assert.match(problem, /^has an sslkey that /)
       assert.notMatch(problem, /[\w+/]{30}/)
     }
+  })
+
+  it("verifies each server that is not on loopback, and every server for which it has a CA", () => {
+    const modesOf = (query: string) =>
+      locationsOf(`postgres://app@localhost,127.0.0.1,[::1],10.0.0.1,localhost.example/x${query}`).map(({ tls }) => tls)
+    assert.deepEqual(modesOf(""), ["prefer", "prefer", "prefer", "verify-full", "verify-full"])
+    assert.deepEqual(modesOf("?sslrootcert=ca.pem"), Array(5).fill("verify-full"))
   })
 
   it("asks for TLS in each of the ways that PostgreSQL's own clients know", () => {
@@ -165,7 +172,7 @@ describe("a wrong URL of a database server", () => {
     ["with a token for an alias", "postgres://app@db/x?auth=aws-iam", "NAME.ID.us-east-1.rds.amazonaws.com"],
     [
       "with a token that could be read on its way",
-      "postgres://app@a.b.us-east-1.rds.amazonaws.com/x?auth=aws-iam",
+      "postgres://app@a.b.us-east-1.rds.amazonaws.com/x?auth=aws-iam&sslmode=prefer",
       "write sslmode=verify-full"
     ],
     ["with a certificate without key", `postgres://app:${SECRET}@db/x?sslcert=a.pem`, "write both, or none"]
