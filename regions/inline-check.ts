@@ -10,15 +10,8 @@ import { type InlineCheck } from "#core/produce/inline/inline-conditions.ts"
 import { bucketClassOf } from "./topology/url.ts"
 import { type BucketSets, type Topology } from "./topology/topology.ts"
 
-const PROBLEMS = {
-  oneMachine:
-    "the metadata database is on one machine, but the buckets are not: use PostgreSQL with a synchronous standby, or CockroachDB",
-  noStandby: "PostgreSQL has no synchronous standby: add one, and list it in synchronous_standby_names",
-  standbyUnknown: "the agent could not read synchronous_standby_names: make sure that it can reach PostgreSQL",
-  noRegionGoal:
-    "CockroachDB does not have the survival goal REGION FAILURE: give it three regions, and run `meridian metadata migrate`",
-  goalUnknown: "the survival goal of CockroachDB is unknown: run `meridian metadata check`"
-} as const
+const ONE_MACHINE =
+  "the metadata database is on one machine, but the buckets are not: use PostgreSQL with a synchronous standby, or CockroachDB"
 
 /** `durability` returns the last known facts, without I/O. The check runs for every batch of an inline topic. */
 export const inlineCheckOf = (
@@ -29,18 +22,10 @@ export const inlineCheckOf = (
   const areBucketsLocal = hasLocalBuckets(topology)
   return () => {
     const database = durability()
-    switch (database.kind) {
-      case "local":
-        return areBucketsLocal ? undefined : PROBLEMS.oneMachine
-      case "postgres":
-        if (database.hasStandby === undefined) return PROBLEMS.standbyUnknown
-        return database.hasStandby ? undefined : PROBLEMS.noStandby
-      case "cockroachdb": {
-        const { failureDomain, writes } = bucketSets.get(QUORUM_SET)!
-        if (failureDomain !== "region" || writes < 2 || database.goal === "region") return undefined
-        return database.goal === undefined ? PROBLEMS.goalUnknown : PROBLEMS.noRegionGoal
-      }
-    }
+    if (database.kind === "local") return areBucketsLocal ? undefined : ONE_MACHINE
+    if (database.survives === "region") return undefined
+    const { failureDomain, writes } = bucketSets.get(QUORUM_SET)!
+    return database.survives === "server" && (failureDomain !== "region" || writes < 2) ? undefined : database.why
   }
 }
 

@@ -32,7 +32,7 @@ const NO_EMULATION: Emulation = {
 }
 
 /** The emulated buckets are on this machine too, so the database survives whatever they survive. */
-const REPLICATED: DatabaseDurability = { kind: "postgres", hasStandby: true }
+const REPLICATED: DatabaseDurability = { kind: "postgres", survives: "region" }
 
 /** Returns the emulation for an agent in `region`. */
 export const emulationOf = (topology: Topology, region: string): Emulation => {

@@ -28,7 +28,12 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
 import { openBuckets } from "../stores/buckets.ts"
-import { type OpenedMetadata, openMetadata, whileServerIsLost } from "../stores/metadata-database.ts"
+import {
+  durabilityPolicyOf,
+  type OpenedMetadata,
+  openMetadata,
+  whileServerIsLost
+} from "../stores/metadata-database.ts"
 import { type AgentPlan } from "./agent-plan.ts"
 import { makeArchiveReader } from "./archive-reader.ts"
 import { type BearerTokens, watchBearerTokens } from "../security/bearer-tokens.ts"
@@ -301,15 +306,19 @@ const databaseReport = (
 ): ReturnType<ProcessFacts["database"]> => {
   const survival = opened.survival()
   const durability = opened.durability()
+  const { isRequired } = durabilityPolicyOf(topology)
   return definedFields({
     latencyMs: metadata.latencyMs(),
     fullWhy: space.fullWhy(),
     server: opened.inUse(),
     primaryRegion: opened.primaryRegion(),
-    hasStandby: durability.kind === "postgres" ? durability.hasStandby : undefined,
-    needsStandby:
-      durability.kind === "postgres" ? topology.settings.isStandbyRequired && topology.regions.length > 1 : undefined,
-    survival: survival && survivalReport(survival)
+    refusedWhy: opened.refusal(),
+    hasStandby:
+      durability.kind === "postgres" && durability.survives !== "unknown"
+        ? durability.survives === "region"
+        : undefined,
+    needsStandby: durability.kind === "postgres" ? isRequired : undefined,
+    survival: survival && survivalReport({ ...survival, isRegionGoalExpected: isRequired })
   })
 }
 

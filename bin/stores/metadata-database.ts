@@ -5,11 +5,13 @@
  * segments of an earlier cluster. Any problem with the file stops the agent from starting.
  *
  * A database server may be down, or may refuse connections until an operator has fixed something. The agent then keeps
- * running, retries, and reports why it is not ready. Each new reason is logged once.
+ * running, retries, and reports why it is not ready. Each new reason is logged once. But if the database must survive the
+ * loss of a region and does not, the agent does not start.
  */
 import { existsSync } from "node:fs"
 import { Effect, Schedule, type Scope } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
+import { type DurabilityPolicy } from "#backends/metadata/postgres/durability-rule.ts"
 import { type Postgres } from "#backends/metadata/postgres/store.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { CommitLogError } from "#core/log/commit-log.ts"
@@ -44,6 +46,8 @@ export interface OpenedMetadata {
   readonly survival: () => DatabaseSurvival | undefined
   /** Returns the last known facts about the copies of a row. */
   readonly durability: () => DatabaseDurability
+  /** Returns why the agent refuses to write to the database, with the fix. */
+  readonly refusal: () => string | undefined
   /** Returns the used part of the server's connections, or undefined if it is unknown. */
   readonly connectionUsage: () => number | undefined
 }
@@ -127,6 +131,12 @@ export const openPostgres = Effect.fnUntraced(function* (
   return yield* open({ servers: named, cluster, regionConfig: databaseRegions(topology) })
 })
 
+export const durabilityPolicyOf = ({ regions, settings }: Topology): DurabilityPolicy => ({
+  regions: regions.map(({ name }) => name),
+  isRequired: settings.isStandbyRequired && regions.length > 1,
+  areStandbysRemote: settings.areStandbysRemote
+})
+
 const fromMemory = (store: MetadataStore["Service"]): OpenedMetadata => ({
   store,
   outOfUse: () => [],
@@ -135,6 +145,7 @@ const fromMemory = (store: MetadataStore["Service"]): OpenedMetadata => ({
   primaryRegion: () => undefined,
   survival: () => undefined,
   durability: () => LOCAL_DATABASE,
+  refusal: () => undefined,
   connectionUsage: () => undefined
 })
 
@@ -150,22 +161,25 @@ const openFile = Effect.fnUntraced(function* (
 const openServer = Effect.fnUntraced(function* (
   { topology, region, name, buckets, onWaiting, onOutage }: OpenOptions,
   migrate: "auto" | "manual"
-): Effect.fn.Return<OpenedMetadata, never, Scope.Scope> {
+): Effect.fn.Return<OpenedMetadata, CommandFailed, Scope.Scope> {
   const postgres = yield* openPostgres(topology, region, name)
   const onNew = (isStillNew: Effect.Effect<boolean, MetadataError>): Effect.Effect<void, MetadataError> =>
     refuseNewDatabase(buckets, isStillNew)
+  const prepare = Effect.gen(function* () {
+    const { applied } = yield* postgres.prepare({ migrate, onNew })
+    if (applied.length > 0) yield* logEvent("database.migrated", { migrations: applied })
+    return yield* postgres.watchDurability(durabilityPolicyOf(topology), migrate)
+  })
   let logged: string | undefined
   for (let attempts = 1; ; attempts++) {
-    const outcome = yield* Effect.result(postgres.prepare({ migrate, onNew }))
+    const outcome = yield* Effect.result(prepare)
     if (outcome._tag === "Success") {
-      const { applied } = outcome.success
-      if (applied.length > 0) yield* logEvent("database.migrated", { migrations: applied })
+      const refusal = outcome.success.refusal()
+      if (refusal !== undefined) return yield* invalid(`the metadata database: ${refusal}`)
       if (logged !== undefined) yield* logEvent("database.available")
-      const survival = yield* postgres.watchRegions(migrate)
       const connectionUsage = yield* postgres.watchConnections
-      const durability = yield* watchDurability(postgres, survival)
       const { store, outOfUse, inUse, servers, primaryRegion } = postgres
-      return { store, outOfUse, inUse, servers, primaryRegion, survival, durability, connectionUsage }
+      return { store, outOfUse, inUse, servers, primaryRegion, connectionUsage, ...outcome.success }
     }
     const why = causeText(outcome.failure.cause)
     const isDown = !needsOperator(outcome.failure)
@@ -176,14 +190,6 @@ const openServer = Effect.fnUntraced(function* (
     yield* Effect.sleep(pauseAfter(attempts, OPEN_BACKOFF))
   }
 })
-
-const watchDurability = (
-  postgres: Postgres,
-  survival: OpenedMetadata["survival"]
-): Effect.Effect<OpenedMetadata["durability"], never, Scope.Scope> =>
-  survival() === undefined
-    ? Effect.map(postgres.watchStandby, (hasStandby) => () => ({ kind: "postgres", hasStandby: hasStandby() }))
-    : Effect.succeed(() => ({ kind: "cockroachdb", goal: survival()?.actual?.goal }))
 
 /**
  * Must be called before the database file is opened. Fails if the file is missing although a bucket belongs to a cluster.

@@ -7,12 +7,12 @@
 import { GiB, KiB, MiB } from "#core/model/byte-units.ts"
 import { TRANSACTION_SETTINGS } from "./transaction-configs.ts"
 import { limits } from "#core/model/limits.ts"
-import { portLimits } from "#core/ports/limits.ts"
 import { type BucketClass, FLUSH_DEFAULTS } from "./bucket-class.ts"
 import { GROUP_SETTINGS } from "./group-settings.ts"
 import { LEADER_SETTINGS } from "./leader-settings.ts"
 import { configLimits } from "./limits.ts"
 import { ACCESS_SETTINGS, ACL_SETTINGS, SASL_SETTINGS, saslProblems, TLS_SETTINGS } from "./security-settings.ts"
+import { MEMBERSHIP_SETTINGS } from "./membership-settings.ts"
 import { budgetsOf, MEMORY_SETTINGS } from "./memory-budgets.ts"
 import { MIRROR_SETTINGS, REPAIR_SETTINGS, REWRITE_SETTINGS } from "./background-settings.ts"
 import { nearestName, type Problem } from "./problem.ts"
@@ -341,40 +341,6 @@ const TOPIC_SETTINGS = {
     doc:
       "The replication factor reported for a topic that is created without one. It does not affect how records " +
       "are stored. 0 means one replica for each zone of the region that has agents."
-  })
-} as const
-
-const MEMBERSHIP_SETTINGS = {
-  logPollIntervalMs: integer({
-    name: "log.poll.interval.ms",
-    unit: "ms",
-    defaultValue: limits.logPollIntervalMs,
-    min: 1,
-    max: 10_000,
-    doc: "How often an agent polls the commit log for entries that other agents have appended."
-  }),
-  pipelineDepth: integer({
-    name: "log.pipeline.depth",
-    unit: "count",
-    defaultValue: limits.pipelineDepth,
-    min: 1,
-    max: portLimits.logRowsAhead,
-    doc:
-      "The most log entries that the sequencer inserts concurrently, each on its own connection to the database. With 1, " +
-      "a write on a busy log waits for the previous insert. SQLite always gets one entry at a time."
-  }),
-  isStandbyRequired: boolean({
-    name: "metadata.standby.required",
-    defaultValue: true,
-    doc: "Whether a cluster with several regions is degraded while PostgreSQL has no synchronous standby. Set it to false if the database replicates its storage instead, or if you accept the risk."
-  }),
-  membershipTtlMs: integer({
-    name: "membership.ttl.ms",
-    unit: "ms",
-    defaultValue: configLimits.membershipTtlMs,
-    min: 300,
-    max: 300_000,
-    doc: "An agent that has not renewed its membership for this long is no longer advertised to clients."
   })
 } as const
 

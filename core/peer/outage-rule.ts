@@ -32,13 +32,7 @@ const stalledShareOf = (witnesses: ReadonlyArray<Witness>): number =>
 
 /** Returns `Electorate.isMajorityEnough` for a database, or undefined if its configuration is unknown. */
 export const isMajorityEnoughFor = (database: DatabaseDurability): boolean | undefined => {
-  switch (database.kind) {
-    // All agents run on the database's machine, so no partition separates them.
-    case "local":
-      return true
-    case "postgres":
-      return database.hasStandby
-    case "cockroachdb":
-      return database.goal === undefined ? undefined : database.goal === "region"
-  }
+  // All agents run on the machine of a local database, so no partition separates them.
+  if (database.kind === "local") return true
+  return database.survives === "unknown" ? undefined : database.survives === "region"
 }

@@ -1,4 +1,4 @@
-/** Which failures the metadata database is configured to survive, as CockroachDB reports it. */
+/** Which failures the metadata database is configured to survive. */
 
 /** The region configuration of the database. Region names are those that the database uses. */
 export interface DatabaseRegions {
@@ -21,12 +21,16 @@ export interface DatabaseSurvival {
   readonly why: string | undefined
 }
 
-/** What is known about the copies of a committed row. A field is undefined if it could not be read recently. */
-export type DatabaseDurability =
-  /** SQLite, or a database in memory. */
-  | { readonly kind: "local" }
-  /** `hasStandby` means that every commit waits for a synchronous standby. */
-  | { readonly kind: "postgres"; readonly hasStandby: boolean | undefined }
-  | { readonly kind: "cockroachdb"; readonly goal: DatabaseRegions["goal"] | undefined }
+/**
+ * The largest loss that a committed row is known to survive (backends/metadata/postgres/durability-rule.ts). It is
+ * `unknown` if the configuration could not be read recently. `why` explains why it is not `region`, and names the fix.
+ */
+export type ServerDurability = { readonly kind: "postgres" | "cockroachdb" } & (
+  | { readonly survives: "region" }
+  | { readonly survives: "server" | "nothing" | "unknown"; readonly why: string }
+)
+
+/** A `local` database is SQLite, or in memory. */
+export type DatabaseDurability = ServerDurability | { readonly kind: "local" }
 
 export const LOCAL_DATABASE: DatabaseDurability = { kind: "local" }

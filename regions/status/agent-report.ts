@@ -107,13 +107,15 @@ export const AgentReport = Schema.Struct({
     silentForMs: Count,
     /** How long the agent has been trying to renew its membership. */
     writeOverdueMs: Schema.optionalKey(Count),
-    /** Whether commits wait for a synchronous standby, and the primary's region. Present only on PostgreSQL, if known. */
+    /** Whether commits wait for a standby in another region, and the primary's region. Only on PostgreSQL, if known. */
     hasStandby: Schema.optionalKey(Schema.Boolean),
     primaryRegion: Schema.optionalKey(Schema.String),
     /** Whether a missing standby is a problem (`metadata.standby.required`). Present only on PostgreSQL. */
     needsStandby: Schema.optionalKey(Schema.Boolean),
     latencyMs: Schema.optionalKey(Count),
     fullWhy: Schema.optionalKey(Schema.String),
+    /** Why the agent refuses to write to a database that would not survive a region. */
+    refusedWhy: Schema.optionalKey(Schema.String),
     /** The host and port of the server in use. */
     server: Schema.optionalKey(Schema.String),
     /** Present only on CockroachDB. */

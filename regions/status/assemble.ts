@@ -238,7 +238,8 @@ const databaseOf = (
 
 /** Agents of older versions test only reads. If only they reach the database, it is assumed to commit. */
 const isCommitting = (own: AgentReport, reports: ReadonlyArray<Reporter>, sequencer: SequencerStatus): boolean => {
-  if (reports.find(({ name }) => name === sequencer.agent)?.report.sequencer.isFailing === true) return false
+  const acting = reports.find(({ name }) => name === sequencer.agent)?.report
+  if (acting?.sequencer.isFailing === true || (acting ?? own).database.refusedWhy !== undefined) return false
   const overdueMs = [own, ...reports.map(({ report }) => report)]
     .filter(({ database }) => database.silentForMs < statusLimits.readinessStaleMs)
     .flatMap(({ database }) => database.writeOverdueMs ?? [])

@@ -151,7 +151,7 @@ export interface DatabaseStatus {
   readonly isAnswering: boolean
   /** False if no agent's writes complete, or if the sequencer's do not. Older agents omit this field and the next two. */
   readonly isCommitting?: boolean
-  /** Whether PostgreSQL's commits wait for a synchronous standby. Null if it needs none, and for other databases. */
+  /** Whether PostgreSQL's commits wait for a standby in another region. Null if it needs none, and for other databases. */
   readonly standby?: "synchronous" | "missing" | "unknown" | null
   /** The region of PostgreSQL's primary, if it is known. */
   readonly primaryRegion?: string | null
@@ -178,9 +178,7 @@ export interface DatabaseStatus {
 export interface DatabaseSurvivalStatus {
   /** The failure that the database is configured to survive. `none` means that the database has no regions. */
   readonly goal: "region" | "zone" | "none" | "unknown"
-  /**
-   * Whether the topology gives the database at least three regions. If so, any goal other than `region` is a problem.
-   */
+  /** Whether agents require the goal `region` (`metadata.standby.required`). */
   readonly isRegionGoalExpected: boolean
   readonly regions: ReadonlyArray<string>
   readonly primaryRegion: string | null

@@ -81,10 +81,8 @@ const STANDBY_PROBLEMS = {
   missing: problem(
     "database",
     "",
-    "PostgreSQL has no synchronous standby, so a failover can lose acknowledged records",
-    {
-      why: "synchronous_standby_names is empty: list a standby there, or set metadata.standby.required=false if the storage is replicated"
-    }
+    "PostgreSQL has no synchronous standby that is known to be in another region, so agents refuse writes",
+    { why: "`meridian metadata check` names the fix" }
   ),
   unknown: problem("database", "", "it is not known whether PostgreSQL has a synchronous standby")
 } as const

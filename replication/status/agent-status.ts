@@ -75,7 +75,10 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
       const readiness = yield* Readiness.make({
         bucketSet: () => bucketSets.get(QUORUM_SET)!,
         buckets,
-        databaseFull: () => process.database().fullWhy,
+        databaseUnwritable: () => {
+          const { fullWhy, refusedWhy } = process.database()
+          return fullWhy ?? (refusedWhy && `writes to the database are refused: ${refusedWhy}`)
+        },
         writeOverdueMs,
         writeFailureOf: (yield* WriteCheck).failureOf,
         isInlineOnly: Readiness.watchInlineOnly((yield* Metrics).counters)

@@ -48,8 +48,8 @@ interface Options {
   /** Returns the current bucket set, whose members may change. */
   readonly bucketSet: () => TopologyBucketSet
   readonly buckets: ReadonlyArray<ReadyBucket>
-  /** Returns the error if the database responds but is out of space. */
-  readonly databaseFull?: () => string | undefined
+  /** Returns the error if the database responds, but is out of space or would not survive a region. */
+  readonly databaseUnwritable?: () => string | undefined
   /** See `PeerDirectory.writeOverdueMs`. */
   readonly writeOverdueMs?: () => number
   /** See `WriteCheck.failureOf`. */
@@ -80,8 +80,8 @@ export const make = (options: Options): Effect.Effect<Readiness, never, LogCheck
         const reasons: Array<string> = []
         if (state.isStopping) reasons.push("the agent is stopping")
         reasons.push(...databaseProblem(log, options.writeOverdueMs?.() ?? 0))
-        const full = options.databaseFull?.()
-        if (full !== undefined) reasons.push(full)
+        const unwritable = options.databaseUnwritable?.()
+        if (unwritable !== undefined) reasons.push(unwritable)
         return [...reasons, ...quorumProblem(options, quorum, state, monotonicMsOf(clock))]
       },
       degraded: () => {

@@ -150,8 +150,8 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: No agent can confirm that PostgreSQL has a synchronous standby
-          description: A failover can lose acknowledged records. Check `synchronous_standby_names` on the primary.
+          summary: No agent can confirm that PostgreSQL has a synchronous standby in another region
+          description: Agents refuse writes without one. `meridian metadata check` names the fix.
 
       - alert: MeridianDatabaseNotRegionTolerant
         expr: max by (job) (meridian_metadata_survives_region_failure) == 0
@@ -159,7 +159,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No agent can confirm that the metadata database survives a region failure
-          description: Losing the home region may stop all writes and lose metadata. `meridian metadata check` shows the survival goal, and `meridian metadata migrate` sets it.
+          description: Agents refuse writes without the survival goal. `meridian metadata check` shows the goal, and `meridian metadata migrate` sets it.
 
       # Only the sequencer knows the lag without the database.
       - alert: MeridianArchiveBehind

@@ -11,18 +11,39 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import { sql } from "../peers/postgres/postgres.ts"
 import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
+import { freePort } from "../support/free-ports.ts"
 import { untilEffect } from "../support/until.ts"
-import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
+import { optionsOf, POLICY, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
 const newDatabase = Effect.suspend(() => temporaryDatabase(serverUrl()))
 
-const check = (directory: string, metadata: object, bucketUrl = "memory:") => {
+const ONE_SERVER = { "metadata.standby.required": false }
+
+const writeTopology = (directory: string, metadata: object, bucketUrl = "memory:", settings: object = ONE_SERVER) => {
   const regions = ["east", "west", "north"].map((name) => ({ name }))
   const buckets = regions.map(({ name }) => ({ name, region: name, url: name === "east" ? bucketUrl : "memory:" }))
   const file = join(directory, "topology.yaml")
-  writeFileSync(file, JSON.stringify({ cluster: "test", regions, buckets, metadata }))
-  return Effect.promise(() => runMeridian("metadata", "check", "--config", file))
+  writeFileSync(file, JSON.stringify({ cluster: "test", regions, buckets, metadata, settings }))
+  return file
 }
+
+const check = (...topology: Parameters<typeof writeTopology>) =>
+  Effect.promise(() => runMeridian("metadata", "check", "--config", writeTopology(...topology)))
+
+it.live("the check and an agent refuse a PostgreSQL without a standby for the same reason", ({ onTestFinished }) =>
+  Effect.gen(function* () {
+    const [url, directory] = [yield* newDatabase, temporaryDirectory(onTestFinished)]
+    const checked = yield* check(directory, { url }, "memory:", {})
+    const flags = ["--config", join(directory, "topology.yaml"), "--region", "east", "--host", "127.0.0.1"]
+    const httpPort = String(yield* Effect.promise(freePort))
+    const agent = yield* Effect.promise(() => runMeridian("agent", ...flags, "--http-port", httpPort))
+    for (const { exitCode, stderr } of [checked, agent]) {
+      assert.strictEqual(exitCode, 2, stderr)
+      assert.match(stderr, /has no synchronous standby: add one in another region.*metadata\.standby\.required=false/)
+    }
+    assert.isEmpty(yield* Effect.promise(() => sql(url, "TABLE agents")))
+  })
+)
 
 it.live("an empty database passes and stays empty, unless agents would not create the tables", ({ onTestFinished }) =>
   Effect.gen(function* () {
@@ -56,7 +77,7 @@ it.live("an empty database does not pass beside the segments of an existing clus
   })
 )
 
-it.live("a CockroachDB that does not report its goal is usable, but does not pass", ({ onTestFinished }) =>
+it.live("a CockroachDB that does not report its goal is usable only by choice", ({ onTestFinished }) =>
   Effect.gen(function* () {
     const url = yield* newDatabase
     const options = optionsOf(serverOf(url))
@@ -69,13 +90,14 @@ it.live("a CockroachDB that does not report its goal is usable, but does not pas
         `ALTER DATABASE ${new URL(url).pathname.slice(1)} SET search_path = public, pg_catalog`
       )
     )
-    const { exitCode, stdout } = yield* check(temporaryDirectory(onTestFinished), { url })
-    assert.strictEqual(exitCode, 1)
-    assert.include(stdout, "can be used, but its survival goal is unknown")
+    const { exitCode, stderr } = yield* check(temporaryDirectory(onTestFinished), { url }, "memory:", {})
+    assert.strictEqual(exitCode, 2)
+    assert.include(stderr, "the survival goal of CockroachDB is unknown")
 
-    const { prepare, watchRegions, store } = yield* postgres.open(options)
+    const { prepare, watchDurability, store } = yield* postgres.open(options)
     yield* prepare({ migrate: "auto" })
-    const survival = yield* watchRegions("auto")
+    assert.include((yield* Effect.flip(watchDurability(POLICY, "auto"))).message, "42601")
+    const { survival } = yield* watchDurability({ ...POLICY, isRequired: false }, "auto")
     yield* untilEffect("the first read has failed", () => survival()?.why?.includes("42601"))
     assert.strictEqual((yield* store.tail(0)).seq, 0)
   })

@@ -24,6 +24,8 @@ export const serverOf = (url: string, change: Partial<PostgresServer> = {}): Pos
 
 export const REGION_CONFIG = { regions: ["east", "west", "north"], home: "east" }
 
+export const POLICY = { regions: REGION_CONFIG.regions, isRequired: true, areStandbysRemote: false }
+
 export const optionsOf = (...servers: ReadonlyArray<PostgresServer>): postgres.PostgresOptions => ({
   servers,
   cluster: "test",

@@ -8,8 +8,6 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { nonceOf, rowOf, seqsOf, spanOf } from "../contract/metadata-store/rows.ts"
 import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
-import { withLimits } from "../support/limits.ts"
-import { untilEffect } from "../support/until.ts"
 import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
@@ -145,19 +143,3 @@ describe("a commit that no standby confirmed", () => {
     })
   )
 })
-
-it.live("an agent notices when the server starts to wait for a standby", () =>
-  Effect.gen(function* () {
-    yield* withLimits({ postgresStandbyReadMs: 20 })
-    const server = yield* startOwnServer({ settings: { wal_level: "replica" } })
-    const database = yield* Effect.promise(() => makeDatabase(server.url()))
-    const opened = yield* postgres.open(optionsOf(serverOf(database)))
-    yield* opened.prepare({ migrate: "auto" })
-    const hasStandby = yield* opened.watchStandby
-    assert.isFalse(hasStandby())
-    yield* Effect.promise(() =>
-      sql(database, "ALTER SYSTEM SET synchronous_standby_names = 'nobody'", "SELECT pg_reload_conf()")
-    )
-    yield* untilEffect("the standby", () => hasStandby() === true)
-  })
-)

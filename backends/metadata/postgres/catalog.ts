@@ -24,6 +24,7 @@ import {
   clearStatements,
   confirmStatements,
   copyStatements,
+  guardedAppend,
   historyStatements,
   logStatements,
   memberStatements,
@@ -53,6 +54,7 @@ export const everyStatement = ({ dialect, database, regionConfig }: CatalogOptio
     ...(dialect === "cockroachdb"
       ? cockroachDbStatements(database, regionConfig, migrations)
       : [
+          guardedAppend,
           readConnections,
           readReplication,
           readStandbyNames,

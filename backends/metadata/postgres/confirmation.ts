@@ -19,6 +19,7 @@ import { type AfterStatement, type Run } from "./database.ts"
 import { refusal } from "./failure.ts"
 import {
   confirmStatements,
+  guardedAppend,
   historyStatements,
   logStatements,
   readStandbyNames,
@@ -39,6 +40,7 @@ const CONFIRMED_READS: ReadonlySet<Statement> = new Set([
 /** If these writes change no row, their caller reads the log and relies on nothing else. */
 const CONDITIONAL_WRITES: ReadonlySet<Statement> = new Set([
   logStatements.append,
+  guardedAppend,
   logStatements.discard,
   ...Object.values(confirmStatements)
 ])

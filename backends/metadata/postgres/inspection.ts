@@ -7,6 +7,8 @@ import { type DatabaseServer } from "#core/ports/database-servers.ts"
 import { type DatabaseRegions } from "#core/ports/database-survival.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type PostgresServer } from "./login.ts"
+import { queryReplication } from "./append-guard.ts"
+import { type Replication } from "./durability-rule.ts"
 import { PostgresDatabase, rowsOf, type Run } from "./database.ts"
 import { PostgresFailure, refusal } from "./failure.ts"
 import { TABLES } from "./migrations.ts"
@@ -14,7 +16,7 @@ import { type SchemaState, readSchemaState } from "./migrator.ts"
 import { expectsRegionGoal, type RegionConfig } from "./region-config.ts"
 import { readDatabaseRegions, requireClusterRegions } from "./configure-regions.ts"
 import { PostgresServers } from "./servers.ts"
-import { logStatements, readReplication, sessionStatements } from "./statements.ts"
+import { logStatements, sessionStatements } from "./statements.ts"
 
 export interface Inspection {
   /** The text that the server's `version()` returns. */
@@ -29,7 +31,7 @@ export interface Inspection {
   /** CockroachDB's regions and survival goal. Undefined for PostgreSQL. */
   readonly survival: InspectedSurvival | undefined
   /** Undefined for CockroachDB. */
-  readonly replication: InspectedReplication | undefined
+  readonly replication: Replication | undefined
   /** The server's clock minus the local clock. The network latency limits its accuracy. */
   readonly clockDifferenceMs: number
   /** The median latency of reading the log's newest entry. Undefined if the tables do not exist yet. */
@@ -45,13 +47,6 @@ export interface InspectedSurvival {
    * the topology needs.
    */
   readonly obstacle: string | undefined
-}
-
-export interface InspectedReplication {
-  /** The setting `synchronous_standby_names`. It is empty if commits wait for no standby. */
-  readonly waitsFor: string
-  /** The names of the connected standbys, separated by commas. */
-  readonly connected: string
 }
 
 const TAIL_READS = 5
@@ -82,14 +77,18 @@ export const inspect = (server: PostgresServer, wanted: RegionConfig): Effect.Ef
           permissionsMissing: isUsable ? await permissionsMissing(run) : [],
           mayMigrate: isUsable || (await run(sessionStatements.mayCreateTables)).rows[0]?.["mayCreate"] === true,
           survival: facts.dialect.name === "cockroachdb" ? await inspectSurvival(run, wanted) : undefined,
-          replication:
-            facts.dialect.name === "postgres" ? rowsOf<InspectedReplication>(await run(readReplication))[0] : undefined,
+          replication: facts.dialect.name === "postgres" ? await inspectReplication(run, servers) : undefined,
           clockDifferenceMs: await clockDifferenceMs(run),
           tailMs: isUsable ? await measureTailMs(run) : undefined
         }
       }),
     (servers) => Effect.promise(() => servers.close())
   )
+
+const inspectReplication = async (run: Run, servers: PostgresServers): Promise<Replication> => {
+  const { waitsFor, connected, region } = await queryReplication(run, servers)
+  return { waitsFor, connected, region }
+}
 
 export const inspectSurvival = async (run: Run, wanted: RegionConfig): Promise<InspectedSurvival> => {
   const isRegionGoalExpected = expectsRegionGoal(wanted)

@@ -19,12 +19,13 @@ import {
   type MissingCopy,
   type NewRow
 } from "#core/ports/metadata-store.ts"
+import { type AppendGuard } from "./append-guard.ts"
 import { confirmCommits, confirmRows, makeResultConfirmer } from "./confirmation.ts"
 import { type Operations, type PostgresDatabase, rowsOf, type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { historyOperations } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
-import { copyStatements, logStatements, memberStatements } from "./statements.ts"
+import { copyStatements, guardedAppend, logStatements, memberStatements } from "./statements.ts"
 import { transferOperations } from "./transfer.ts"
 import { callClassOf } from "#backends/metadata/call-classes.ts"
 import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
@@ -33,10 +34,14 @@ import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
 
 /** A store for a `report` confirms nothing, so it needs neither a standby nor the permission to write. */
-export const makeStore = (database: PostgresDatabase, use: "action" | "report"): MetadataStore["Service"] => {
+export const makeStore = (
+  database: PostgresDatabase,
+  guard: AppendGuard,
+  use: "action" | "report"
+): MetadataStore["Service"] => {
   const confirming = use === "action" ? { afterStatement: makeResultConfirmer() } : {}
   const operations: Operations = {
-    ...logOperations(database),
+    ...logOperations(database, guard),
     ...(use === "report" ? { confirm: () => Promise.resolve() } : {}),
     ...historyOperations,
     ...makeBulkPageOperations(),
@@ -59,9 +64,9 @@ export const makeStore = (database: PostgresDatabase, use: "action" | "report"):
 /** Only PostgreSQL reports `hasStandby`. */
 type ReadRow = LogRow & { readonly hasStandby?: boolean }
 
-const logOperations = ({ servers }: PostgresDatabase) =>
+const logOperations = ({ servers }: PostgresDatabase, guard: AppendGuard) =>
   ({
-    append: (run, row) => append(run, row),
+    append: (run, row) => append(run, row, guard),
     read: async (run, { shard, after, limit }) => {
       const rows = rowsOf<ReadRow>(
         await run(logStatements.read, shard, after, limit, metadataStoreLimits.logBytesPerRead)
@@ -99,13 +104,19 @@ const logOperations = ({ servers }: PostgresDatabase) =>
     }
   }) satisfies Partial<Operations>
 
-const append = async (run: Run, row: NewRow): Promise<"appended" | "taken"> => {
+const append = async (run: Run, row: NewRow, guard: AppendGuard): Promise<"appended" | "taken"> => {
   const { shard, seq, epoch, nonce, prevNonce, isKept, entry } = row
   const anchor = anchorOf(row)
-  const condition = [firstSeqOf(anchor), anchor.lastSeq, anchor.nonces]
+  const values = [shard, seq, epoch, nonce, prevNonce, isKept, entry, firstSeqOf(anchor), anchor.lastSeq, anchor.nonces]
   try {
-    const { count } = await run(logStatements.append, shard, seq, epoch, nonce, prevNonce, isKept, entry, ...condition)
-    return count === 0 ? "taken" : "appended"
+    // The call's deadline ends the loop if the setup keeps changing.
+    for (;;) {
+      const setup = guard.admit()
+      const sent = setup === undefined ? run(logStatements.append, ...values) : run(guardedAppend, ...values, setup)
+      if ((await sent).count > 0) return "appended"
+      if (setup !== undefined) await guard.judgeStandbys(run)
+      if (guard.admit() === setup) return "taken"
+    }
   } catch (error) {
     // The table's only unique constraint is its primary key, so this error means that another row has this seq.
     if (error instanceof PostgresFailure && error.code === UNIQUE_VIOLATION) return "taken"

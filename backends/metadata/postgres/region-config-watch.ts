@@ -13,9 +13,10 @@
 import { Effect, Result } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { type DatabaseRegions, type DatabaseSurvival } from "#core/ports/database-survival.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
+import { type DatabaseRegions, type DatabaseSurvival, type ServerDurability } from "#core/ports/database-survival.ts"
+import { MetadataError } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { goalDurability } from "./durability-rule.ts"
 import { expectsRegionGoal, type RegionConfig, shortenLogTtl } from "./region-config.ts"
 import { type Configured } from "./configure-regions.ts"
 
@@ -52,6 +53,21 @@ export class RegionConfigWatch {
     const why = actual === undefined ? this.readWhy : (this.unfinishedWhy ?? (isGoalMissing ? RUN_MIGRATE : undefined))
     return { actual, isRegionGoalExpected, why }
   }
+
+  /** Sets a missing goal if this agent may do so. It fails if another attempt may succeed. */
+  readonly ensureGoal: Effect.Effect<ServerDurability, MetadataError> = Effect.gen({ self: this }, function* () {
+    const { wanted, read, configure } = this.parts
+    this.actual = yield* read
+    if (this.actual.goal === "region" || configure === undefined || !expectsRegionGoal(wanted)) {
+      return goalDurability(this.actual.goal, undefined)
+    }
+    const { regionConfig } = yield* configure
+    this.actual = yield* read
+    const why = "why" in regionConfig ? regionConfig.why : undefined
+    if (this.actual.goal === "region" || regionConfig.kind !== "failed") return goalDurability(this.actual.goal, why)
+    const cause = new Error(why)
+    return yield* new MetadataError({ reason: "Unavailable", outcome: "definite", operation: "survival", cause })
+  })
 
   /** Runs until it is interrupted. Reads continue while a slow region configuration is in progress. */
   readonly run: Effect.Effect<never> = Effect.suspend(() => {

@@ -1,9 +1,13 @@
 /** Watches the state of a PostgreSQL server. Each watch returns a function that reports the last result without I/O. */
 import { Effect, type Scope } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
+import { type ServerDurability } from "#core/ports/database-survival.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { type AppendGuard } from "./append-guard.ts"
 import { type PostgresDatabase } from "./database.ts"
-import { readConnections, readStandbyNames } from "./statements.ts"
+import { readConnections } from "./statements.ts"
 
 /**
  * Watches which part of the server's connections is in use, by all of its clients.
@@ -28,24 +32,27 @@ export const watchConnections = Effect.fnUntraced(function* (
   return () => usage
 })
 
-/**
- * Watches whether commits wait for a synchronous standby, and reads the setting once before it returns. While
- * `synchronous_standby_names` is set, no commit completes without a standby. The result is unknown after a failed query,
- * because a failover may have changed it.
- */
-export const watchStandby = Effect.fnUntraced(function* (
-  database: PostgresDatabase
-): Effect.fn.Return<() => boolean | undefined, never, Scope.Scope> {
-  let hasStandby: boolean | undefined
-  const query = database.call({ operation: "standby", kind: "read" }, async (run) => {
-    const [row] = (await run(readStandbyNames)).rows
-    return row?.["has_standby"] === true
+/** Judges the synchronous standbys periodically. It fails, and starts nothing, if the first query fails. */
+export const watchStandbys = Effect.fnUntraced(function* (
+  database: PostgresDatabase,
+  guard: AppendGuard
+): Effect.fn.Return<() => ServerDurability, MetadataError, Scope.Scope> {
+  const query = database.call({ operation: "standby", kind: "read" }, guard.judgeStandbys)
+  let durability = yield* query
+  let wasRefused = guard.refusal() !== undefined
+  const refresh = Effect.gen(function* () {
+    durability = yield* Effect.orElseSucceed(query, () => UNKNOWN)
+    const why = guard.refusal()
+    if (wasRefused === (why !== undefined)) return
+    wasRefused = !wasRefused
+    yield* wasRefused ? logEvent("database.not_region_tolerant", { why }) : logEvent("database.region_tolerant")
   })
-  const refresh = Effect.map(
-    Effect.orElseSucceed(query, () => undefined),
-    (result) => (hasStandby = result)
-  )
-  yield* refresh
   yield* startBackgroundTask({ work: refresh, pauseMs: metadataStoreLimits.postgresStandbyReadMs, pausesFirst: true })
-  return () => hasStandby
+  return () => durability
 })
+
+const UNKNOWN: ServerDurability = {
+  kind: "postgres",
+  survives: "unknown",
+  why: "the agent could not read synchronous_standby_names: make sure that it can reach PostgreSQL"
+}

@@ -69,13 +69,12 @@ const hasAnchor = (first: string, last: string, nonces: string): string =>
 const IS_ANCHORED = hasAnchor("$8", "$9", "$10")
 
 /**
- * Turns on `synchronous_commit` if it is `off` or `local`. The server, the role or the session's previous user may have
- * set one of those values. With `off` or `local`, a commit is acknowledged before it is on disk, or before the
- * synchronous standby has it.
+ * Raises `synchronous_commit` to `on`. The server, the role or the session's previous user may have lowered it. With
+ * `off`, `local` or `remote_write`, a commit is acknowledged before it is on the disk of the synchronous standby.
  */
 const durably = (span: "session" | "transaction"): string =>
-  `set_config('synchronous_commit', CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
-     THEN 'on' ELSE current_setting('synchronous_commit') END, ${span === "transaction"})`
+  `set_config('synchronous_commit', CASE WHEN current_setting('synchronous_commit') = 'remote_apply'
+     THEN 'remote_apply' ELSE 'on' END, ${span === "transaction"})`
 
 export const DURABLE_SESSION = durably("session")
 /**
@@ -85,6 +84,15 @@ export const DURABLE_SESSION = durably("session")
 const DURABLY = durably("transaction")
 
 const HAS_STANDBY = "current_setting('synchronous_standby_names') <> ''"
+
+/** Changes with the server and with its synchronous standbys (append-guard.ts). */
+const SETUP =
+  "concat(extract(epoch FROM pg_postmaster_start_time()), ' ', current_setting('synchronous_standby_names'))"
+
+const DURABLE_APPEND = `${APPEND} SELECT ${APPENDED} FROM ${DURABLY} WHERE ${IS_ANCHORED}`
+
+/** Only PostgreSQL gets this statement. */
+export const guardedAppend = write("guarded-append", `${DURABLE_APPEND} AND ${SETUP} = $11::TEXT`)
 
 const LOG_ROW = `shard, seq, epoch, nonce, prev_nonce AS "prevNonce", is_kept AS "isKept", entry`
 /** The running sum limits the size of the result. The first row is always returned, whatever its size. */
@@ -97,7 +105,7 @@ const FROM_NEXT_ROWS = `
 export const logStatements = {
   append: {
     ...write("append", `${APPEND} SELECT ${APPENDED} WHERE ${IS_ANCHORED}`),
-    postgresSql: onOneLine(`${APPEND} SELECT ${APPENDED} FROM ${DURABLY} WHERE ${IS_ANCHORED}`)
+    postgresSql: onOneLine(DURABLE_APPEND)
   },
   /** It names each slot, so that CockroachDB does not scan the slots of other rows that are in flight. */
   discard: write(
@@ -501,8 +509,9 @@ export const readConnections = session(
 /** Only PostgreSQL gets this statement. Every user may see the standbys' names, but not their state. */
 export const readReplication = session(
   "replication",
-  `SELECT current_setting('synchronous_standby_names') AS "waitsFor",
-     coalesce(string_agg(application_name, ', ' ORDER BY application_name), '') AS connected
+  `SELECT current_setting('synchronous_standby_names') AS "waitsFor", ${SETUP} AS setup,
+     nullif(current_setting('meridian.region', true), '') AS region,
+     coalesce(json_agg(application_name ORDER BY application_name), '[]')::TEXT AS connected
    FROM pg_stat_replication`
 )
 

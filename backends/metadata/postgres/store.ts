@@ -14,12 +14,14 @@ import { Effect, type Scope } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { uuidFromRandom } from "#core/model/uuid.ts"
 import { type DatabaseServer } from "#core/ports/database-servers.ts"
-import { type DatabaseSurvival } from "#core/ports/database-survival.ts"
+import { type DatabaseSurvival, type ServerDurability } from "#core/ports/database-survival.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PostgresServer } from "./login.ts"
-import { watchConnections, watchStandby } from "./server-watches.ts"
+import { AppendGuard } from "./append-guard.ts"
+import { type DurabilityPolicy, goalDurability } from "./durability-rule.ts"
+import { watchConnections, watchStandbys } from "./server-watches.ts"
 import { PostgresDatabase } from "./database.ts"
 import { refusal } from "./failure.ts"
 import { SchemaChanger, type SchemaSession } from "./migration-guard.ts"
@@ -48,6 +50,15 @@ export interface PrepareOptions {
   readonly onNew?: (isStillNew: Effect.Effect<boolean, MetadataError>) => Effect.Effect<void, MetadataError>
 }
 
+/** Each function reports the last known state, without doing I/O. */
+export interface DurabilityWatch {
+  readonly durability: () => ServerDurability
+  /** Returns why appends are refused, with the fix. */
+  readonly refusal: () => string | undefined
+  /** Returns undefined unless the database is CockroachDB. */
+  readonly survival: () => DatabaseSurvival | undefined
+}
+
 export interface Postgres {
   readonly store: MetadataStore["Service"]
   /** The store for commands that change nothing. It may return rows that no standby has. */
@@ -63,17 +74,16 @@ export interface Postgres {
    */
   readonly configure: Effect.Effect<Configured | undefined, MetadataError>
   /**
-   * Watches CockroachDB's survival goal until the scope closes. With `auto`, it also finishes the region configuration.
-   * Call it after `prepare`. The returned function reports the survival goal without doing I/O, and returns undefined
-   * for PostgreSQL.
+   * Watches what the database survives until the scope closes, and refuses appends while that violates the policy. With
+   * `auto`, it also finishes CockroachDB's region configuration. Call it after `prepare`, and repeat it after a failure.
+   * If it returns with a refusal, the agent must not start.
    */
-  readonly watchRegions: (
+  readonly watchDurability: (
+    policy: DurabilityPolicy,
     migrate: PrepareOptions["migrate"]
-  ) => Effect.Effect<() => DatabaseSurvival | undefined, never, Scope.Scope>
+  ) => Effect.Effect<DurabilityWatch, MetadataError, Scope.Scope>
   /** Watches the usage of the server's connections until the scope closes. See server-watches.ts. */
   readonly watchConnections: Effect.Effect<() => number | undefined, never, Scope.Scope>
-  /** Watches whether commits wait for a synchronous standby, until the scope closes. It is only for PostgreSQL. */
-  readonly watchStandby: Effect.Effect<() => boolean | undefined, never, Scope.Scope>
   /** Returns the failure message of each server that is unreachable or replaced, without doing I/O. */
   readonly outOfUse: () => ReadonlyArray<string>
   /** Returns the host and port of the server in use, or undefined until a server has been reached. */
@@ -91,20 +101,24 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
       (opened) => Effect.promise(() => opened.close())
     )
     const database = new PostgresDatabase(servers)
+    const guard = new AppendGuard(servers)
     yield* watch(servers)
     const schema = database.call({ operation: "schema", kind: "read" }, readSchemaState)
     return {
-      store: makeStore(database, "action"),
-      reportStore: makeStore(database, "report"),
+      store: makeStore(database, guard, "action"),
+      reportStore: makeStore(database, guard, "report"),
       stopAtFailover: Effect.sync(() => void (database.pin = makeServerPin())),
       schema,
       prepare: (how) => prepare(database, schema, options, how),
       configure: Effect.suspend(() =>
         isCockroachDb(database) ? configureNow(database, options, "always") : Effect.succeed(undefined)
       ),
-      watchRegions: (how) => watchRegions(database, options, how),
+      watchDurability: Effect.fnUntraced(function* (policy, how) {
+        guard.policy = policy
+        if (isCockroachDb(database)) return yield* watchRegions(database, options, guard, how)
+        return { durability: yield* watchStandbys(database, guard), refusal: guard.refusal, survival: () => undefined }
+      }),
       watchConnections: watchConnections(database),
-      watchStandby: watchStandby(database),
       outOfUse: () => servers.problems(),
       inUse: () => servers.inUse,
       servers: () => servers.describe(),
@@ -193,16 +207,17 @@ const configureNow = (
 const watchRegions = Effect.fnUntraced(function* (
   database: PostgresDatabase,
   options: PostgresOptions,
+  guard: AppendGuard,
   how: PrepareOptions["migrate"]
-): Effect.fn.Return<() => DatabaseSurvival | undefined, never, Scope.Scope> {
-  if (!isCockroachDb(database)) return () => undefined
-  const { run, survival } = new RegionConfigWatch({
-    wanted: options.regionConfig,
-    read: database.call({ operation: "survival", kind: "read" }, readDatabaseRegions),
-    configure: how === "auto" ? configureNow(database, options, "if-due") : undefined
-  })
-  yield* Effect.forkScoped(run)
-  return survival
+): Effect.fn.Return<DurabilityWatch, MetadataError, Scope.Scope> {
+  const read = Effect.tap(database.call({ operation: "survival", kind: "read" }, readDatabaseRegions), ({ goal }) =>
+    Effect.sync(() => guard.note(goalDurability(goal, undefined)))
+  )
+  const configure = how === "auto" ? configureNow(database, options, "if-due") : undefined
+  const { run, survival, ensureGoal } = new RegionConfigWatch({ wanted: options.regionConfig, read, configure })
+  if (guard.policy.isRequired) guard.note(yield* ensureGoal)
+  if (guard.refusal() === undefined) yield* Effect.forkScoped(run)
+  return { durability: () => goalDurability(survival().actual?.goal, survival().why), refusal: guard.refusal, survival }
 })
 
 /** Probes the servers, and logs what changed. */

@@ -3,17 +3,19 @@
  * changes nothing in the database.
  *
  * A new, empty database passes the check if an agent would create the tables. The exit code is 2 if the database cannot
- * be used. It is 1 if the database can be used, but lacks the CockroachDB survival goal that the topology implies,
- * or the synchronous standby that its commits wait for.
+ * be used, which includes one that would not survive a region. It is 1 if its commits wait for a standby that is down.
  */
 import { accessSync, constants, existsSync } from "node:fs"
 import { dirname } from "node:path"
 import { Effect, Result, type Scope } from "effect"
 import {
-  type InspectedReplication,
-  type InspectedSurvival,
-  type Inspection
-} from "#backends/metadata/postgres/inspection.ts"
+  type DurabilityPolicy,
+  goalDurability,
+  refusalOf,
+  type Replication,
+  standbyDurability
+} from "#backends/metadata/postgres/durability-rule.ts"
+import { type InspectedSurvival, type Inspection } from "#backends/metadata/postgres/inspection.ts"
 import { checkHost } from "#backends/metadata/sqlite/host.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { survivalText } from "#regions/status/words.ts"
@@ -25,6 +27,7 @@ import { readTopology } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 import { openBuckets } from "../../stores/buckets.ts"
 import { passwordOf } from "../../stores/database-password.ts"
+import { durabilityPolicyOf } from "../../stores/metadata-database.ts"
 import { print, printable, quietly, report } from "../shared/output.ts"
 import { IN_MEMORY, openToRead, otherClusterText } from "./metadata.ts"
 
@@ -76,8 +79,11 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
     ...each,
     password: passwordOf(each, metadata.passwordCommand)
   }))
-  for (const [index, server] of (yield* survey(endpoints)).entries()) {
-    const endpoint = endpoints[index]!
+  const surveyed = yield* survey(endpoints)
+  // If the endpoints of several regions accept writes, they are proxies, whose regions say nothing about the primary.
+  const isProxied = new Set(surveyed.flatMap(({ state, region }) => (state === "primary" && region) || [])).size > 1
+  for (const [index, server] of surveyed.entries()) {
+    const endpoint = { ...endpoints[index]!, ...(isProxied ? { region: undefined } : {}) }
     yield* print(`${endpoint.field}: ${endpoint.user}@${server.address}/${endpoint.database}\n`)
     const { address, state } = server
     if (state !== "primary") {
@@ -100,7 +106,8 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
     const found = outcome.success
     const problem =
       problemOf(found, { endpoint, cluster: topology.cluster, migrate: metadata.migrate }) ??
-      (found.schema.version === 0 ? yield* checkBuckets : undefined)
+      (found.schema.version === 0 ? yield* checkBuckets : undefined) ??
+      durabilityProblemOf(found, durabilityPolicyOf(topology))
     if (problem === undefined) weakness ??= weaknessOf(found)
     servers.push({ address, state, problem, found })
     yield* print(inspectionText(found, problem))
@@ -110,7 +117,10 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
   const warning = weakness && `the metadata database: ${weakness}`
   const reported = yield* report({ isUsable, weakness, servers }, () => "", warning)
   if (isUsable) return reported
-  return yield* invalid(servers.map(({ problem }) => `the metadata database: ${problem}`).join("; "))
+  // If a primary was found, its problem is the cause.
+  const inspected = servers.filter(({ found }) => found !== undefined)
+  const problems = new Set((inspected.length > 0 ? inspected : servers).map(({ problem }) => problem))
+  return yield* invalid(Array.from(problems, (problem) => `the metadata database: ${problem}`).join("; "))
 })
 
 interface Expectation {
@@ -140,18 +150,19 @@ export const problemOf = (found: Inspection, { endpoint, cluster, migrate }: Exp
         `GRANT SELECT, INSERT, UPDATE, DELETE ON ${permissionsMissing.join(", ")} TO "${endpoint.user}"`
 }
 
-/** Returns why a usable database may not survive the region failure that the topology is designed for. */
-export const weaknessOf = ({ survival, schema, replication }: Inspection): string | undefined => {
-  if (replication !== undefined && replication.waitsFor !== "" && replication.connected === "") {
-    return "no commit completes, because no synchronous standby is connected: start a standby"
-  }
-  if (survival === undefined || !survival.isRegionGoalExpected) return undefined
-  const { actual, obstacle } = survival
-  if (actual === undefined) return `its survival goal is unknown: ${obstacle}`
+/** Returns why agents would refuse to write to the database. */
+export const durabilityProblemOf = (found: Inspection, policy: DurabilityPolicy): string | undefined => {
+  if (found.replication !== undefined) return refusalOf(standbyDurability(found.replication, policy), policy)
+  const { actual, obstacle, isRegionGoalExpected } = found.survival!
   // The first agent configures the regions of a new database.
-  if (actual.goal === "region" || (schema.version === 0 && obstacle === undefined)) return undefined
-  return `it is not configured to survive a region failure: ${obstacle ?? "run `meridian metadata migrate`"}`
+  if (found.schema.version === 0 && isRegionGoalExpected && obstacle === undefined) return undefined
+  return refusalOf(goalDurability(actual?.goal, obstacle), policy)
 }
+
+const weaknessOf = ({ replication }: Inspection): string | undefined =>
+  replication !== undefined && replication.waitsFor !== "" && replication.connected.length === 0
+    ? "no commit completes, because no synchronous standby is connected: start a standby"
+    : undefined
 
 export const inspectionText = (found: Inspection, problem: string | undefined): string => {
   const rows: ReadonlyArray<Row> = [
@@ -175,8 +186,8 @@ const usableText = (found: Inspection): string => {
   return `can be used: ${version === 0 ? "the first agent creates" : "the next agent to start upgrades"} the tables`
 }
 
-const replicationRows = ({ waitsFor, connected }: InspectedReplication): ReadonlyArray<Row> => [
-  ["standbys", connected || "none connected"],
+const replicationRows = ({ waitsFor, connected }: Replication): ReadonlyArray<Row> => [
+  ["standbys", connected.join(", ") || "none connected"],
   [
     "commits",
     waitsFor === ""

@@ -5,6 +5,7 @@
  */
 import { assert } from "#core/model/assert.ts"
 import { isLoopback, PORT_MAX } from "#core/model/host.ts"
+import { isPostgresUrl } from "#regions/topology/postgres-url.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type ClientListener, listenersOf, type TopologyListener } from "#regions/topology/listeners.ts"
 import { PLAYGROUND_CLUSTER, type TopologyRegion } from "#regions/topology/topology.ts"
@@ -175,7 +176,11 @@ settings:
   ${SHORTCUTS.inFlight}
   # Retention by time applies from the start, as in Kafka. Do not copy this setting to production.
   ${SHORTCUTS.warmup}
-  # num.partitions: 3
+${isPostgresUrl(metadataUrl) ? ONE_SERVER : ""}  # num.partitions: 3
+`
+
+const ONE_SERVER = `  # The database is one server, whose loss would lose acknowledged writes. Do not copy this setting to production.
+  metadata.standby.required: false
 `
 
 export const LOOPBACK = "127.0.0.1"

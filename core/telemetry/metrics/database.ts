@@ -17,11 +17,11 @@ export const DATABASE_METRICS = {
   metadataHasStandby: gauge(
     "meridian_metadata_synchronous_standby",
     "1",
-    "1 if PostgreSQL's commits wait for a synchronous standby, 0 if they do not or if that is unknown. It is reported only where `metadata.standby.required` applies."
+    "1 if PostgreSQL's commits wait for a synchronous standby in another region, 0 if they do not or if that is unknown. It is reported only where `metadata.standby.required` applies."
   ),
   metadataSurvivesRegion: gauge(
     "meridian_metadata_survives_region_failure",
     "1",
-    "1 if CockroachDB reports the survival goal REGION FAILURE, 0 if the goal is different or unknown. It is reported only for CockroachDB with three or more regions."
+    "1 if CockroachDB reports the survival goal REGION FAILURE, 0 if the goal is different or unknown. It is reported only where `metadata.standby.required` applies."
   )
 } as const

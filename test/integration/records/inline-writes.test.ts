@@ -16,7 +16,7 @@ const [TOPIC, BROKER] = [2, 4]
 
 const started = Effect.gen(function* () {
   yield* steppedClock
-  const database = { kind: "postgres", hasStandby: true }
+  const database = { kind: "postgres", survives: "region", why: "PostgreSQL has no synchronous standby: add one" }
   const cluster = yield* startCluster({
     settings: { "format.upgrade.delay.ms": 5_000 },
     startsAtOldestFormat: true,
@@ -58,14 +58,14 @@ it.effect("meridian.inline is refused with the fix while it would be unsafe", ()
     yield* level5
     yield* Effect.promise(async () => {
       const local = `local:${REGIONS[0]}`
-      database.hasStandby = false
+      database.survives = "nothing"
       assertRefused(await create(INLINE), "no synchronous standby: add one")
-      database.hasStandby = true
+      database.survives = "region"
       await set(BROKER, "", "meridian.default.placement", local)
       assertRefused(await create(INLINE), "set meridian.inline=false")
       assert.strictEqual((await create({ ...INLINE, "meridian.placement": "async" })).errorCode, errorCodes.NONE)
       assertRefused(await set(TOPIC, "t", "meridian.placement", local), "set meridian.inline=false")
-      database.hasStandby = false
+      database.survives = "nothing"
       assert.strictEqual((await set(TOPIC, "t", "retention.ms", "1000")).errorCode, errorCodes.NONE)
     })
   })
@@ -82,7 +82,7 @@ it.effect("every region reads inline records without a segment, until the databa
       }
       assert.strictEqual(segmentCount(), 0)
       assert.isAbove(agents[1].metrics.counters.inlineBytes, 0)
-      database.hasStandby = false
+      database.survives = "nothing"
       await clients[1].produce("t", batchOf("segment", 9_000))
       assert.strictEqual(segmentCount(), 1)
       for (const client of clients) {

@@ -44,6 +44,8 @@ export interface PostgresOptions {
   readonly tls?: "self-signed"
   /** Makes the server a standby of this primary. */
   readonly primary?: PostgresServerProcess
+  /** The `application_name` of a standby. */
+  readonly name?: string
   /** The parent of the server's folder. The default is the system's temporary directory. */
   readonly parent?: string
   /** The default is loopback. */
@@ -201,7 +203,9 @@ function asUser(user: Server["user"]): { readonly user?: User } {
 }
 
 const urlOf = ({ port, options }: Server, database: string): string =>
-  `postgres://${POSTGRES_USER}:${POSTGRES_PASSWORD}@${options.host?.address ?? loopback}:${port}/${database}`
+  `postgres://${POSTGRES_USER}:${POSTGRES_PASSWORD}@${options.host?.address ?? loopback}:${port}/${database}` +
+  // Beyond loopback, agents would require a certificate.
+  (options.host === undefined ? "" : "?sslmode=disable")
 
 async function initialize(
   { bin, data, user, options }: Server,
@@ -252,6 +256,7 @@ async function launch(server: Server): Promise<void> {
     fsync: "off",
     log_line_prefix: "%m [%p] ",
     ...(options.tls === undefined ? {} : { ssl: "on" }),
+    ...(options.name === undefined ? {} : { cluster_name: options.name }),
     ...options.settings
   }
   const flags = Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`])

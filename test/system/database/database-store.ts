@@ -27,7 +27,9 @@ const onPostgres = (name: string, selection: Pick<VitestRun, "files" | "exclude"
 })
 
 /** The part that CI runs. These tests touch only their own databases, so two files can run at the same time. */
-const CORE_FILES = ["contract", "append", "migrations", "released-data"].map((name) => `test/postgres/${name}.test.ts`)
+const CORE_FILES = ["contract", "append", "append-guard", "migrations", "released-data"].map(
+  (name) => `test/postgres/${name}.test.ts`
+)
 
 export const postgresStore = onPostgres("database-store: PostgreSQL, contract and migrations", {
   files: CORE_FILES,

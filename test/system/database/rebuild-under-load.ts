@@ -61,7 +61,7 @@ export const rebuildUnderLoad: SystemTest = {
   run: async (context) => {
     const launch = await streams.install()
     const [server, source] = await Promise.all([startReplicatedDatabase(context), startSource(context)])
-    const settings = { ...ENFORCED_ACLS, "flush.interval.ms": "50" }
+    const settings = { ...ENFORCED_ACLS, "flush.interval.ms": "50", "metadata.standby.remote": "true" }
     const cluster = await context.startCluster({ metadata: server.url("meridian"), settings })
     await writeDay(cluster, 1)
     await addAccessAndSnapshot(cluster)
@@ -116,7 +116,7 @@ export const rebuildUnderLoad: SystemTest = {
   }
 }
 
-/** Agents write inline only if the database has a synchronous standby. */
+/** Agents write inline only if the database has a synchronous standby that counts as remote. */
 async function startReplicatedDatabase(context: Context): Promise<PostgresServerProcess> {
   const primary = await startDatabase(context)
   context.onEnd((await startPostgres({ logFile: join(context.dir, "standby.log"), primary })).stop)

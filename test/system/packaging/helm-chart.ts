@@ -272,7 +272,7 @@ async function serve(tools: Tools): Promise<void> {
       metadata: { url: postgres.url().replace(POSTGRES_PASSWORD, "${env:DATABASE_PASSWORD}") },
       listeners: (topology["listeners"] as object[]).map((listener, index) => ({ ...listener, port: base + index })),
       // By default, Helm prints numbers from 10^6 upwards with an exponent.
-      settings: { "cache.bytes": 67_108_864 }
+      settings: { "cache.bytes": 67_108_864, "metadata.standby.required": false }
     }),
     listenHost: "$(POD_IP)",
     ports: { peer: base + 50, http: base + 51 },

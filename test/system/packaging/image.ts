@@ -143,6 +143,7 @@ async function startStores(context: Context): Promise<Deployment["env"]> {
   return {
     MERIDIAN_TOPOLOGY: JSON.stringify(topology),
     MERIDIAN_SETTING_FLUSH_INTERVAL_MS: "100",
+    MERIDIAN_SETTING_METADATA_STANDBY_REQUIRED: "false",
     // The URL has a host name, to check that the image can resolve names.
     DATABASE_URL: (await makeDatabase(postgres.url())).replace(host, "localhost"),
     AWS_ACCESS_KEY_ID: s3.accessKeyId,

@@ -148,7 +148,7 @@ async function startDatabase(hostOf: (region: RegionName) => Host, parent: strin
     parent
   })
   const home = await startPostgres(optionsOf("home"))
-  const startStandby = (region: RegionName) => startPostgres({ ...optionsOf(region), primary: home })
+  const startStandby = (region: RegionName) => startPostgres({ ...optionsOf(region), primary: home, name: region })
   const [west, eu] = await Promise.all([startStandby("west"), startStandby("eu")])
   await sql(home.url(), `CREATE DATABASE ${databaseName}`)
   return { home, west, eu }

@@ -139,7 +139,7 @@ async function checkChanges(example: Example): Promise<void> {
   example.override({})
 }
 
-/** moto starts no machines, so one server has the address, the certificate and the password of the home region's node. */
+/** moto starts no machines, so a primary has the address, the certificate and the password of the home region's node. */
 async function writeFirstRecord({ account, dir }: Tools, resources: readonly Resource[]): Promise<string> {
   const [home] = REGIONS
   const ofHomeNode = (type: string) =>
@@ -151,7 +151,9 @@ async function writeFirstRecord({ account, dir }: Tools, resources: readonly Res
   await run("ip", ["address", "add", `${address}/32`, "dev", "vpcs"], { deadlineMs })
   const options = { logFile: join(dir, "postgres.log"), host: { address, network }, port: 5432 }
   const database = await startPostgres({ ...options, tls: "self-signed" })
+  const standby = await startPostgres({ ...options, port: 5433, primary: database, name: REGIONS[1] })
   try {
+    await sql(database.url(), `ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 ("${REGIONS[1]}")'`)
     for (const kind of ["crt", "key"])
       writeFileSync(join(database.folder, `data/server.${kind}`), files[`node.${kind}`])
     const role = `CREATE ROLE meridian LOGIN PASSWORD '${files["agents.password"]}'`
@@ -162,7 +164,7 @@ async function writeFirstRecord({ account, dir }: Tools, resources: readonly Res
     for (const task of tasks.values()) task.kill("SIGKILL")
     return output
   } finally {
-    await database.stop()
+    await Promise.all([database.stop(), standby.stop()])
   }
 }
 

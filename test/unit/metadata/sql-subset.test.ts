@@ -26,6 +26,7 @@ describe("the statements of the PostgreSQL adapter", () => {
         "database-regions",
         "global-database_identity",
         "global-migrations",
+        "guarded-append",
         "log-ttl",
         "log-zone",
         // CREATE TABLE with an inline index or column.

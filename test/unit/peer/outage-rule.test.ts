@@ -26,8 +26,8 @@ it.for(["ss ss sc", "ssssss - -", "s-- s-- ---", "ss --", "s-", "ss  "])(
 
 it("every region must confirm the outage of a database that commits within one region", () => {
   for (const database of [
-    { kind: "postgres", hasStandby: false },
-    { kind: "cockroachdb", goal: "zone" }
+    { kind: "postgres", survives: "nothing", why: "" },
+    { kind: "postgres", survives: "server", why: "" }
   ] as const) {
     assert.isFalse(judge("- s s", isMajorityEnoughFor(database)))
     assert.isTrue(judge("s s s", isMajorityEnoughFor(database)))

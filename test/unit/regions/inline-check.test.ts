@@ -11,13 +11,11 @@ const ZONES = { failureDomain: "zone", writes: 2 }
 it.each([
   [{ kind: "local" }, "file", REGIONS, undefined],
   [{ kind: "local" }, "s3", ZONES, "on one machine"],
-  [{ kind: "postgres", hasStandby: true }, "s3", REGIONS, undefined],
-  [{ kind: "postgres", hasStandby: false }, "s3", ZONES, "list it in synchronous_standby_names"],
-  [{ kind: "postgres", hasStandby: undefined }, "s3", REGIONS, "could not read"],
-  [{ kind: "cockroachdb", goal: "region" }, "s3", REGIONS, undefined],
-  [{ kind: "cockroachdb", goal: "zone" }, "s3", REGIONS, "REGION FAILURE"],
-  [{ kind: "cockroachdb", goal: undefined }, "s3", REGIONS, "is unknown"],
-  [{ kind: "cockroachdb", goal: "none" }, "s3", ZONES, undefined]
+  [{ kind: "postgres", survives: "region" }, "s3", REGIONS, undefined],
+  [{ kind: "postgres", survives: "server", why: "same region" }, "s3", REGIONS, "same region"],
+  [{ kind: "postgres", survives: "server", why: "same region" }, "s3", ZONES, undefined],
+  [{ kind: "postgres", survives: "nothing", why: "no standby" }, "s3", ZONES, "no standby"],
+  [{ kind: "cockroachdb", survives: "unknown", why: "is unknown" }, "s3", REGIONS, "is unknown"]
 ])("%o beside %s buckets in %o", (database, kind, set, expected) => {
   const buckets = [{ location: { kind: "memory" } }, { location: { kind } }]
   const problem = inlineCheckOf({ buckets }, { get: () => set }, () => database)()

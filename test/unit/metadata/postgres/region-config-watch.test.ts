@@ -26,15 +26,20 @@ const call = <A>(work: () => Promise<A>): Effect.Effect<A, MetadataError> =>
 const settle = Effect.promise(() => new Promise((resolve) => void setImmediate(resolve)))
 const advance = (ms: number): Effect.Effect<unknown> => Effect.andThen(TestClock.adjust(ms), settle)
 
-const startAgent = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"], mayConfigure = true) {
+const makeWatch = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"], mayConfigure = true) {
   const server = Object.assign(new FakeCockroachDb(), { fault })
   yield* call(() => migrate(server.session(), { cluster: "c", regionConfig: REGION_CONFIG }))
-  const logs = new LogCollector()
-  const { run, survival } = new RegionConfigWatch({
+  const watch = new RegionConfigWatch({
     wanted: REGION_CONFIG,
     read: call(() => readDatabaseRegions(server.session().run)),
     configure: mayConfigure ? call(() => configure(server.session(), REGION_CONFIG, "if-due")) : undefined
   })
+  return { server, ...watch }
+})
+
+const startAgent = Effect.fnUntraced(function* (...options: Parameters<typeof makeWatch>) {
+  const { server, run, survival } = yield* makeWatch(...options)
+  const logs = new LogCollector()
   assert.isUndefined(survival().actual)
   yield* Effect.forkScoped(Effect.provide(run, logs.layer), { startImmediately: true })
   yield* settle
@@ -42,6 +47,20 @@ const startAgent = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"],
 })
 
 describe("an agent on CockroachDB", () => {
+  it.effect("sets a missing goal before it starts, waits out a failure, and refuses if it may not set it", () =>
+    Effect.gen(function* () {
+      const { server, ensureGoal } = yield* makeWatch({ sql: /SURVIVE/, code: "57014" })
+      assert.isTrue((yield* Effect.flip(ensureGoal)).isRetryable)
+      server.fault = { sql: /SURVIVE/, code: "42501" }
+      assert.match(JSON.stringify(yield* ensureGoal), /"survives":"server".*42501/)
+      server.fault = undefined
+      assert.strictEqual((yield* ensureGoal).survives, "region")
+
+      const manual = yield* makeWatch({ sql: /SURVIVE/, code: "57014" }, false)
+      assert.match(JSON.stringify(yield* manual.ensureGoal), /"survives":"server".*metadata migrate/)
+    })
+  )
+
   it.effect("reports a half-finished region configuration once, and finishes it without a restart", () =>
     Effect.gen(function* () {
       const { server, logs, survival } = yield* startAgent({ sql: /ADD REGION/, code: "57014" })

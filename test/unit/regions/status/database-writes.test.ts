@@ -34,6 +34,10 @@ it("a failed append is reported only until an append succeeds, or the sequencer 
   assert.isFalse(health.isFailing(6_000))
 })
 
+it("writes have stopped while agents refuse the database", () => {
+  assert.isFalse(statusWith({ refusedWhy: "no standby" }).database.isCommitting)
+})
+
 it.for([
   { needsStandby: true, hasStandby: true, expected: ["healthy", "synchronous"] },
   { needsStandby: true, hasStandby: false, expected: ["degraded", "missing"] },

@@ -239,11 +239,11 @@ describe("readiness", () => {
   it.effect("a database that has no room makes the agent not ready though it answers, and says why", () =>
     Effect.gen(function* () {
       const world = new World()
-      const databaseFull = () => "disk full: free space"
+      const databaseUnwritable = () => "disk full: free space"
       const { notReady } = yield* makeReadiness({
         bucketSet: () => SET,
         buckets: world.buckets,
-        databaseFull
+        databaseUnwritable
       }).pipe(Effect.provideContext(world.context))
       assert.deepStrictEqual(notReady(), ["disk full: free space"])
     })

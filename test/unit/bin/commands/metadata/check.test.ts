@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { inspectSurvival, type Inspection } from "#backends/metadata/postgres/inspection.ts"
-import { inspectionText, problemOf, weaknessOf } from "../../../../../bin/commands/metadata/check.ts"
+import { durabilityProblemOf, inspectionText, problemOf } from "../../../../../bin/commands/metadata/check.ts"
 import { FakeCockroachDb, REGION_CONFIG } from "../../../metadata/postgres/fake-cockroachdb.ts"
 
 const inspectionOf = (version: number, changes: Partial<Inspection> = {}): Inspection => ({
@@ -26,6 +26,9 @@ const onCockroachDb = async (version: number, state: Partial<FakeCockroachDb>): 
   return inspectionOf(version, { survival: await inspectSurvival(run, REGION_CONFIG) })
 }
 
+const refusalOf = (found: Inspection) =>
+  durabilityProblemOf(found, { regions: REGION_CONFIG.regions, isRequired: true, areStandbysRemote: false })
+
 describe("metadata check", () => {
   it("accepts an empty database only if an agent would create the tables", () => {
     const expected = { endpoint: { user: "app" }, cluster: "c", migrate: "auto" } as const
@@ -42,7 +45,7 @@ describe("metadata check", () => {
       goal: "region"
     } as const
     const found = await onCockroachDb(5, placed)
-    assert.isUndefined(weaknessOf(found))
+    assert.isUndefined(refusalOf(found))
     assert.include(
       inspectionText(found, undefined),
       "  regions   us-east-1 (primary), us-west-2 (secondary), eu-west-1\n  goal      survives a region failure\n"
@@ -51,12 +54,12 @@ describe("metadata check", () => {
 
   it("does not pass a half-finished region configuration, or a goal that it cannot read", async () => {
     const half = await onCockroachDb(5, { regions: ["us-east-1"], primary: "us-east-1", goal: "zone" })
-    assert.match(inspectionText(half, undefined), /but it is not configured to survive .*metadata migrate/)
-    assert.include(weaknessOf(await onCockroachDb(5, { fault: { sql: /SHOW DATA/, code: "57014" } })), "unknown")
+    assert.match(refusalOf(half)!, /does not have the survival goal REGION FAILURE.*metadata migrate/)
+    assert.include(refusalOf(await onCockroachDb(5, { fault: { sql: /SHOW DATA/, code: "57014" } })), "unknown")
   })
 
   it("passes a new CockroachDB database only if the cluster has the topology's regions", async () => {
-    assert.isUndefined(weaknessOf(await onCockroachDb(0, {})))
-    assert.include(weaknessOf(await onCockroachDb(0, { clusterRegions: ["aws-us-east-1"] })), "metadata.regions")
+    assert.isUndefined(refusalOf(await onCockroachDb(0, {})))
+    assert.include(refusalOf(await onCockroachDb(0, { clusterRegions: ["aws-us-east-1"] })), "metadata.regions")
   })
 })

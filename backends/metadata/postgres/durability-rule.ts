@@ -1,0 +1,111 @@
+/**
+ * Decides whether the database's commits survive the loss of a region [pure]. Agents, the status, inline writes, the
+ * outage rule and `meridian metadata check` all use this verdict.
+ *
+ * PostgreSQL does not know where its standbys run. A standby's region is therefore the one that its name contains. With
+ * the primary in us-east-1:
+ *
+ *     ANY 1 (us-west-2, db_eu_west_1)    survives the region
+ *     ANY 1 (us-east-1-b, us-west-2)     does not, because the first standby alone can confirm a commit
+ *     ANY 1 (node2, node3)               does only if the operator states that all standbys are remote
+ *
+ * Invariant: a standby that is down never worsens the verdict, because commits then wait for it or for another one.
+ */
+import { type DatabaseRegions, type ServerDurability } from "#core/ports/database-survival.ts"
+
+export interface DurabilityPolicy {
+  /** The names of the topology's regions. */
+  readonly regions: ReadonlyArray<string>
+  /** Whether agents refuse a database that does not survive a region. */
+  readonly isRequired: boolean
+  /** The operator's statement for the standbys whose regions are unknown (`metadata.standby.remote`). */
+  readonly areStandbysRemote: boolean
+}
+
+export interface Replication {
+  /** The setting `synchronous_standby_names`. It is empty if commits wait for no standby. */
+  readonly waitsFor: string
+  /** The names of the connected standbys. */
+  readonly connected: ReadonlyArray<string>
+  /** The primary's region, if it is known. */
+  readonly region: string | undefined
+}
+
+/** Returns why agents must not write to the database, with the fix, or undefined if they may. */
+export const refusalOf = (durability: ServerDurability, { isRequired }: DurabilityPolicy): string | undefined =>
+  !isRequired || durability.survives === "region"
+    ? undefined
+    : `it is not known to survive the loss of a region, because ${durability.why}. ` +
+      "To accept that such a loss can lose acknowledged writes, set metadata.standby.required=false"
+
+export const goalDurability = (
+  goal: DatabaseRegions["goal"] | undefined,
+  why: string | undefined
+): ServerDurability => {
+  const kind = "cockroachdb"
+  if (goal === "region") return { kind, survives: "region" }
+  if (goal === undefined)
+    return { kind, survives: "unknown", why: `the survival goal of CockroachDB is unknown: ${why}` }
+  const fix = why ?? "give it three regions of the topology, and run `meridian metadata migrate`"
+  return { kind, survives: "server", why: `CockroachDB does not have the survival goal REGION FAILURE: ${fix}` }
+}
+
+export const standbyDurability = (replication: Replication, policy: DurabilityPolicy): ServerDurability => {
+  const kind = "postgres"
+  const { needed, names } = parseStandbyNames(replication.waitsFor)
+  if (names.length === 0) {
+    const why =
+      "PostgreSQL has no synchronous standby: add one in another region, and list it in synchronous_standby_names"
+    return { kind, survives: "nothing", why }
+  }
+  const doubts = candidatesOf(names, replication.connected).flatMap(
+    (name) => doubtAbout(name, replication.region, policy) ?? []
+  )
+  return doubts.length < needed ? { kind, survives: "region" } : { kind, survives: "server", why: doubts[0]! }
+}
+
+/** The setting is `[FIRST | ANY] N (NAME, …)` or `NAME, …`. The server accepts no other form, and ignores case. */
+const parseStandbyNames = (setting: string): { readonly needed: number; readonly names: ReadonlyArray<string> } => {
+  const [, needed = "1", list = setting] = /^\s*(?:first|any)?\s*(\d+)\s*\((.*)\)\s*$/is.exec(setting) ?? []
+  const names = Array.from(list.matchAll(/"((?:[^"]|"")*)"|[^\s,"]+/g), ([plain, quoted]) =>
+    (quoted?.replaceAll('""', '"') ?? plain).toLowerCase()
+  )
+  return { needed: Number(needed), names }
+}
+
+/** It connects like a standby, but confirms no commit. */
+const BACKUP_NAME = "pg_basebackup"
+
+/** Returns the standbys that can confirm a commit. Several may have the same name. */
+const candidatesOf = (names: ReadonlyArray<string>, connected: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const present = connected.map((name) => name.toLowerCase()).filter((name) => name !== BACKUP_NAME)
+  return [
+    ...present.filter((name) => names.includes(name) || names.includes("*")),
+    ...names.filter((name) => name !== "*" && !present.includes(name))
+  ]
+}
+
+const STATEMENT = "or set metadata.standby.remote=true if no two servers share a region"
+
+/** Returns why a standby may share the primary's region, or undefined if it does not. */
+const doubtAbout = (name: string, primary: string | undefined, policy: DurabilityPolicy): string | undefined => {
+  const standby = `the synchronous standby ${JSON.stringify(name)}`
+  const region = regionOf(name, primary === undefined ? policy.regions : [primary, ...policy.regions])
+  if (region !== undefined && region === primary) {
+    return `${standby} is in the primary's region, ${primary}: list only standbys of other regions in synchronous_standby_names`
+  }
+  if (policy.areStandbysRemote) return undefined
+  if (region === undefined) {
+    return `the region of ${standby} is unknown: put the region's name into its application_name (in Patroni, its name), ${STATEMENT}`
+  }
+  return primary === undefined
+    ? `the region of PostgreSQL's primary is unknown: set meridian.region on each server, ${STATEMENT}`
+    : undefined
+}
+
+/** Returns the region that equals the name, or else the first one whose words the name contains. */
+const regionOf = (name: string, regions: ReadonlyArray<string>): string | undefined =>
+  regions.find((region) => wordsOf(region) === wordsOf(name)) ??
+  regions.find((region) => wordsOf(name).includes(wordsOf(region)))
+
+const wordsOf = (name: string): string => `-${name.toLowerCase().replaceAll(/[^a-z0-9]+/g, "-")}-`
