@@ -14,6 +14,7 @@ import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { DescribeClientQuotas } from "#core/protocol/api/48-describe-client-quotas.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
 import { ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-describe.ts"
+import { ShareGroupDescribe } from "#core/protocol/api/77-share-group-describe.ts"
 import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -162,20 +163,27 @@ async function readGroups(client: KafkaClient): Promise<Contents["groups"]> {
   const { groups } = await client.request(ListGroups, 5, { statesFilter: [], typesFilter: [] })
   const contents: Record<string, GroupContents> = {}
   for (const { groupId, groupType } of groups.toSorted((a, b) => compare(a.groupId, b.groupId))) {
-    const described =
-      groupType === "consumer"
-        ? (await client.request(ConsumerGroupDescribe, 1, { groupIds: [groupId], includeAuthorizedOperations: false }))
-            .groups[0]!
-        : (await client.request(DescribeGroups, 6, { groups: [groupId] })).groups[0]!
+    const described = await describeGroup(client, groupId, groupType)
     assert.equal(described.errorCode, errorCodes.NONE, `group ${groupId}`)
     contents[groupId] = {
       type: groupType,
       described: plain(described),
       configs: await configsOf(client, RESOURCE_TYPES.group, groupId),
-      offsets: await offsetsOf(client, groupId)
+      offsets: groupType === "share" ? {} : await offsetsOf(client, groupId)
     }
   }
   return contents
+}
+
+async function describeGroup(
+  client: KafkaClient,
+  groupId: string,
+  type: string
+): Promise<{ readonly errorCode: number }> {
+  const request = { groupIds: [groupId], includeAuthorizedOperations: false }
+  if (type === "consumer") return (await client.request(ConsumerGroupDescribe, 1, request)).groups[0]!
+  if (type === "share") return (await client.request(ShareGroupDescribe, 1, request)).groups[0]!
+  return (await client.request(DescribeGroups, 6, { groups: [groupId] })).groups[0]!
 }
 
 async function offsetsOf(client: KafkaClient, groupId: string): Promise<GroupContents["offsets"]> {

@@ -11,6 +11,7 @@ import { TxnOffsetCommit } from "#core/protocol/api/28-txn-offset-commit.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
+import { until } from "../support/until.ts"
 import { type KafkaClient } from "./kafka-client.ts"
 import { type ProducerIdentity } from "#core/log/format/run.ts"
 
@@ -85,8 +86,13 @@ export async function stageOffset(
 ): Promise<void> {
   if (protocol === 1) succeeded(await client.request(AddOffsetsToTxn, 3, { ...producer, groupId }))
   const topics = [{ name: topic, partitions: [{ partitionIndex: 0, committedOffset: offset, committedMetadata: "" }] }]
-  const response = await client.request(TxnOffsetCommit, protocol === 1 ? 4 : 5, { ...producer, groupId, topics })
-  succeeded(response.topics[0]!.partitions[0]!)
+  const staged = await until("the coordinator is loaded", async () => {
+    const response = await client.request(TxnOffsetCommit, protocol === 1 ? 4 : 5, { ...producer, groupId, topics })
+    return response.topics[0]!.partitions.find(
+      ({ errorCode }) => errorName(errorCode) !== "COORDINATOR_LOAD_IN_PROGRESS"
+    )
+  })
+  succeeded(staged)
 }
 
 export async function endTransaction(

@@ -29,6 +29,8 @@ export const RELEASED_COMMIT = "61978b49fb9e1a29cb952927d5274347518233a6"
 export const FORMAT_4_COMMIT = "1fd4e1a067027a8af008ca0fe52c4842ebdcf072"
 /** The release that writes format level 5: version 0.3.0. */
 export const FORMAT_5_COMMIT = "fab56b2037f11cfd32b355bf405015c855c162f7"
+/** The release that writes format level 6: version 0.4.0. */
+export const FORMAT_6_COMMIT = "50214176420708df60995427e68545dedd8505d3"
 
 const cache = join(repository, "node_modules", ".cache")
 const buildDeadlineMs = 120_000

@@ -26,8 +26,8 @@ const inCheckpoint = (state: MutableLogState): Features => ({
   "an offset map": state.offsetMaps.capture().length > 0
 })
 
-const atEnd = ({ formatLevel, unpacked, moves }: MutableLogState): Features => ({
-  "format level 5": formatLevel === 5,
+const atEnd = ({ formatLevel, unpacked, moves }: MutableLogState, level: number): Features => ({
+  "the format level of the release": formatLevel === level,
   "inline records without a pack": unpacked.firstSeq <= unpacked.lastRecordsSeq,
   "an unfinished move": [...moves.values()].some(({ misplaced }) => misplaced.size > 0)
 })
@@ -36,25 +36,26 @@ const missingOf = (features: Features): ReadonlyArray<string> => Object.keys(fea
 
 /** Reads a copy of the database, because the current program must not change what the release has written. */
 export async function findMissingAdditions(
-  dir: string
+  dir: string,
+  level = 5
 ): Promise<Record<"inCheckpoint" | "atEnd", ReadonlyArray<string>>> {
   const work = mkdtempSync(join(tmpdir(), "meridian-features-"))
   const file = join(work, "metadata.db")
   const original = new DatabaseSync(join(dir, "metadata.db"), { readOnly: true })
   try {
     original.prepare("VACUUM INTO ?").run(file)
-    return await Effect.runPromise(Effect.provide(findMissingIn(file), Logger.layer([])))
+    return await Effect.runPromise(Effect.provide(findMissingIn(file, level), Logger.layer([])))
   } finally {
     original.close()
     rmSync(work, { recursive: true })
   }
 }
 
-const findMissingIn = Effect.fnUntraced(function* (file: string) {
+const findMissingIn = Effect.fnUntraced(function* (file: string, level: number) {
   const store = yield* SqliteStore.make({ file, fsync: false })
   const tail = new LogTail({ store, clock: yield* Clock.Clock, shard: 0, pollIntervalMs: 1_000 })
   yield* tail.restore
   const missing = missingOf(inCheckpoint(tail.state))
   yield* readOn(tail)
-  return { inCheckpoint: missing, atEnd: missingOf(atEnd(tail.state)) }
+  return { inCheckpoint: missing, atEnd: missingOf(atEnd(tail.state, level)) }
 }, Effect.scoped)

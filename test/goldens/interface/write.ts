@@ -4,19 +4,19 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { run } from "../../peers/child-process.ts"
-import { FORMAT_5_COMMIT, releasedMeridian, releasedModule, releasedSources } from "../../peers/released-meridian.ts"
+import { FORMAT_6_COMMIT, releasedMeridian, releasedModule, releasedSources } from "../../peers/released-meridian.ts"
 import { deploymentInputs } from "./deployment.ts"
 import { type documentProblems } from "./documents.ts"
 import { commandsIn, type Offered } from "./offered.ts"
 
-const commit = FORMAT_5_COMMIT
+const commit = FORMAT_6_COMMIT
 const here = fileURLToPath(new URL(".", import.meta.url))
 const folder = join(here, commit.slice(0, 7))
 const read = (name: string): string => readFileSync(join(here, name), "utf8")
 
-/** Loads a file of this folder as a part of the release's sources, which have no folder `mirror/document`. */
+/** Loads a file of this folder as a part of the release's sources. */
 const inRelease = <Exports>(name: string): Promise<Exports> =>
-  releasedModule<Exports>(read(name).replaceAll('"../../', '"./test/').replace("mirror/document/", "mirror/"), commit)
+  releasedModule<Exports>(read(name).replaceAll('"../../', '"./test/'), commit)
 
 const documents = await inRelease<{ readonly documentProblems: typeof documentProblems }>("documents.ts")
 assert.deepEqual(documents.documentProblems(folder), [])

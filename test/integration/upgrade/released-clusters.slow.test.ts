@@ -1,4 +1,4 @@
-// Goal: the clusters that the releases of formats 4 and 5 wrote open unchanged, and their clients continue.
+// Goal: the clusters that the releases of formats 4 to 6 wrote open unchanged, and their clients continue.
 // Method: one agent of the current program runs on a copy of the data in test/goldens. Everything that clients can read is compared with
 // what the released program returned.
 import { mkdirSync, readFileSync } from "node:fs"
@@ -16,8 +16,11 @@ import { type Expected, type GoldenAgent, mirrorCommand, readState, startAgent }
 import { missingFeatures, USERS } from "../../goldens/format-4/features.ts"
 import { findMissingAdditions } from "../../goldens/format-5/features.ts"
 import * as Format5 from "../../goldens/format-5/state.ts"
+import * as Format6 from "../../goldens/format-6/state.ts"
 import { presentMeridian } from "../../peers/released-meridian.ts"
 import { type TestUser } from "../../samples/scram-users.ts"
+import { metadata } from "../../system/database/metadata-command.ts"
+import { deleteSqlite } from "../../system/database/sqlite-backup.ts"
 import { bundle } from "../../system/harness.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
@@ -59,11 +62,12 @@ const start = async (program: string, dir: string): Promise<GoldenAgent> => {
   return agent
 }
 
-/** Checks what both formats have: merged and compacted records, groups, ACLs, users and a mirror. */
-const openAndContinue = async (program: string, dir: string, { state, members }: Expected): Promise<KafkaClient> => {
+/** Checks what all these formats have: merged and compacted records, groups, ACLs, users and a mirror. */
+const openAndContinue = async (program: string, dir: string, { state, members }: Expected): Promise<GoldenAgent> => {
   const { topics } = state.contents
   assert.deepStrictEqual(missingFeatures(dir, topics), [])
-  const { client, saslPort } = await start(program, dir)
+  const agent = await start(program, dir)
+  const { client, saslPort } = agent
   assert.deepStrictEqual(await readState(client), state)
   for (const member of members) assert.strictEqual(await beat(client, member), errorCodes.NONE, member.groupId)
   assert.deepStrictEqual(await topicsVisibleTo(saslPort, USERS[0]), ["bulk"])
@@ -72,7 +76,7 @@ const openAndContinue = async (program: string, dir: string, { state, members }:
     assert.strictEqual(await append(client, name), topics[name]!.partitions[0]!.highWatermark, name)
   }
   assert.strictEqual(await append(client, "old.bulk"), "POLICY_VIOLATION", "a mirror topic is still read-only")
-  return client
+  return agent
 }
 
 const batchOf = (value: string) => ({ records: [{ key: null, value: Buffer.from(value) }], timestampMs: Date.now() })
@@ -108,19 +112,26 @@ it("data of 1fd4e1a opens unchanged, and its clients continue", async () => {
   await openAndContinue(bundle, await unpacked("format-4/sqlite.tar.zst"), readExpected("format-4") as Expected)
 })
 
-it("data of fab56b2 opens unchanged, and its transactions, moves and two-way mirror continue", async () => {
-  const dir = await unpacked("format-5/sqlite.tar.zst")
-  const expected = readExpected("format-5") as Format5.Expected
-  assert.deepStrictEqual(await findMissingAdditions(dir), { inCheckpoint: [], atEnd: [] })
-  // The open transactions would time out at once, and the move would wait a minute for its index flushes.
-  const program = await presentMeridian({ transactionTimeoutCheckMs: 3_600_000, indexFlushKeepMs: 500 }, onTestFinished)
-  const client = await openAndContinue(program, dir, expected)
+/** The open transactions would time out at once, and the move would wait a minute for its index flushes. */
+const withoutTransactionTimeouts = (): Promise<string> =>
+  presentMeridian({ transactionTimeoutCheckMs: 3_600_000, indexFlushKeepMs: 500 }, onTestFinished)
+
+/** Checks what formats 5 and 6 have. `checkMore` runs before the transactions continue. */
+const continueFormat5 = async (level: number, checkMore?: (agent: GoldenAgent) => Promise<void>): Promise<void> => {
+  const folder = `format-${level}`
+  const dir = await unpacked(`${folder}/sqlite.tar.zst`)
+  const expected = readExpected(folder) as Format5.Expected
+  assert.deepStrictEqual(await findMissingAdditions(dir, level), { inCheckpoint: [], atEnd: [] })
+  const program = await withoutTransactionTimeouts()
+  const agent = await openAndContinue(program, dir, expected)
+  const { client } = agent
+  await checkMore?.(agent)
   assert.deepStrictEqual(await Format5.readAddedState(client), expected.added)
 
   await continueTransactions(client, expected)
-  await continueMirror(client, await start(program, await unpacked("format-5/source.tar.zst")))
+  await continueMirror(client, await start(program, await unpacked(`${folder}/source.tar.zst`)))
   await until("the level is raised, the inline runs are packed, and the records are moved", async () => {
-    return (await findMissingAdditions(dir)).atEnd.length === 3
+    return (await findMissingAdditions(dir, level)).atEnd.length === 3
   })
   const { topics } = (await readState(client)).contents
   for (const name of ["inline", "async", "pinned", "moved-first", "moved-second"]) {
@@ -128,4 +139,29 @@ it("data of fab56b2 opens unchanged, and its transactions, moves and two-way mir
     assert.deepStrictEqual(topics[name]!.partitions[0]!.records, records, name)
     assert.strictEqual(await append(client, name), highWatermark, name)
   }
+}
+
+it("data of fab56b2 opens unchanged, and its transactions, moves and two-way mirror continue", async () => {
+  await continueFormat5(5)
+})
+
+it("data of 5021417 opens unchanged, and its share groups continue too", async () => {
+  const { shares } = readExpected("format-6") as Format6.Expected
+  await continueFormat5(6, async ({ client }) => {
+    assert.deepStrictEqual(await Format6.readShareOffsets(client), shares)
+    for (const run of Format5.RUNS) {
+      assert.deepStrictEqual(await Format6.acquireJobs(client, run, "successor"), Format6.UNFINISHED_JOBS, run)
+    }
+  })
+})
+
+it("the archive of 5021417 rebuilds its database", async () => {
+  const dir = await unpacked("format-6/sqlite.tar.zst")
+  const expected = readExpected("format-6") as Format6.Expected
+  deleteSqlite(dir)
+  await metadata(["rebuild", "--config", join(dir, "topology.yaml"), "--accept"])
+  const { client } = await start(await withoutTransactionTimeouts(), dir)
+  assert.deepStrictEqual(await readState(client), expected.state)
+  assert.deepStrictEqual(await Format5.readAddedState(client), expected.added)
+  assert.deepStrictEqual(await Format6.readShareOffsets(client), expected.shares)
 })

@@ -17,7 +17,7 @@ beforeAll(async () => {
   present = { ...commandsIn(stdout), ...offered(), ...deploymentInputs(repository) }
 })
 
-describe.each(["61978b4", "1fd4e1a", "fab56b2"])("the release %s", (commit) => {
+describe.each(["61978b4", "1fd4e1a", "fab56b2", "5021417"])("the release %s", (commit) => {
   const folder = fileURLToPath(new URL(`../../goldens/interface/${commit}`, import.meta.url))
 
   it("offered nothing that is gone", () => {
