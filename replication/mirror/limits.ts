@@ -49,7 +49,7 @@ export const mirrorLimits = {
    */
   mirrorDrainingMs: 60_000,
   /**
-   * How long a log barrier allows an agent to acknowledge forwarded writes (forward/lease.ts). A promotion waits at
+   * How long a log barrier allows an agent to send forwarded writes (forward/lease.ts). A promotion waits at
    * least this long between its hold and reading the source's final end offsets.
    */
   mirrorForwardLeaseMs: 1_000,

@@ -62,10 +62,9 @@ interface Attempt {
   readonly offsetMin: number
   /** A producer that keeps its id may be retrying a direct write, which can lie below `offsetMin`. */
   readonly isIdKept: boolean
-  /** The end of the lease when the batch was sent. The topic had no hold at that moment. */
-  readonly leaseEndMs: number
   response: SourceResponse | undefined
-  respondedAtMs: number
+  /** The number of the first barrier that starts after a successful response. */
+  barrier: number
   /** Set if the batch has to be read back (shared-ids.ts). */
   sentTo?: Omit<UnprovenResult["atSource"], "offset">
 }
@@ -78,6 +77,8 @@ export class Stream implements Sender {
   /** The batches that have been sent come first. */
   readonly #writes: Array<Write> = []
   #sentCount = 0
+  /** The number of sent batches whose response is an error. */
+  #failedCount = 0
 
   constructor(services: StreamServices, place: { key: string; state: PartitionState; connection: number }) {
     this.#services = services
@@ -117,6 +118,7 @@ export class Stream implements Sender {
       if (outcome === undefined) break
       this.#writes.shift()
       if (head.attempt !== undefined) this.#sentCount -= 1
+      if (head.attempt?.response instanceof ForwardError) this.#failedCount -= 1
       if (outcome instanceof ForwardError) this.#markFollowers(head.batch.summary)
       this.#services.onResolved(this, head.pending, outcome)
     }
@@ -141,9 +143,8 @@ export class Stream implements Sender {
       shift,
       offsetMin: sourceOffsetMinOf(this.state),
       isIdKept: keepsId(state, this.state, summary.producerId),
-      leaseEndMs: lease.endMs,
       response: undefined,
-      respondedAtMs: 0
+      barrier: Infinity
     }
     write.attempt = attempt
     if (isAmbiguousId(state, summary.producerId))
@@ -154,9 +155,10 @@ export class Stream implements Sender {
     this.#nextChannel()?.offer(this)
     const onResponse = (response: SourceResponse): void => {
       attempt.response = response
-      attempt.respondedAtMs = lease.nowMs()
-      if (summary.producerId >= 0 && !(response instanceof ForwardError)) {
-        acknowledgedAtMs.set(this.#epochKeyOf(summary, term), attempt.respondedAtMs)
+      if (response instanceof ForwardError) this.#failedCount += 1
+      else {
+        attempt.barrier = lease.requestBarrier()
+        if (summary.producerId >= 0) acknowledgedAtMs.set(this.#epochKeyOf(summary, term), lease.nowMs())
       }
       this.advance()
     }
@@ -166,10 +168,8 @@ export class Stream implements Sender {
   /** Returns the channel on which the first unsent batch may be sent now. */
   #nextChannel(): Channel | undefined {
     const write = this.#writes[this.#sentCount]
-    if (write === undefined) return undefined
+    if (write === undefined || this.#failedCount > 0) return undefined
     const previous = this.#writes[this.#sentCount - 1]?.attempt
-    // A batch that has a response and is still here is waiting for a hold or the lease, or has failed.
-    if (previous !== undefined && this.#writes[0]!.attempt!.response !== undefined) return undefined
     if (previous !== undefined && !this.#isKnownAtSource(write.batch.summary)) return undefined
     const step = this.#stepOf(write)
     return step instanceof Channel && step === (previous?.channel ?? step) ? step : undefined
@@ -225,11 +225,8 @@ export class Stream implements Sender {
     }
     if (response.baseOffset >= 0 && response.baseOffset < attempt.offsetMin && !attempt.isIdKept)
       return unconfirmed(`the source has truncated or recreated ${this.topic}`)
-    const { term, respondedAtMs, leaseEndMs } = attempt
-    const acknowledged = { ...response, partition: this.state, term, respondedAtMs }
-    const inLog = fateOf(state, acknowledged, lease.endMs)
-    // The offsets of a promotion override the lease, which is wrong if this agent's clocks have stood still.
-    const fate = respondedAtMs < leaseEndMs && inLog !== "late" ? "copied" : inLog
+    const hasPassedBarrier = lease.passedBarrier >= attempt.barrier
+    const fate = fateOf(state, { ...response, partition: this.state, term: attempt.term, hasPassedBarrier })
     if (fate === "copied") return resultOf(response.baseOffset, response.appendTimeMs, attempt)
     if (fate === "pending") return undefined
     return fate === "late" || isIdempotent ? DECLINED : unconfirmed(`${this.state.topic.name} was promoted meanwhile`)

@@ -3,9 +3,9 @@
  *
  *     hold --> the leases expire --> the source's end offsets are copied --> seal
  *
- * An agent acknowledges a forwarded write only under a lease that it took before the hold. After the longest lease,
- * the source's end offsets therefore include every acknowledged record. Producers wait from the hold until the release,
- * so everything else that a promotion needs is done before the hold (drain.ts).
+ * An agent sends a forwarded write only under a lease that it took before the hold (../forward/lease.ts), so the
+ * source's end offsets stop growing after the longest lease. Producers wait from the hold until the release, so
+ * everything else that a promotion needs is done before the hold (drain.ts).
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"

@@ -14,29 +14,6 @@ const DELAYED_WRITES = [
 
 export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
-    name: "promotion-ignores-leases",
-    doc: "a promotion reads the source's end offsets before the agents' leases have expired",
-    edits: [
-      {
-        file: "replication/mirror/ownership/held-seal.ts",
-        find: "yield* Effect.sleep(mirrorForwardLeaseMs * mirrorLeaseWaitFactor)",
-        replace: ""
-      },
-      // An agent that has already applied the promotion would notice that the write is late.
-      amplifier({ file: "replication/mirror/forward/stream.ts", find: ' && inLog !== "late"', replace: "" }),
-      // The lease outlasts the delay.
-      amplifier({
-        file: "test/simulation/migration/plan.ts",
-        find: "mirrorQuietMs: 300,",
-        replace: "mirrorQuietMs: 300, mirrorForwardLeaseMs: 5_000, mirrorPromotionHoldMs: 9_000,"
-      }),
-      ...DELAYED_WRITES
-    ],
-    scenario: "migration",
-    firstSeed: 2,
-    caughtBy: ["both-logs"]
-  },
-  {
     name: "promotion-before-last-copy",
     doc: "a promotion does not wait until the last forwarded writes are copied",
     edits: [
@@ -61,13 +38,13 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["liveness"]
   },
   {
-    name: "forwarded-without-lease",
-    doc: "an agent acknowledges a forwarded write after its lease has expired",
+    name: "forwarded-without-barrier",
+    doc: "an agent acknowledges every forwarded write that the source has accepted",
     edits: [
       {
         file: "replication/mirror/forward/stream.ts",
-        find: 'const fate = respondedAtMs < leaseEndMs && inLog !== "late" ?',
-        replace: "const fate = leaseEndMs < Infinity ?"
+        find: 'if (fate === "copied") return',
+        replace: "if (fate !== undefined) return"
       },
       ...DELAYED_WRITES
     ],

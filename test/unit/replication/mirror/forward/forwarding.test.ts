@@ -179,6 +179,42 @@ describe("an agent whose log state may be out of date", () => {
     })
   )
 
+  it.effect("acknowledges no write that missed a promotion while both of its clocks stood still", () =>
+    Effect.gen(function* () {
+      const { produce, pass, requests, outcomes, database, mirror } = yield* withKnownProducer
+      produce(1)
+      yield* pass()
+      // The lease is still valid, but the agent has not learned of the promotion.
+      database.isDown = true
+      requests[0]!.respond({ baseOffset: 7 })
+      yield* pass()
+      assert.deepStrictEqual(outcomes, ["waiting"])
+      mirror.promote()
+      yield* pass(forwardCheckMs)
+      assert.deepStrictEqual([outcomes, mirror.partition.highWatermark], [["accepted 1"], 2])
+    })
+  )
+
+  it.effect("keeps sending while earlier batches wait for their barrier", () =>
+    Effect.gen(function* () {
+      const { produce, pass, sent, requests, outcomes, database } = yield* withKnownProducer
+      produce(1)
+      yield* pass()
+      database.isDown = true
+      requests[0]!.respond({ baseOffset: 1 })
+      yield* pass()
+      produce(2)
+      yield* pass()
+      assert.deepStrictEqual(
+        [sent(), outcomes],
+        [
+          [1, 2],
+          ["waiting", "waiting"]
+        ]
+      )
+    })
+  )
+
   it.effect("loses its lease if only the wall clock has advanced, even if that clock is then set back", () =>
     Effect.gen(function* () {
       const { produce, pass, sent, requests, outcomes, database, wallClock } = yield* withKnownProducer
