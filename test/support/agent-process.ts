@@ -17,6 +17,8 @@ export interface AgentFlags {
   readonly httpPort?: number
   readonly roles?: string | undefined
   readonly logFormat?: "pretty"
+  /** Omits the settings that version 0.4.0 rejects. */
+  readonly isReleased?: boolean
   /** Further arguments. The default is `FIXED_MEMORY` and `NO_AUTOMATIC_GUESTS`, which the older releases do not accept. */
   readonly more?: readonly string[]
 }
@@ -26,14 +28,15 @@ export const NO_AUTOMATIC_GUESTS = ["--setting", "guest.listeners.auto.enable=fa
 
 /** Returns the arguments of `meridian`. A test that must go through the product's launcher uses them directly. */
 export const agentArguments = ({
-  more = [...FIXED_MEMORY, ...NO_AUTOMATIC_GUESTS],
+  isReleased = false,
+  more = [...FIXED_MEMORY, ...(isReleased ? [] : NO_AUTOMATIC_GUESTS)],
   ...flags
 }: AgentFlags): string[] => [
   "agent",
   ...Object.entries({ host: "127.0.0.1", ...flags }).flatMap(([name, value]) =>
     value === undefined ? [] : [`--${name.replaceAll(/[A-Z]/g, "-$&").toLowerCase()}`, String(value)]
   ),
-  ...(isLoopback(flags.host ?? "127.0.0.1") ? [] : ["--setting", "allow.remote.anonymous.clients=true"]),
+  ...(isReleased || isLoopback(flags.host ?? "127.0.0.1") ? [] : ["--setting", "allow.remote.anonymous.clients=true"]),
   ...more
 ]
 

@@ -13,9 +13,7 @@
  *     offset GROUP TOPIC PARTITION OFFSET     adds a consumer offset to the transaction
  *     consume BOOTSTRAP GROUP TOPIC,…         prints `ACTOR read TOPIC PARTITION OFFSET VALUE` per committed record
  *
- * `consume` responds only if the consumer fails. The libraries log to standard error. If the environment has
- * `UPGRADING`, a program adds the settings that docs/reference/versions.md recommends while agents of 0.3.0 are
- * running.
+ * `consume` responds only if the consumer fails. The libraries log to standard error.
  */
 import { join } from "node:path"
 import { buildGoProgram } from "../go.ts"

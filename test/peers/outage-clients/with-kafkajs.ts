@@ -8,7 +8,6 @@ import { failoverSockets } from "../kafkajs-sockets.ts"
 
 const SOCKET_TIMEOUT_MS = { producer: 4_000, consumer: 8_000 }
 const SESSION = { sessionTimeout: 6_000, heartbeatInterval: 1_000, maxWaitTimeInMs: 1_000 }
-const UPGRADE = "UPGRADING" in process.env ? { metadataMaxAge: 50 } : {}
 
 const createClient = (bootstrap: string, timeoutMs: number): Kafka =>
   new Kafka({
@@ -32,8 +31,7 @@ function createActor(name: string): Actor {
         idempotent: true,
         maxInFlightRequests: 1,
         transactionalId,
-        createPartitioner,
-        ...UPGRADE
+        createPartitioner
       })
       await producer.connect()
     },

@@ -2,14 +2,12 @@
 
 import functools
 import logging
-import os
 from contextlib import closing
 
 from commands import report, serve
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 FAILOVER = {"socket.timeout.ms": 3_000, "socket.connection.setup.timeout.ms": 2_000, "reconnect.backoff.max.ms": 1_000}
-UPGRADE = {"connections.max.idle.ms": 3_000, "topic.metadata.refresh.interval.ms": 1_000} if "UPGRADING" in os.environ else {}
 CALL_TIMEOUT_SECONDS = 60
 
 
@@ -33,7 +31,7 @@ class Actor:
     def open(self, bootstrap, transactional_id=None):
         settings = FAILOVER | {"bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 100}
         self.results = []
-        self.producer = Producer(settings | (UPGRADE | {"transactional.id": transactional_id} if transactional_id else {}))
+        self.producer = Producer(settings | ({"transactional.id": transactional_id} if transactional_id else {}))
         if transactional_id:
             retrying(self.producer.init_transactions)
 

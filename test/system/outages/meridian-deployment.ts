@@ -69,9 +69,7 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
     REGIONS.map((region) => hostOf(region)),
     dir
   )
-  const agents = REGIONS.flatMap((region) =>
-    AGENT_NUMBERS.map((number) => new Agent(dir, region, number, bundles.first))
-  )
+  const agents = REGIONS.flatMap((region) => AGENT_NUMBERS.map((number) => new Agent(dir, region, number, bundles)))
   const agentsOf = (region: Region): Agent[] => agents.filter((agent) => agent.region === region)
   const regionCommand = (verb: string): string[] => [
     bundles.present,
@@ -92,8 +90,7 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
     probeTimesMs: await startCommitProbe(endpoints.map(({ url }) => url)),
     untilHealthy: async () => {
       await database.untilReplicating()
-      // Version 0.3.0 reports every standby as a problem.
-      for (const agent of agents) if (agent.bundle === bundles.present) await agent.untilHealthy()
+      for (const agent of agents) await agent.untilHealthy()
     },
     untilSequencerIsAtPrimary: async () => {
       await until("the sequencer runs in the primary's region", DEADLINE_MS, async () => {
@@ -161,17 +158,19 @@ class Agent {
   readonly logFile: string
   readonly #config: string
   readonly #address: string
+  readonly #presentBundle: string
   bundle: string
   process!: Running
 
-  constructor(dir: string, region: Region, number: number, bundle: string) {
+  constructor(dir: string, region: Region, number: number, bundles: MeridianOptions["bundles"]) {
     this.region = region
     this.number = number
     this.name = `${region}-${number}`
     this.logFile = join(dir, `agent-${this.name}.log`)
     this.#config = join(dir, "topology.yaml")
     this.#address = hostOf(region, number).address
-    this.bundle = bundle
+    this.#presentBundle = bundles.present
+    this.bundle = bundles.first
   }
 
   /** Returns when the agent is ready. The niceness applies until then. */
@@ -179,7 +178,11 @@ class Agent {
     const { region, name, logFile } = this
     const flags = { config: this.#config, region, name, host: this.#address, logFormat: "pretty" } as const
     const env = { AWS_ACCESS_KEY_ID: ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY: SECRET_ACCESS_KEY }
-    this.process = startAgentProcess(this.bundle, flags, { logFile, env, network: region })
+    this.process = startAgentProcess(
+      this.bundle,
+      { ...flags, isReleased: this.bundle !== this.#presentBundle },
+      { logFile, env, network: region }
+    )
     setNiceness(this.process.child, niceness)
     await until(`${name} is ready`, DEADLINE_MS, async () => (await this.#get("ready")) ?? (await sleep(READY_POLL_MS)))
     setNiceness(this.process.child, NORMAL_NICENESS)

@@ -10,7 +10,7 @@ import { eachLine, run, stop } from "../../peers/child-process.ts"
 import { CLIENT_LIBRARIES } from "../../peers/outage-clients/outage-clients.ts"
 import { startInOwnNetwork } from "../../peers/own-network.ts"
 import { installPatroni, type PatroniSettings } from "../../peers/postgres/patroni.ts"
-import { FORMAT_5_COMMIT, presentMeridian, releasedMeridian } from "../../peers/released-meridian.ts"
+import { FORMAT_6_COMMIT, presentMeridian, releasedMeridian } from "../../peers/released-meridian.ts"
 import { SHARE_LIBRARIES } from "../../peers/share-workers/share-workers.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import type { Batch, BatchResult } from "./batch.ts"
@@ -63,7 +63,6 @@ export const nodeStart: SystemTest = {
 
 export const outages: readonly SystemTest[] = [
   nodeStart,
-  // The upgrade has its own clients, so that its settings cannot help them through the other faults.
   outageTest("the upgrade, with every client", 40, {
     clients: /./,
     faults: ["upgrade", "scale-in"],
@@ -157,15 +156,14 @@ async function installSystem(
   const present = await presentMeridian({}, onEnd)
   return {
     patroni,
-    bundles: { first: faults.includes("upgrade") ? await releasedMeridian({}, FORMAT_5_COMMIT) : present, present }
+    bundles: { first: faults.includes("upgrade") ? await releasedMeridian({}, FORMAT_6_COMMIT) : present, present }
   }
 }
 
-async function installClients({ clients, faults, isAlsoInEu }: Selection): Promise<PlannedClient[]> {
+async function installClients({ clients, isAlsoInEu }: Selection): Promise<PlannedClient[]> {
   const planned: PlannedClient[] = []
   for (const { name, isExactlyOnce, install } of CLIENT_LIBRARIES.filter((library) => clients.test(library.name))) {
-    const installed = await install()
-    const command = faults.includes("upgrade") ? { ...installed, env: { ...installed.env, UPGRADING: "1" } } : installed
+    const command = await install()
     planned.push({ name, region: "home", isExactlyOnce, command })
     if (isAlsoInEu) planned.push({ name: `${name} in eu`, region: "eu", isExactlyOnce, command })
   }

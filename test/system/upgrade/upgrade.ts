@@ -10,7 +10,7 @@ import { strict as assert } from "node:assert"
 import { type Acknowledged, changeData, requireAcknowledged } from "../../goldens/format-1/history.ts"
 import { readContents } from "../../integration/cluster-contents.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
-import { FORMAT_5_COMMIT, RELEASED_COMMIT } from "../../peers/released-meridian.ts"
+import { FORMAT_6_COMMIT, RELEASED_COMMIT } from "../../peers/released-meridian.ts"
 import { until } from "../../support/until.ts"
 import { warningsOf } from "../agent-log.ts"
 import { sequencerAmong } from "../database/database-cluster.ts"
@@ -53,6 +53,7 @@ const upgradeFrom = (releasedCommit: string, lingerMs?: number): SystemTest => (
       await goOn()
       await changes.goOn()
     }
+    if (cluster.isOnPostgres) await requireRefusedWithoutStandby(cluster)
     await restartAll(context, cluster, { version: "present" }, change)
     await restartAll(context, cluster, { version: "released" }, change)
     assert.doesNotMatch(cluster.log(), raised, "the level is not raised while an upgrade may be taken back")
@@ -73,8 +74,15 @@ const upgradeFrom = (releasedCommit: string, lingerMs?: number): SystemTest => (
 })
 
 export const upgradeFromFirstRelease = upgradeFrom(RELEASED_COMMIT)
-export const upgradeFromLastRelease = upgradeFrom(FORMAT_5_COMMIT)
-export const briefUpgrade = upgradeFrom(FORMAT_5_COMMIT, 700)
+export const upgradeFromLastRelease = upgradeFrom(FORMAT_6_COMMIT)
+export const briefUpgrade = upgradeFrom(FORMAT_6_COMMIT, 700)
+
+/** An upgrade step that was skipped stops the first new agent, and not the running cluster. */
+async function requireRefusedWithoutStandby(cluster: VersionCluster): Promise<void> {
+  const { code, log } = await cluster.tryAgent("early", "present", { requiresStandby: true })
+  assert.equal(code, 2, log)
+  assert.match(log, /metadata\.standby\.required=false/)
+}
 
 /**
  * Restarts every agent. A non-sequencer goes first, so that each version is the sequencer for agents of the other, and

@@ -14,7 +14,7 @@ import { type Agent, agentAt, allReady, describeAgent } from "../cluster-agent.t
 import { startDatabase } from "../database/database-cluster.ts"
 import { build, bundle, type ClientCluster, type ClusterOptions, createTopic, freePorts } from "../harness.ts"
 import { type Context } from "../system-test.ts"
-import { startAgentProcess } from "../../support/agent-process.ts"
+import { NO_AUTOMATIC_GUESTS, startAgentProcess } from "../../support/agent-process.ts"
 
 export type Version = "released" | "present"
 
@@ -39,6 +39,8 @@ export interface Restart {
   readonly security?: object
   /** The value of `--roles`, which released versions do not have. */
   readonly roles?: string
+  /** Omits the operator's statement that the database needs no standby. */
+  readonly requiresStandby?: boolean
 }
 
 export interface VersionClusterOptions {
@@ -55,7 +57,12 @@ export interface VersionCluster extends ClientCluster {
   /** The first agent of each region, followed by the other agents of the first region. */
   readonly agents: readonly VersionedAgent[]
   /** Starts one more agent, which is expected to exit by itself. Returns its exit code and its log. */
-  readonly tryAgent: (name: string, version: Version) => Promise<{ readonly code: unknown; readonly log: string }>
+  readonly tryAgent: (
+    name: string,
+    version: Version,
+    parts?: Partial<Restart>
+  ) => Promise<{ readonly code: unknown; readonly log: string }>
+  readonly isOnPostgres: boolean
   readonly requireRunning: () => void
   /** Returns the logs of all agents. Each line starts with its agent's name. */
   readonly log: () => string
@@ -97,11 +104,12 @@ export async function startVersionCluster(
     bootstrap,
     bootstrapOfAll: bootstrap.join(","),
     createTopic: async (topic, partitions) => await createTopic(bootstrap.join(","), topic, partitions, 1),
-    tryAgent: async (name, as) => {
-      const running = launcher.launch(name, { region: 0, index: homeAgents }, as)
+    tryAgent: async (name, as, parts) => {
+      const running = launcher.launch(name, { region: 0, index: homeAgents }, as, parts)
       const code = await Promise.race([running.exited, delay(refusedDeadlineMs)])
       return { code, log: readLog(name) }
     },
+    isOnPostgres: postgresMissing() === undefined,
     requireRunning: () => agents.forEach((agent) => void agent.pid()),
     log: () =>
       agents
@@ -150,8 +158,9 @@ async function makeLauncher(
     writeConfig(name, parts)
     const { port, peerPort, httpPort } = portsOf(place)
     const own = { config: configOf(name), region: regions[place.region]!, name, host, roles: parts.roles }
-    // The database has no standby, which would make the cluster degraded. The releases do not know this setting.
-    const more = version === "present" ? ["--setting", "metadata.standby.required=false"] : []
+    // The database has no standby. Only the current version refuses it, and older releases do not know these settings.
+    const standby = ["--setting", `metadata.standby.required=${parts.requiresStandby === true}`]
+    const more = version === "present" ? [...standby, ...NO_AUTOMATIC_GUESTS] : []
     const flags = { ...own, port, peerPort, httpPort, logFormat: "pretty", more } as const
     const running = startAgentProcess(programs[version], flags, { logFile: logOf(name) })
     context.onEnd(async () => await stop(running))
