@@ -207,11 +207,6 @@ export const logLimits = {
   /** The initial and the maximum backoff before commands are resent. */
   submitRetryMs: 20,
   submitRetryMaxMs: 500,
-  /**
-   * How long an agent that has received a command's result waits until it has applied the command's entry itself. After
-   * this time, the agent returns the result anyway.
-   */
-  resultApplyWaitMs: 1_000,
   /** How many unacknowledged log updates may be in flight to one agent. They must cover a round trip to any region. */
   updatesInFlight: 16,
   /**

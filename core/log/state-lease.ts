@@ -7,7 +7,7 @@
 import { type Clock, Effect } from "effect"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { makeLeaseClock } from "#core/runtime/lease-clock.ts"
-import { type CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
+import { type CommitLog, type CommitLogError } from "./commit-log.ts"
 import { logLimits } from "./limits.ts"
 import { effectOf, type Submitter } from "./sequencer/submitter.ts"
 import { type LogTail } from "./tail/log-tail.ts"
@@ -44,10 +44,6 @@ const NO_CHANGE: Configure = { kind: "configure", resource: { type: "topic", nam
 /** A barrier that needs only the sequencer. */
 const awaitNewEntry = (submitter: Parts["submitter"]): Barrier =>
   Effect.callback((resume) => {
-    const withdraw = submitter.submit(NO_CHANGE, (outcome) => {
-      if ("isUnapplied" in outcome)
-        resume(Effect.fail(unavailable("definite", "the log state is behind the sequencer")))
-      else resume(Effect.asVoid(effectOf(outcome)))
-    })
+    const withdraw = submitter.submit(NO_CHANGE, (outcome) => resume(Effect.asVoid(effectOf(outcome))))
     return Effect.sync(withdraw)
   })

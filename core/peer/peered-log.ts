@@ -71,7 +71,7 @@ export const layer = (
       if (options.port === 0) return
       const own = yield* ownIdentity(shard)
       const { block } = yield* BlockServer
-      const group = makeGroupHandler(shard, yield* GroupCoordinator)
+      const group = makeGroupHandler(shard, yield* GroupCoordinator, yield* CommitLog)
       const writeCheck = makeWorkCheckHandler(yield* WriteCheck, yield* CommitLog, yield* PeerDirectory)
       const addresses = makeAddressesHandler(yield* PeerDirectory, yield* LeaderPolicy)
       const report = makeReportHandler(options.report ?? (() => undefined))

@@ -19,7 +19,6 @@ const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   lookaheadEntries: [1, 3],
   updatesInFlight: [1],
   updateRowsQueued: [1, 5],
-  resultApplyWaitMs: [1, 100],
   indexPageRuns: [1, 3],
   indexPagesPerWrite: [1, 3],
   indexRangesPerRead: [1, 3],

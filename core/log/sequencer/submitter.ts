@@ -11,6 +11,8 @@
  *   segment is committed after a segment that failed. Such a refusal is returned before its entry is applied.
  * - The commit of a segment that has no quorum yet is sent only as an early command, only once, and only to the agent
  *   that is writing the missing copy. Otherwise it waits here for its quorum, and later commands wait behind it.
+ * - Any other result becomes an indefinite error if this agent does not apply its entry in time. An agent therefore has
+ *   the rows of everything that it acknowledges, and can archive them if the database is lost.
  * - Every command completes exactly once. At most limits.commandsUnresolved commands are outstanding.
  *
  * A coordinator's commands are never resent, because a second delivery could move a committed offset backwards. They go
@@ -51,8 +53,7 @@ import {
 } from "#core/log/features/segments/format.ts"
 
 export type SubmitOutcome =
-  /** `isUnapplied` is set if the log state has not reached the command's entry in time. */
-  | { readonly result: CommandResult; readonly isUnapplied?: true }
+  | { readonly result: CommandResult }
   | { readonly error: CommitLogError }
   | { readonly defect: unknown }
 
@@ -83,7 +84,6 @@ interface UnappliedResult {
   readonly pending: Pending
   readonly result: CommandResult
   readonly seq: number
-  readonly untilMs: number
 }
 
 interface Route {
@@ -156,7 +156,7 @@ export class Submitter {
       resume({ error: this.tail.ended })
       return () => {}
     }
-    if (this.unresolved.length >= limits.commandsUnresolved) {
+    if (this.unresolved.length + this.unapplied.length >= limits.commandsUnresolved) {
       resume({ error: overloaded() })
       return () => {}
     }
@@ -416,8 +416,7 @@ export class Submitter {
       return this.tail.noteTailSeq(seq)
     }
     if (this.tail.state.seq >= seq) return this.end(pending, { result })
-    const untilMs = monotonicMsOf(this.clock) + logLimits.resultApplyWaitMs
-    this.unapplied.push({ pending, result, seq, untilMs })
+    this.unapplied.push({ pending, result, seq })
     this.tail.noteTailSeq(seq)
   }
 
@@ -440,11 +439,11 @@ export class Submitter {
   }
 
   private expire(nowMs: number): void {
-    // Return the results that have waited too long for this agent to apply their entries. The entries are already in
-    // the log, and a lagging log state must not delay the results forever.
-    const late = this.unapplied.filter(({ untilMs }) => untilMs <= nowMs)
-    this.unapplied = this.unapplied.filter(({ untilMs }) => untilMs > nowMs)
-    for (const { pending, result } of late) this.end(pending, { result, isUnapplied: true })
+    if (this.unapplied.some(({ pending }) => pending.deadlineMs <= nowMs)) {
+      const late = this.unapplied.splice(0).map(({ pending }) => pending)
+      for (const pending of late) this.end(pending, { error: timedOut("indefinite") })
+      if (late.some(({ command }) => command.kind === "commit-segment")) this.failSegments(behindFailed)
+    }
     for (const [submission, { resume, deadlineMs }] of this.groupCommands) {
       if (deadlineMs > nowMs) break
       this.withdraw(submission)
@@ -476,9 +475,8 @@ export class Submitter {
   }
 
   private endAll(error: CommitLogError): void {
-    const over = this.unresolved
+    const over = [...this.unapplied.splice(0).map(({ pending }) => pending), ...this.unresolved]
     this.unresolved = []
-    for (const { pending, result } of this.unapplied.splice(0)) this.end(pending, { result })
     for (const pending of over) {
       this.end(pending, { error: withOutcome(error, pending.sends > 0 ? "indefinite" : "definite") })
     }

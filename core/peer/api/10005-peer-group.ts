@@ -3,14 +3,14 @@
  *
  *     request  => shard epoch client_host request principal(tag 0) seen_seq(tag 1) origin(tag 2)
  *       origin => connection_id request_number sent_after_seq
- *     response => error_code error_message answer
+ *     response => error_code error_message answer seq(tag 0)
  *
  * The request and the response each carry a Kafka frame (header and body), whose correlation id is meaningless. A
  * response may take minutes, and does not wait for earlier responses. NOT_COORDINATOR means that nothing was done,
  * because the receiver is not the coordinator in this `epoch` or a later one. The sender has already checked the
  * permissions of `principal`. Agents without authentication send no principal. Only TxnOffsetCommit uses `seen_seq`.
  * Agents without transactions do not send the tag, and skip it. Only offset commits have an `origin`, and agents
- * before 0.4.0 neither send nor read it.
+ * before 0.4.0 neither send nor read it. `seq` is the last row that the coordinator has applied. Agents of 0.4.0 omit it.
  */
 import { api, bytes, int16, int32, int64, string, struct } from "#core/protocol/schema.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
@@ -32,6 +32,7 @@ export const PeerGroup = api({
   response: {
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
-    answer: bytes()
+    answer: bytes(),
+    seq: int64({ tag: 0, default: 0 })
   }
 })

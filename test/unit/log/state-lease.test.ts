@@ -35,7 +35,9 @@ it.effect("a lease counts from the start of its barrier", () =>
 it.effect.each([true, false])("the sequencer renews a lease only if its entry is applied (%s)", (isApplied) =>
   Effect.gen(function* () {
     const tail = { ownBarrier: Effect.fail(unavailable("definite", "the database is down")) }
-    const submitter = { submit: (_, resume) => resume({ result: {}, ...(!isApplied && { isUnapplied: true }) }) }
+    const submitter = {
+      submit: (_, resume) => resume(isApplied ? { result: {} } : { error: unavailable("indefinite", "") })
+    }
     const { lease } = makeStateLease({ tail, submitter, clock: yield* Clock.Clock })
     yield* runWithin(stateLeaseFallbackMs, lease.renew)
     assert.strictEqual(lease.isValid(), isApplied)

@@ -67,6 +67,7 @@ const startSubmitter = Effect.fnUntraced(function* (
     clock
   })
   yield* Effect.forkChild(submitter.run, { startImmediately: true })
+  yield* Effect.forkChild(submitter.watchDeadlines, { startImmediately: true })
   const submit = Effect.callback<SubmitOutcome>((resume) => {
     submitter.submit(command, (said) => resume(Effect.succeed(said)))
   })
@@ -98,6 +99,15 @@ describe("a submitted command", () => {
       const { outcome, opened } = yield* submitOne(["lost", REFUSED])
       assert.strictEqual(opened, 2)
       assert.strictEqual(errorOf(outcome).outcome, "indefinite")
+    })
+  )
+
+  it.effect("is not acknowledged by an agent that never applies its entry", () =>
+    Effect.gen(function* () {
+      const command = { kind: "configure", resource: { type: "topic", name: TOPIC }, before: [], after: [] } as const
+      const reply = { kind: "result", seq: 11, result: encodeResult(command, { result: "configured" }) } as const
+      const { submit } = yield* startSubmitter(() => reply, command)
+      assert.strictEqual(errorOf(yield* inTime(submit)).outcome, "indefinite")
     })
   )
 
