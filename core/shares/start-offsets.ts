@@ -8,6 +8,7 @@ import { Effect } from "effect"
 import { type ShareGroupConfig, shareGroupConfigOf } from "#core/config/share-config.ts"
 import { firstAtOrAfter, type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { isInBothClusters } from "#core/log/features/ownership/topic-ownership.ts"
+import { type ShareFloors, shareFloorsOf } from "#core/log/features/share-floors/feature.ts"
 import { mayHaveLostStarts } from "#core/log/features/shares/lost-starts.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
@@ -32,6 +33,7 @@ export const startPartitions = Effect.fnUntraced(function* (
   const nowMs = log.databaseMs()
   const isOverridden = ({ topic }: PartitionState): boolean =>
     config.offsetReset !== "earliest" && mayHaveLostStarts(log.state, nowMs, topic.topicId)
+  const floorsOf = ({ topic }: PartitionState) => shareFloorsOf(log.state, topic.topicId, nowMs)
   // The group may also have a backlog at a mirror's source, whose start offset has not been copied.
   const mayHaveBacklog = (state: PartitionState): boolean =>
     isOverridden(state) || isInBothClusters(log.state, state.topic)
@@ -40,7 +42,9 @@ export const startPartitions = Effect.fnUntraced(function* (
     isForeignTopic(state.topic, cluster.region)
       ? Effect.succeed([])
       : Effect.match(
-          mayHaveBacklog(state) ? Effect.succeed(state.logStartOffset) : findStartOffset(services, state, config),
+          mayHaveBacklog(state)
+            ? Effect.succeed(state.logStartOffset)
+            : findStartOffset(services, state, config, floorsOf(state)),
           {
             onFailure: () => [],
             onSuccess: (offset) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]
@@ -49,7 +53,7 @@ export const startPartitions = Effect.fnUntraced(function* (
   const offsets = (yield* Effect.forEach(partitions, find, { concurrency: limits.indexPageReadsInFlight })).flat()
   const { result } = yield* log.submit({ kind: "start-shares", groupId, offsets })
   if (result === "full") services.shares.telemetry.noteLimitReached(groupId, SHARE_OUTCOMES.full)
-  if (result === "done" && partitions.some(isOverridden))
+  if (result === "done" && partitions.some((each) => isOverridden(each) || floorsOf(each) !== undefined))
     yield* logEvent("share.started_after_recovery", { group: truncate(groupId), partitions: offsets.length })
   return result
 })
@@ -57,17 +61,16 @@ export const startPartitions = Effect.fnUntraced(function* (
 const findStartOffset = Effect.fnUntraced(function* (
   services: SearchServices,
   state: PartitionState,
-  config: ShareGroupConfig
+  config: ShareGroupConfig,
+  floors: ShareFloors | undefined
 ) {
   const { log } = services
   const { offsetReset } = config
-  const latest = readableOffsetOf(state, config)
+  const floor = floors === undefined ? Infinity : Math.max(state.logStartOffset, floors.offsets[state.partition] ?? 0)
+  const latest = Math.min(floor, readableOffsetOf(state, config))
   if (offsetReset === "earliest") return state.logStartOffset
   if (offsetReset === "latest") return latest
-  const { offset } = yield* firstAtOrAfter(
-    services,
-    state,
-    Math.max(0, Math.floor(log.databaseMs() - offsetReset.ageMs))
-  )
-  return offset < 0 ? latest : offset
+  const nowMs = Math.min(log.databaseMs(), floors?.sinceMs ?? Infinity)
+  const { offset } = yield* firstAtOrAfter(services, state, Math.max(0, Math.floor(nowMs - offsetReset.ageMs)))
+  return offset < 0 ? latest : Math.min(floor, offset)
 })

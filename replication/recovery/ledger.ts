@@ -55,9 +55,9 @@ const REORDERED =
 const RESUMED =
   "uncertain: this report does not repeat the findings of earlier invocations, and a batch that they have restored may appear twice"
 
-const SHARE_STARTS =
-  "uncertain: share groups may have lost their start offsets, so any that has none, even a new one, " +
-  `starts at the earliest offset for the next ${LOST_STARTS_DAYS} days`
+const shareStartsText = (followsArchive: boolean): string =>
+  "uncertain: share groups may have lost their start offsets, so any that has none, even a new one, starts " +
+  `${followsArchive ? "no later than the end of the archive" : "at the earliest offset"} for the next ${LOST_STARTS_DAYS} days`
 
 const FILLED =
   "records that an earlier recovery has skipped follow newer ones, may repeat their retries, and override newer values in a compacted topic"
@@ -289,7 +289,7 @@ export class RecoveryLedger {
       ...Array.from(this.#uncompared.entries(), ([partition, count]) => lineOf(partition, `${count} ${UNCOMPARED}`)),
       ...(this.#isResumed ? [RESUMED] : []),
       ...(this.#followsArchive ? [] : [UNPACKED]),
-      SHARE_STARTS,
+      shareStartsText(this.#followsArchive),
       restored + partial === 0 ? VANISHED : VANISHED + SUBSTITUTED,
       ...(this.#records === 0 && !this.#isResumed ? [] : [REORDERED, FAILED_WRITES])
     ]

@@ -46,7 +46,7 @@ import {
   type RecoverySets
 } from "#replication/recovery/recovery-sets.ts"
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
-import { noteLostShareStarts } from "#replication/recovery/share-starts.ts"
+import { protectShareStarts } from "#replication/recovery/share-starts.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
 import { adoptRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -180,10 +180,11 @@ const accept = Effect.fnUntraced(function* (parts: RecoverParts, { replay, surve
   yield* continueLog(
     { ...replay, ...parts },
     Effect.fnUntraced(function* (recovery, facts) {
+      yield* protectShareStarts({ ...parts, ...replay, recovery }, "before")
       if (isOld) yield* recovery.noteGaps
       yield* refillAll({ ...replay, recovery }, { losses: surveyed.known, isOld })
       const ledger = yield* replaySegments({ ...replay, ...facts, recovery, isDryRun: false })
-      yield* noteLostShareStarts({ ...replay, recovery })
+      yield* protectShareStarts({ ...parts, ...replay, recovery }, "after")
       return ledger.summary(false)
     })
   )

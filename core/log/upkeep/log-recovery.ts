@@ -35,6 +35,7 @@ import { hasOwnRange, PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "./index-flusher.ts"
 import { buildPack } from "./pack-builder.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { type SetShareFloors } from "#core/log/features/share-floors/feature.ts"
 import { type SetArchive } from "#core/log/features/archive/feature.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 import { type RaiseFormat } from "#core/log/features/control/feature.ts"
@@ -66,7 +67,14 @@ const HOLDER_WITH_GAPS = `${HOLDER}, with gaps`
 export const endsWithRecovery = ({ holder }: LogState): boolean =>
   holder?.name === HOLDER || holder?.name === HOLDER_WITH_GAPS
 
-type TopicCommand = CreateTopic | RestoreTopic | CreatePartitions | Configure | RaiseFormat | SetArchive
+type TopicCommand =
+  | CreateTopic
+  | RestoreTopic
+  | CreatePartitions
+  | Configure
+  | RaiseFormat
+  | SetArchive
+  | SetShareFloors
 
 /**
  * A callback that receives the result that a segment commit would have, and returns the command to commit instead. To
@@ -401,7 +409,7 @@ const submit = <C extends Command>(
   })
 
 const changeTopic = Effect.fnUntraced(function* <C extends TopicCommand>(parts: RecoveryParts, command: C) {
-  if (command.kind === "configure" || command.kind === "raise-format" || command.kind === "set-archive")
+  if (command.kind !== "create-topic" && command.kind !== "restore-topic" && command.kind !== "create-partitions")
     return yield* submit(parts, command)
   const { state } = parts.tail
   const known = state.storedTopicById(command.topicId)?.partitions.length ?? 0

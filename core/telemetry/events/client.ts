@@ -67,7 +67,7 @@ export const CLIENT_EVENTS = {
   "group.load_failed": error("could not load a group from the commit log: the group restarts without members"),
   "share.records_discarded": warning("a share group discarded records: they have reached share.delivery.count.limit"),
   "share.started_after_recovery": info(
-    "a share group starts at the earliest offset, because a recent recovery or promotion may have lost its start offset"
+    "a share group may start at an earlier offset than its config sets, because a recent recovery or promotion may have lost its start offset"
   ),
   "share.limit_reached": warning(
     "refused a request of a share consumer: a limit on share groups or share sessions is reached"

@@ -38,6 +38,7 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
         find: "mayHaveLostStarts(log.state, nowMs, topic.topicId)",
         replace: "false"
       },
+      { file: "core/shares/start-offsets.ts", find: "floors === undefined ? Infinity", replace: "true ? Infinity" },
       // The first fetch's wait for the archive is a second guard.
       { file: "replication/archive/urgency.ts", find: '"shares-reset"', replace: "" }
     ],

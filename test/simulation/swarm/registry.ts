@@ -211,6 +211,7 @@ export const EFFECTS: Readonly<Record<LogEffect["kind"], Use>> = {
   "security-changed": "users",
   "share-member-changed": "share-groups",
   "shares-reset": "share-groups",
+  "share-floors-set": "database-loss",
   "share-updated": "share-groups"
 }
 

@@ -2,8 +2,9 @@
  * Remembers that the log may have lost the start offsets of share groups [pure].
  *
  * A group that started in the lost entries looks like a new group afterwards, and `latest` would skip its unfinished
- * jobs. Its configs may be lost too, so only the log start offset is safe. A recovery therefore stores a deadline in a
- * reserved broker, and groups without a start offset ignore `share.auto.offset.reset` until then.
+ * jobs. Its configs may be lost too, so only the log start offset is safe. A recovery that cannot use floors
+ * (../share-floors) therefore stores a deadline in a reserved broker, and groups without a start offset ignore
+ * `share.auto.offset.reset` until then.
  *
  * A promotion stores such a deadline for each of its topics, under the topic's id. The mirror may never have synced a
  * group, because the source has hidden it or was lost.

@@ -1,0 +1,101 @@
+/**
+ * Records where each partition ended when a rebuild reached the end of the archive [pure].
+ *
+ * A share group that started in the lost rows looks like a new group afterwards. With `latest`, it had started at these
+ * *floors* or above them. For some days, a group without a start offset therefore starts no higher. It skips no job,
+ * and gets none from before the loss. Topics that are created after the rebuild have no floors.
+ */
+import { type Local, type LogFeature, type Section } from "../feature.ts"
+import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
+import { flag, list, number, pair, record, uuid, type Verdict } from "#core/log/format/field.ts"
+import { type BaseState } from "#core/log/state/base-state.ts"
+import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import { assertCount } from "#core/model/assert.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+
+export const SHARE_FLOORS_FORMAT = { level: 7 }
+
+export interface ShareFloors {
+  /** The log's time when the floors were set. */
+  readonly sinceMs: number
+  /** The database's time at which they expire. */
+  readonly untilMs: number
+  /** A partition that is not listed has the floor 0. */
+  readonly offsets: ReadonlyArray<number>
+}
+
+interface FloorsState {
+  shareFloors: ReadonlyMap<Uuid, ShareFloors>
+}
+
+/** Gives every topic floors. A topic keeps those of an earlier rebuild, unless they have expired at `nowMs`. */
+interface FloorsChange {
+  readonly nowMs: number
+  readonly untilMs: number
+  /** It is false if records may have been restored already. The new floors are then 0. */
+  readonly isAtEnd: boolean
+}
+
+export interface SetShareFloors extends FloorsChange {
+  readonly kind: "set-share-floors"
+}
+
+export const shareFloorsOf = (state: Readonly<FloorsState>, topicId: Uuid, nowMs: number): ShareFloors | undefined => {
+  const floors = state.shareFloors.get(topicId)
+  return floors !== undefined && nowMs < floors.untilMs ? floors : undefined
+}
+
+const apply = (state: BaseState & FloorsState, { nowMs, untilMs, isAtEnd }: FloorsChange): void => {
+  state.shareFloors = new Map(
+    state.storedTopics().map(({ topicId, partitions }) => {
+      const fresh = { sinceMs: state.timeMs, offsets: isAtEnd ? partitions.map(lastStableOffsetOf) : [] }
+      return [topicId, { ...(shareFloorsOf(state, topicId, nowMs) ?? fresh), untilMs }]
+    })
+  )
+}
+
+const FLOORS = record<ShareFloors>({
+  sinceMs: number("time of the floors"),
+  untilMs: number("expiry of the floors"),
+  offsets: list("floors", 1, number("floor"))
+})
+
+const FLOORS_SECTION: Section<readonly [Uuid, ShareFloors], FloorsState> = {
+  tag: 36,
+  items: list("share floors", 19, pair(uuid("topic id"), FLOORS)),
+  capture: ({ shareFloors }) => [...shareFloors],
+  restore: (state, floors) => void (state.shareFloors = new Map(floors))
+}
+
+export const SHARE_FLOORS: LogFeature<{
+  commands: Local<SetShareFloors, Verdict<"set">>
+  effects: FloorsChange & { readonly kind: "share-floors-set" }
+  state: FloorsState
+}> = {
+  commands: {
+    "set-share-floors": {
+      route: "local",
+      check: ({ untilMs }) => assertCount(untilMs, "untilMs"),
+      bytesMax: smallEffect,
+      decide: ({ emit }, command) => {
+        emit({ ...command, kind: "share-floors-set" })
+        return { result: "set" }
+      }
+    }
+  },
+  effects: {
+    "share-floors-set": {
+      number: 95,
+      level: SHARE_FLOORS_FORMAT.level,
+      fields: record<FloorsChange>({
+        nowMs: number("database's time"),
+        untilMs: number("expiry of the floors"),
+        isAtEnd: flag("whether the floors are the end offsets")
+      }),
+      check: nothingToCheck,
+      apply
+    }
+  },
+  createState: () => ({ shareFloors: new Map() }),
+  sections: [FLOORS_SECTION]
+}

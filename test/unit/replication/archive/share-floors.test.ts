@@ -1,0 +1,54 @@
+/**
+ * Goal: after a rebuild, a share group without a start offset gets no job from before the end of the archive, and skips
+ * none after it. Method: the real command (archive-world.ts), and the offsets that an agent would submit.
+ */
+import { Effect } from "effect"
+import { assert, it } from "vitest"
+import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
+import { shareLogLimits } from "#core/log/features/shares/limits.ts"
+import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
+import { createLogState } from "#core/log/state/log-state.ts"
+import { startPartitions } from "#core/shares/start-offsets.ts"
+import { bodyOf } from "../../log/checkpoint/checkpoint-builders.ts"
+import { readGolden, readGoldenBytes } from "../../log/goldens.ts"
+import { applyEffects, settle, stateWithTopic } from "../../log/log-builders.ts"
+import { ArchiveWorld } from "./archive-world.ts"
+
+const findStart = (w: ArchiveWorld, laterMs = 0): number => {
+  const [state, nowMs] = [w.stateOf(), w.run(w.log.store.now)]
+  state.shares.apply({ kind: "shares-reset", groupId: "workers", offsets: [], removed: [], ends: false })
+  let start = -1
+  const submit = ({ offsets }) => Effect.sync(() => ((start = offsets[0].offset), { result: "done" }))
+  const log = { state, submit, barrier: Effect.void, databaseMs: () => nowMs + laterMs }
+  w.run(startPartitions({ log, cluster: { region: "b1" } }, "workers", state.topicByName("orders").partitions))
+  return start
+}
+
+it("a `latest` group starts at the end of the archive, also after a second rebuild, until the floors expire", () => {
+  const w = new ArchiveWorld()
+  const { process } = w.start()
+  w.write("old", "old")
+  process.kill()
+  w.write("restored")
+  w.crash()
+  assert.match(w.rebuild(), /no later than the end of the archive[^]*1 records are back/)
+  assert.equal(findStart(w), 2)
+  w.start()
+  w.write("new")
+  w.crash()
+  w.rebuild()
+  const expiryMs = shareLogLimits.lostStartsMs + 2 * shareLogLimits.lostStartsMarginMs
+  assert.deepEqual([findStart(w), findStart(w, expiryMs)], [2, 4])
+})
+
+it("the format of floors never changes", () => {
+  const effects = [{ kind: "share-floors-set", nowMs: 1_000, untilMs: 2_000, isAtEnd: true }] as const
+  assert.equal(encodeEntry(effects).toString("hex"), readGolden("entry-v1-share-floors"))
+  const [state, restored] = [stateWithTopic(), createLogState(0)]
+  settle(state, [{ kind: "raise-format", level: 7 }])
+  applyEffects(state, decodeEntry(readGoldenBytes("entry-v1-share-floors")))
+  assert.include(bodyOf(state).toString("hex"), readGolden("checkpoint-sections-share-floors"))
+  restoreLogState(restored, encodeCheckpoint(state))
+  assert.isNotEmpty(state.shareFloors)
+  assert.deepEqual(restored.shareFloors, state.shareFloors)
+})
