@@ -1,15 +1,15 @@
 /**
- * Keeps the archive of the log in the buckets (docs/internals/decisions/0062). Every agent starts this layer, but only
- * the agent that holds the current epoch writes.
+ * Keeps the archive of the log in the buckets (docs/internals/decisions/0062). Every agent runs these tasks:
  *
- * A *term* lasts while the epoch, the timeline and the wish for an archive stay the same. It runs these tasks:
+ *     recent-rows.ts     keeps the applied rows until they are archived
+ *     rescue.ts          archives those rows if the database does not respond, and when the agent stops
+ *     history-check.ts   stops the log if a rebuild has replaced the database
+ *
+ * The agent that holds the current epoch has a *term*, which lasts while the epoch, the timeline and the wish for an
+ * archive stay the same. A term has no state that a successor would need. It runs these tasks:
  *
  *     log-writer.ts      appends the applied rows, at the pace of pace.ts
  *     base-keeper.ts     writes bases, repairs copies and deletes obsolete objects
- *     history-check.ts   stops the log if a rebuild has replaced the database
- *
- * The rows come from memory, so the archive reaches the end of the log even after the database has been lost. A term
- * has no state that a successor would need.
  */
 import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -19,7 +19,7 @@ import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { WriteHold } from "#core/ports/write-hold.ts"
-import { retryUntilDone, startBackgroundTask } from "#core/runtime/background-task.ts"
+import { retryUntilDone } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -30,11 +30,13 @@ import { requireNoLaterClaim, requireNoSuccessor } from "./history-check.ts"
 import { exposesKey, type Timeline } from "./key-shares.ts"
 import { ARCHIVE_PREFIX } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
-import { RecentRows, resumeArchive } from "./log-writer.ts"
+import { resumeArchive } from "./log-writer.ts"
 import { deleteObsolete } from "./maintenance.ts"
 import { archivedNoteOf } from "./notes.ts"
 import { Pace } from "./pace.ts"
 import { ArchiveProgress } from "./progress.ts"
+import { RecentRows } from "./recent-rows.ts"
+import { startRescue } from "./rescue.ts"
 import { newSecret } from "./sealing.ts"
 import { timelineIn } from "./timelines.ts"
 import { urgencyOf } from "./urgency.ts"
@@ -65,6 +67,7 @@ interface Archiver extends AgentAccess {
   readonly mode: () => ArchiveMode
   readonly progress: ArchiveProgress
   readonly recent: RecentRows
+  readonly hold: WriteHold
   readonly pace: Pace
   appliedBytes: number
   readonly agents: Membership["Service"]["agents"]
@@ -103,8 +106,10 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const clock = yield* Clock.Clock
   const progress = new ArchiveProgress({ store, state, clock, isWanted: () => mode() === "on" })
   const { submit } = yield* CommitLog
-  const parts = { submit, mode, progress, recent: new RecentRows(), pace: new Pace(), failures: new Map() }
-  const archiver: Archiver = { ...access, ...parts, agents, appliedBytes: 0, flush: undefined, keeper: undefined }
+  const hold = yield* WriteHold
+  const parts = { submit, mode, progress, hold, agents, recent: new RecentRows(), pace: new Pace() }
+  const initial = { failures: new Map(), appliedBytes: 0, flush: undefined, keeper: undefined }
+  const archiver: Archiver = { ...access, ...parts, ...initial }
   const isHolder = (): boolean => state.holder?.session === self.session
   const termName = () =>
     isHolder() && String([state.epoch, state.archive.timeline, !state.archive.key, mode(), exposesKey(options.custody)])
@@ -112,12 +117,19 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const unsubscribe = tail.onApplied((applied, row) => {
     progress.noteApplied(applied)
     if (termName() !== term.name) term.hasEnded.openUnsafe()
-    if (!isHolder() || mode() !== "on") return archiver.recent.dropThrough(Infinity)
-    if (row !== undefined) archiver.recent.add(row)
+    if (row === undefined || mode() !== "on") archiver.recent.skip()
+    else archiver.recent.add(row)
+    if (!isHolder() || mode() !== "on") return
     archiver.appliedBytes += row?.entry.length ?? 0
     archiver.pace.note(urgencyOf(applied), row?.entry.length)
   })
-  yield* Effect.addFinalizer(() => Effect.andThen(flushAtStop(archiver), Effect.sync(unsubscribe)))
+  yield* Effect.addFinalizer(() => Effect.sync(unsubscribe))
+  const { rowsAreKept } = yield* startRescue({
+    ...archiver,
+    writableTimeline: () => writableTimelineOf(options, state),
+    hasWriter: () => archiver.keeper !== undefined
+  })
+  yield* Effect.addFinalizer(() => flushAtStop(archiver))
   const runTerm = Effect.gen(function* () {
     term.hasEnded.closeUnsafe()
     term.name = termName()
@@ -126,13 +138,13 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
     yield* Effect.raceFirst(term.hasEnded.await, term.name === false ? Effect.never : Effect.scoped(lead(archiver)))
   })
   yield* Effect.forkScoped(Effect.forever(runTerm))
-  yield* startBackgroundTask({ work: progress.refresh, pauseMs: archiveLimits.progressPollMs })
+  yield* repeat(archiver, "claim", checkClaim(archiver), archiveLimits.claimCheckMs)
   const failure = (): string | undefined => archiver.failures.values().next().value ?? archiver.keeper?.repairFailure
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
   const baseLagMs = (): number => archiver.keeper?.lagMsAt(monotonicMsOf(clock)) ?? 0
   const status = { mode, progress, failure, baseLagMs, repairLagMs }
-  // The listeners open after this wait, so clients normally get no error.
-  yield* Effect.timeoutOption((yield* WriteHold).ended, archiveLimits.startCheckMs)
+  // The listeners open after this wait, so clients normally get no error, and see no row that the agent does not keep.
+  yield* Effect.timeoutOption(Effect.all([hold.ended, rowsAreKept], { concurrency: 2 }), archiveLimits.startCheckMs)
   return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waitsOf(archiver)))
 })
 
@@ -141,10 +153,13 @@ const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =
     ? Effect.void
     : Effect.ignore(withinStopTime(flush, archiveLimits.stopFlushMs))
 
-/**
- * A command's result can arrive before its entry, and a repeated request may find its change made by another agent. The
- * barrier ensures that this agent knows the entry for which it must wait.
- */
+const checkClaim = (archiver: Archiver): Work<unknown> =>
+  Effect.suspend(() => {
+    const timeline = timelineIn(archiver.state)
+    return timeline === undefined ? Effect.void : requireNoSuccessor({ ...archiver, timeline }, archiver.tail)
+  })
+
+/** A repeated request may find its change made by another agent. The barrier ensures that this agent knows that entry. */
 const waitsOf = ({ tail, state, mode, progress }: Archiver): ArchiveWaits => {
   // During a rolling restart, the sequencer may have other settings than this agent.
   const isOn = (): boolean => mode() === "on" || state.archive.key !== undefined
@@ -164,7 +179,7 @@ const lead = Effect.fnUntraced(function* (archiver: Archiver): Effect.fn.Return<
   if (timeline !== undefined) yield* archive(archiver, timeline)
   else if (isWanted || key !== undefined) {
     // Leaving a closed timeline ends the agents' wait for the buckets. Only an operator may skip that wait.
-    if (options.isEnabled) yield* (yield* WriteHold).ended
+    if (options.isEnabled) yield* archiver.hold.ended
     const setting = isWanted ? { timeline: number + 1, key: newSecret(entropy) } : { timeline: number, key: undefined }
     const isExposed = exposesKey(options.custody)
     yield* untilDone(archiver, "setting", submit({ kind: "set-archive", ...setting, isExposed }))
@@ -185,11 +200,10 @@ const deleteArchive = Effect.fnUntraced(function* (archiver: Archiver) {
 })
 
 const archive = Effect.fnUntraced(function* (archiver: Archiver, timeline: Timeline) {
-  const { tail, store, state, pace, progress, options } = archiver
+  const { store, state, pace, progress, options } = archiver
   const parts = { ...archiver, ...writerPartsOf(archiver, timeline) }
-  yield* repeat(archiver, "claim", requireNoSuccessor(parts, tail), archiveLimits.claimCheckMs)
   // A further row would keep a running rebuild from treating the closed archive as complete.
-  yield* (yield* WriteHold).ended
+  yield* archiver.hold.ended
   const { base, log } = yield* untilDone(archiver, "start", resumeArchive(parts))
   yield* logEvent("archive.resumed", { timeline: timeline.number, archivedSeq: log.archivedSeq })
   const hasAdvanced = Latch.makeUnsafe(true)

@@ -16,7 +16,8 @@ import { BaseWriter } from "./base-writer.ts"
 import { markClosed } from "./close-marks.ts"
 import { type Timeline } from "./key-shares.ts"
 import { archiveLimits } from "./limits.ts"
-import { RecentRows, resumeArchive } from "./log-writer.ts"
+import { resumeArchive } from "./log-writer.ts"
+import { RecentRows } from "./recent-rows.ts"
 import { timelineIn } from "./timelines.ts"
 
 /** This layer must stop after the agent's membership has ended, and before its log is closed. */

@@ -45,7 +45,7 @@ export const requireRow = Effect.fnUntraced(function* (tail: LogTail, row: LogPl
   return yield* stop(tail, lossError(state), openLoss(store, state.shard))
 })
 
-/** The sequencer repeats this check. Returns whether a quorum has confirmed that the timeline is the newest one. */
+/** Every agent repeats this check. Returns whether a quorum has confirmed that the timeline is the newest one. */
 export const requireNoSuccessor = Effect.fnUntraced(function* (
   access: TimelineAccess,
   tail: LogTail

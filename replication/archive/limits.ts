@@ -13,8 +13,11 @@ export const archiveLimits = {
   trickleBytesMax: 256 * KiB,
   /** A log object ends with the entry that brings it to this size. */
   logObjectBytes: 8 * MiB,
-  /** The size of the entries that the sequencer keeps for the archive. It reads older ones from the database. */
+  /** The memory for the rows that every agent keeps until they are archived, and a row's size without its entry. */
   recentRowBytesMax: 32 * MiB,
+  recentRowOverheadBytes: 384,
+  /** An agent archives those rows itself if the database does not report the archive's progress within this time. */
+  rescueAfterMs: 1_000,
 
   /** A base is due this long after the first entry that the previous base lacks. */
   baseIntervalMs: 600_000,
@@ -84,9 +87,9 @@ export const archiveLimits = {
   stillMs: 12_000,
   stillCheckMs: 1_000,
 
-  /** The sequencer checks this often whether a rebuild has replaced its database. */
+  /** Every agent checks this often whether a rebuild has replaced its database. */
   claimCheckMs: 10_000,
-  /** A rebuild gives such a sequencer this long to stop and to archive its last entries. */
+  /** A rebuild gives such agents this long to stop and to archive their last entries. */
   claimWaitMs: 13_000,
 
   /** An operator's change waits this long for its own entry, if the agent has not applied that entry yet. */
@@ -108,10 +111,11 @@ export const archiveLimits = {
   deletionWaitMs: 20_000,
   deletionPollMs: 250,
   /**
-   * The time that a stopping agent has for its last rows, for the database, and to close the archive. It has less if its
-   * process must exit sooner (core/runtime/stop-deadline.ts).
+   * The time that a stopping agent has for the sequencer's last rows, for a rescue, for the database, and to close the
+   * archive. It has less if its process must exit sooner (core/runtime/stop-deadline.ts).
    */
   stopFlushMs: 1_500,
+  stopRescueMs: 3_000,
   stopDatabaseMs: 1_000,
   stopCloseMs: 5_000
 } as const

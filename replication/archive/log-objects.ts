@@ -1,9 +1,9 @@
 /**
  * Writes and reads log objects, which hold consecutive rows of the log.
  *
- * Log objects may overlap, because a deposed sequencer and its successor can archive the same rows. Both archive only
- * rows that they have applied, so the rows are the same. They differ only if the database has lost rows and continued
- * without them. A reader therefore follows the nonces, and prefers the higher epoch:
+ * Log objects may overlap, because several agents can archive the same rows. They archive only rows that they have
+ * applied, so the rows are the same. They differ only if the database has lost rows and continued without them. A reader
+ * therefore follows the nonces, and changes to a higher epoch at the first row of that epoch's object:
  *
  *     epoch 7   [1 … 40] [41 … 52] [53 … 60]          The deposed sequencer wrote its last object late.
  *     epoch 8                      [53 … 57] [58 … 71]     A reader takes these two.
@@ -86,6 +86,10 @@ const isAfter = (name: LogObjectName, { seq, epoch }: Position): boolean => name
 export const newestFirst = (left: LogObjectName, right: LogObjectName): number =>
   right.epoch - left.epoch || right.lastSeq - left.lastSeq
 
+/** Returns the last row that a reader takes from an object, if the other one follows it. */
+const lastSeqBefore = (name: LogObjectName, following: LogObjectName | undefined): number =>
+  following !== undefined && following.epoch > name.epoch ? following.firstSeq - 1 : name.lastSeq
+
 /** Returns the objects that continue the log without a gap, as far as their names show it. */
 export const chainOfNames = (names: ReadonlyArray<LogObjectName>, from: Position): ReadonlyArray<LogObjectName> => {
   const waiting = names.toSorted((left, right) => right.firstSeq - left.firstSeq)
@@ -96,7 +100,12 @@ export const chainOfNames = (names: ReadonlyArray<LogObjectName>, from: Position
     const [next] = begun
     if (next === undefined) return chain
     chain.push(next)
-    end = { seq: next.lastSeq, epoch: next.epoch }
+    let { lastSeq } = next
+    while ((waiting.at(-1)?.firstSeq ?? Infinity) <= lastSeq + 1) {
+      begun.push(waiting.pop()!)
+      lastSeq = Math.min(lastSeq, lastSeqBefore(next, begun.at(-1)))
+    }
+    end = { seq: lastSeq, epoch: next.epoch }
   }
 }
 
@@ -138,7 +147,8 @@ export const readLog = Effect.fnUntraced(function* <E>(
     planned = planned.slice(window.length)
     const contents = yield* Effect.forEach(window, (name) => readLogObject(access, name), { concurrency: "unbounded" })
     for (const [index, content] of contents.entries()) {
-      const rows = chainAfter(end, content?.filter(({ seq }) => seq > end.seq && seq <= untilSeq) ?? [])
+      const lastSeq = Math.min(untilSeq, lastSeqBefore(window[index]!, window[index + 1] ?? planned[0]))
+      const rows = chainAfter(end, content?.filter(({ seq }) => seq > end.seq && seq <= lastSeq) ?? [])
       if (rows.length > 0) {
         yield* take(rows)
         end = placeAfter(end, rows)

@@ -23,29 +23,9 @@ import { storeKey } from "./key-store.ts"
 import { prefixOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
 import { findChain, type LogPlace, placeOf, readLogObject, writeLogObject } from "./log-objects.ts"
+import { type RecentRows } from "./recent-rows.ts"
 import { unseal } from "./sealing.ts"
 import { claim, type TimelineAccess } from "./timelines.ts"
-
-/** The newest applied rows. They let the sequencer complete the archive after it has lost the database. */
-export class RecentRows {
-  #rows: Array<LogRow> = []
-  #bytes = 0
-
-  add(row: LogRow): void {
-    this.#rows.push(row)
-    this.#bytes += row.entry.length
-    while (this.#bytes > archiveLimits.recentRowBytesMax) this.#bytes -= this.#rows.shift()!.entry.length
-  }
-
-  after(seq: number): ReadonlyArray<LogRow> {
-    return this.#rows.filter((row) => row.seq > seq)
-  }
-
-  dropThrough(seq: number): void {
-    this.#rows = [...this.after(seq)]
-    this.#bytes = this.#rows.reduce((sum, { entry }) => sum + entry.length, 0)
-  }
-}
 
 export interface LogWriterParts extends TimelineAccess {
   readonly tail: LogTail
@@ -82,9 +62,7 @@ export class LogWriter {
     const { tail, recent } = this.#parts
     for (const { seq } = tail.state; !this.needsBase && this.#end!.seq < seq;) {
       const end = this.#end!
-      const [rows] = sizedGroupsOf(yield* this.#rowsAfter(end), ({ entry }) => entry.length, {
-        size: archiveLimits.logObjectBytes
-      })
+      const [rows] = groupIntoObjects(yield* this.#rowsAfter(end))
       if (rows !== undefined && !(tail.state.archive.isExposed && rows.some(changesAccess)))
         this.#end = yield* writeLogObject(this.#parts, end, rows)
       else if (this.#base!.seq > end.seq) this.#end = this.#base
@@ -114,8 +92,12 @@ export class LogWriter {
   })
 }
 
+export const groupIntoObjects = (rows: ReadonlyArray<LogRow>): ReadonlyArray<ReadonlyArray<LogRow>> =>
+  sizedGroupsOf(rows, ({ entry }) => entry.length, { size: archiveLimits.logObjectBytes })
+
 /** A user may have been added and removed again while no agent was running. */
-const changesAccess = ({ entry }: LogRow): boolean => decodeEntry(entry).some(({ kind }) => kind === "security-changed")
+export const changesAccess = ({ entry }: LogRow): boolean =>
+  decodeEntry(entry).some(({ kind }) => kind === "security-changed")
 
 export type ResumeError = ArchiveUnavailable | MetadataError | CommitLogError
 
@@ -123,25 +105,30 @@ export type ResumeError = ArchiveUnavailable | MetadataError | CommitLogError
 export const resumeArchive = Effect.fnUntraced(function* (
   parts: LogWriterParts
 ): Effect.fn.Return<{ readonly base: Base | undefined; readonly log: LogWriter }, ResumeError> {
-  const { buckets, timeline, tail } = parts
+  const found = yield* findArchiveEnd(parts)
+  if (found === undefined) yield* Effect.all([requireOwnClaim(parts, parts.tail), claim(parts), storeKey(parts)])
+  else yield* requireRow(parts.tail, found.end)
+  return { base: found?.base, log: new LogWriter(parts, found && placeOf(found.base), found?.end) }
+})
+
+/** Needs only the buckets. Returns undefined if the timeline has no base. */
+export const findArchiveEnd = Effect.fnUntraced(function* (
+  access: TimelineAccess
+): Effect.fn.Return<{ readonly base: Base; readonly end: LogPlace } | undefined, ArchiveUnavailable> {
+  const { buckets, timeline } = access
   const [bases, logObjects] = yield* Effect.all(
     [listBases(buckets, timeline.number), buckets.list(prefixOf(timeline.number, "log"))],
     { concurrency: "unbounded" }
   )
-  const base = yield* readFirstBase(parts, bases.names)
-  if (base === undefined) {
-    yield* Effect.all([requireOwnClaim(parts, tail), claim(parts), storeKey(parts)])
-    return { base, log: new LogWriter(parts, undefined, undefined) }
-  }
-  if (!buckets.isQuorum(bases.holders.get(base.name.key)!)) yield* writeManifest(parts, base)
-  const end = yield* findDurableEnd(parts, base, logObjects)
-  yield* requireRow(tail, end)
-  return { base, log: new LogWriter(parts, placeOf(base), end) }
+  const base = yield* readFirstBase(access, bases.names)
+  if (base === undefined) return undefined
+  if (!buckets.isQuorum(bases.holders.get(base.name.key)!)) yield* writeManifest(access, base)
+  return { base, end: yield* findDurableEnd(access, base, logObjects) }
 })
 
-/** A previous sequencer may have left its last objects in too few buckets. They are copied before others follow them. */
+/** Another writer may have left its last objects in too few buckets. They are copied before others follow them. */
 const findDurableEnd = Effect.fnUntraced(function* (
-  parts: LogWriterParts,
+  parts: TimelineAccess,
   base: Base,
   listing: Listing
 ): Effect.fn.Return<LogPlace, ArchiveUnavailable> {

@@ -6,7 +6,7 @@
  */
 import { type Clock, Effect } from "effect"
 import { type AppliedEntry, type LogState } from "#core/log/state/log-state.ts"
-import { type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { archiveLimits } from "./limits.ts"
 import { archivedNoteOf } from "./notes.ts"
@@ -77,13 +77,11 @@ export class ArchiveProgress {
   }
 
   /** Reads the sequencer's note if the archive is behind. */
-  readonly refresh: Effect.Effect<void> = Effect.suspend(() => {
+  readonly refresh: Effect.Effect<void, MetadataError> = Effect.suspend(() => {
     const { store, state } = this.#parts
     const { timeline, key } = state.archive
     if (key === undefined || !this.#lacks(state.seq)) return Effect.void
-    return Effect.ignore(
-      Effect.map(store.progress(archivedNoteOf(timeline)), (seq) => this.noteArchived(timeline, seq))
-    )
+    return Effect.map(store.progress(archivedNoteOf(timeline)), (seq) => this.noteArchived(timeline, seq))
   })
 
   /** While the buckets are down, only the first change waits. */
@@ -101,7 +99,7 @@ export class ArchiveProgress {
 
   #waitFor(seq: number, waitMs: number, pollMs: number): Effect.Effect<boolean> {
     if (!this.#lacks(seq)) return Effect.succeed(true)
-    const poll = Effect.repeat(Effect.delay(this.refresh, pollMs), { while: () => this.#lacks(seq) })
+    const poll = Effect.repeat(Effect.delay(Effect.ignore(this.refresh), pollMs), { while: () => this.#lacks(seq) })
     return Effect.map(Effect.timeoutOption(poll, waitMs), () => !this.#lacks(seq))
   }
 

@@ -22,6 +22,12 @@ export const METADATA_EVENTS = {
   "archive.resumed": info("the sequencer's agent continues the archive of the log"),
   "archive.base_written": info("wrote a base of the archive, which replaces the earlier rows"),
   "archive.failed": warning("could not update the archive of the log; retrying"),
+  "archive.rows_rescued": info(
+    "the agent has archived its newest rows, because it has lost the database or is stopping"
+  ),
+  "archive.rows_not_rescued": warning(
+    "the agent could not archive its newest rows: a rebuild lacks them, unless another agent archives them"
+  ),
   "archive.copy_damaged": warning("an object of the archive is damaged in a bucket: the agent replaces that copy"),
   "archive.objects_lost": error("no bucket has some objects of the archive: the agent writes the whole archive again"),
   "archive.pages_in_use": info("the database does not respond: the agent locates older records in the archive"),

@@ -58,6 +58,17 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["archived"]
   },
   {
+    name: "only-the-sequencer-archives",
+    doc: "an agent that outlives the sequencer and the database does not archive its rows",
+    edits: [
+      { file: "replication/archive/rescue.ts", find: "() => isUnreachable.open)", replace: "() => Effect.void)" }
+    ],
+    scenario: "swarm",
+    features: ["database-loss"],
+    suits: ({ faults, knobs }) => faults.length === 0 && knobs.recentRowBytesMax !== 500,
+    caughtBy: ["archived"]
+  },
+  {
     name: "unarchived-transaction-commits",
     doc: "a rebuild commits a transaction that ended after the archive, although its group offsets are lost",
     edits: [

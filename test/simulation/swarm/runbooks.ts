@@ -1,8 +1,10 @@
 /** The disasters of `swarm`, and the steps that docs/disasters.md and docs/reference/recovery.md prescribe after them. */
 import { Effect } from "effect"
 import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
+import { MiB } from "#core/model/byte-units.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
+import { archiveLimits } from "#replication/archive/limits.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type AbandonResponse } from "#replication/buckets/region-requests.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
@@ -28,6 +30,7 @@ export interface Backup {
 const OUTAGE_MS = 65_000
 /** Without faults, the archive has every entry after this time. */
 const LAG_MS_MAX = 10_500
+const RESCUE_MS_MAX = 5_000
 const QUORUM = { [PLACEMENT_CONFIG]: "quorum" }
 
 export const takeBackup = ({ world, cluster, model }: Swarm): Backup => {
@@ -91,11 +94,16 @@ export const replaceDatabase = (
   const { database } = cluster
   world.trace.add("database", () => `is lost with ${model.state.seq} rows`)
   swarm.stopUsers(0)
-  const dueSeq = injector?.injected === 0 ? model.seqAt(world.nowMs - LAG_MS_MAX) : 0
+  const isCalm = injector?.injected === 0
+  let dueSeq = isCalm ? model.seqAt(world.nowMs - LAG_MS_MAX) : 0
   database.breakConnections()
   const endOutage = database.away(random.pick(["refuse", "hang"]))
-  // Agents that outlive their database can still complete the archive.
-  if (random.chance(0.5)) swarm.pass(random.between(0, 3_000))
+  const survivors = random.pick(["none", "none", "briefly all", "all but the sequencer"] as const)
+  if (survivors === "briefly all") swarm.pass(random.between(0, 3_000))
+  if (survivors === "all but the sequencer") {
+    const appliedSeq = outliveSequencer(swarm)
+    if (isCalm && archiveLimits.recentRowBytesMax >= MiB) dueSeq = Math.max(dueSeq, appliedSeq)
+  }
   const releases = cluster.agents.map((agent) => agent.kill("reset"))
   const owners = new Map(model.owners)
   const topicIds = model.state.topics().map(({ topicId }) => topicId)
@@ -117,6 +125,16 @@ export const replaceDatabase = (
   swarm.awaitAgents()
   swarm.complete("the repetition of undeletes", (user) => undeleteAgain(user, topicIds))
   return owners
+}
+
+/** Kills the sequencer, and gives the other agents time to complete the archive. Returns the last row that they have applied. */
+const outliveSequencer = (swarm: Swarm): number => {
+  const { agents } = swarm.cluster
+  const releases = agents.flatMap((agent) => (agent.running?.sequencer.isActing() ? [agent.kill("reset")] : []))
+  const appliedSeq = Math.max(0, ...agents.map(({ running }) => running?.log.state.seq ?? 0))
+  swarm.pass(RESCUE_MS_MAX)
+  for (const release of releases) release()
+  return appliedSeq
 }
 
 const rewind = ({ losses, model, jobs }: Swarm, seq: number, away: string | undefined, isArchived: boolean): void => {

@@ -141,8 +141,13 @@ export class ArchiveWorld {
     this.run(this.#flusher().checkpoint)
   }
 
-  /** Starts an agent, which begins a new epoch. It throws if the agent refuses the database. */
-  start({ isEnabled = true, times = { baseIntervalMs: BASE_MS, graceMs: GRACE_MS }, store = this.log.store } = {}) {
+  /** Starts an agent, which by default begins a new epoch. It throws if the agent refuses the database. */
+  start({
+    isEnabled = true,
+    isSequencer = true,
+    times = { baseIntervalMs: BASE_MS, graceMs: GRACE_MS },
+    store = this.log.store
+  } = {}) {
     const [process, scope] = [this.spawn(), Scope.makeUnsafe()]
     const self = { name: "agent", session: process.entropy.uuid(), region: "b1" }
     const options = {
@@ -158,7 +163,7 @@ export class ArchiveWorld {
       const { tail } = yield* FollowedLog.FollowedLog
       yield* requireNewestHistory(yield* openAgentAccess(options), tail)
       Object.assign(this.log.backup, { state: yield* this.log.state })
-      yield* appendEffects(store, this.state, [{ kind: "epoch-begun", holder: self }])
+      if (isSequencer) yield* appendEffects(store, this.state, [{ kind: "epoch-begun", holder: self }])
       yield* tail.ownBarrier
       return { submit: (command: Command) => Effect.andThen(this.log.submit(command), tail.ownBarrier) }
     })

@@ -42,6 +42,7 @@ describe("a reader of log objects", () => {
     ["takes overlapping rows once", "1-2@1 1-3@1 2-5@1 4-4@1", /^1 2 3 4 5$/],
     ["continues with the successor after a deposed sequencer's object", "1-4@1 3-3@2 4-6@2", /^1 2 3 4 5 6$/],
     ["ignores a deposed sequencer's longer fork", "1-2@1 3-6@1/3 3-4@2", /^1 2 3 4$/],
+    ["leaves another agent's fork in the middle of its object", "1-2@1 1-6@1/4 3-4@2 5-7@2", /^1 2 3 4 5 6 7$/],
     ["names a fork that it cannot avoid", "1-3@1 4-5@2/3", /^1 2 3: .*rows 4 to 5 .* do not follow row 3/],
     ["names missing rows", "1-2@1 5-6@1", /^1 2: .*rows 3 to 4/]
   ])("%s", (_, objects, expected) => assert.match(start(objects).read(), expected))
