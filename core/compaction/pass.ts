@@ -68,7 +68,7 @@ export interface Times {
   /** A time that never decreases. Use it for actions that may safely happen late. */
   readonly nowMs: number
   /**
-   * A time that a brief clock error cannot move ahead, or undefined until it is known. Use it for actions that must not
+   * A time that no single clock can advance, or undefined until it is known. Use it for actions that must not
    * happen early.
    */
   readonly steadyMs: number | undefined
@@ -146,7 +146,7 @@ export const firstStep = (
   const { dirtyOffset, endOffset, keyCount } = mapped
   // The previous pass has forgotten the horizon of an expired tombstone that it kept at the last offset. This pass must
   // remove that tombstone even if this agent's steady time is unknown or behind, because no further pass would be due.
-  const expiredMs = Math.max(times.steadyMs ?? 0, Math.min(last?.expiredMs ?? 0, Math.floor(times.nowMs)))
+  const expiredMs = Math.max(0, times.steadyMs ?? 0, Math.min(last?.expiredMs ?? 0, Math.floor(times.nowMs)))
   const lastHorizonMs = last !== undefined && last.lastHorizonMs > expiredMs ? last.lastHorizonMs : 0
   // Only two delete horizons are stored: the next one and the last one. A tombstone that expires between the two is
   // removed at the last horizon, or earlier if a pass runs for another reason.

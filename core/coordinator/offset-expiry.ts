@@ -1,7 +1,7 @@
 /**
  * Removes expired offsets (KIP-211), and groups that have neither offsets nor members.
  *
- * Ages are measured with the log's steady clock (log-clock.ts), which brief clock errors do not affect. While that
+ * Ages are measured with the log's steady clock (log-clock.ts), which no single clock can advance. While that
  * clock has no reading yet, nothing expires. An offset that is committed again during the removal is not removed.
  * Neither is an offset for which an open transaction has staged a new value, or a group that is in an open transaction.
  */
@@ -14,6 +14,7 @@ import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { coordinatorLimits } from "./limits.ts"
+import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
 
 /** Runs until the coordinator ends. */
 export const expireOffsets = Effect.fnUntraced(function* (coordinator: ActingCoordinator) {
@@ -65,8 +66,9 @@ const findExpired = (
 ): ReadonlyArray<PartitionOffset> => {
   const group = groups.get(groupId)
   const record = log.state.group(groupId)
-  const nowMs = log.steadyMs()
-  if (nowMs === undefined || group === undefined || record === undefined || isAhead(group)) return []
+  const steadyMs = log.steadyMs()
+  const nowMs = expiryTimeOf(log.state, steadyMs, retentionMs)
+  if (steadyMs === undefined || group === undefined || record === undefined || isAhead(group)) return []
   const offsets = [...record.offsets]
   const isStaged = log.state.transactions.findStaged(groupId, offsets)
   return offsets.filter(({ topicId, partition, committedAtMs, expiresAtMs }) => {
@@ -77,7 +79,8 @@ const findExpired = (
     if (isMirrored(topic)) return false
     const since = offsetExpiry(group, topic?.name ?? "")
     if (since === "never") return false
-    if (expiresAtMs >= 0 && copiedAtSeqOf({ expiresAtMs }) === undefined) return nowMs >= expiresAtMs
+    if (expiresAtMs >= 0 && copiedAtSeqOf({ expiresAtMs }) === undefined)
+      return expiryTimeOf(log.state, steadyMs, expiresAtMs - committedAtMs) >= expiresAtMs
     const sinceMs = since === "sinceEmpty" ? Math.max(record.changedAtMs, committedAtMs) : committedAtMs
     return nowMs - sinceMs >= retentionMs
   })

@@ -75,7 +75,7 @@ export class CommitLog extends Context.Service<
     readonly databaseMs: () => number
     /**
      * The time that is used to measure ages. It is undefined until the database's clock has been observed for long
-     * enough (log-clock.ts), and callers must then treat nothing as expired.
+     * enough (log-clock.ts). Callers pass it to `expiryTimeOf` (clock-doubts.ts).
      */
     readonly steadyMs: () => number | undefined
     /** Calls the listener synchronously after each entry is applied. Returns a function that removes the listener. */

@@ -105,6 +105,8 @@ export const logLimits = {
   clockWrongMs: 5_000,
   /** After a jump, the database's new time is accepted once it has been stable for this long. */
   clockSteadyMs: 600_000,
+  /** How many past disagreements of the clocks the log stores separately. Beyond this limit, the oldest are joined. */
+  clockDoubtsMax: 16,
   /**
    * The sequencer refuses a segment whose creation time is more than this far ahead of its own time. Such a difference
    * means that the database has reported different times to different agents.

@@ -74,6 +74,7 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type StateLimits, stateLimitsOf } from "./state/state-size.ts"
 import { trackStateLimits } from "./sequencer/state-usage.ts"
 import { type EpochHolder } from "./state/base-state.ts"
+import { noteClockDoubt } from "./upkeep/clock-doubts.ts"
 
 /** Handles the log requests of other agents. */
 export class LogServer extends Context.Service<
@@ -207,7 +208,7 @@ const make = Effect.fnUntraced(function* (
   yield* startBackgroundTask({ work: expireHeld, pauseMs: logLimits.commandHeldCheckMs, pausesFirst: true })
   yield* Effect.forkScoped(guardedLoop(tail, failover.heartbeat))
   yield* Effect.forkScoped(guardedLoop(tail, failover.run))
-  const work = upkeep(parts, log, { store, backPressure }, options)
+  const work = upkeep(parts, log, { store, logClock, backPressure }, options)
   yield* Effect.forkScoped(guardedLoop(tail, whileActing(parts, work)))
   const timeouts = abortTimedOutTransactions({ ...log, isSequencer: () => sequencer.isActing, clock })
   yield* Effect.forkScoped(guardedLoop(tail, timeouts))
@@ -267,7 +268,11 @@ const makeSequencerView = ({ tail, sequencer, failover, ...parts }: Parts): Sequ
 const upkeep = (
   parts: Parts,
   log: CommitLog["Service"],
-  { store, backPressure }: Pick<FollowedLog["Service"], "store"> & { readonly backPressure: SegmentBackPressure },
+  {
+    store,
+    logClock,
+    backPressure
+  }: Pick<FollowedLog["Service"], "store" | "logClock"> & { readonly backPressure: SegmentBackPressure },
   options: SequencedLogOptions
 ): Effect.Effect<never> => {
   const { tail, sequencer, peers, clock } = parts
@@ -303,6 +308,9 @@ const upkeep = (
   const losses = watchLosses(tail)
   const loops = [
     indexFlusher.run,
+    Effect.forever(
+      Effect.andThen(Effect.ignore(noteClockDoubt(log, logClock)), Effect.sleep(logLimits.logClockReadMs / 2))
+    ),
     retention.run,
     periodically(purgeTopics(log)),
     periodically(expireTransactionalIds(log)),

@@ -64,6 +64,7 @@ export const writerPartsOf = (access: AgentAccess, timeline: Timeline) => {
     barrier: tail.ownBarrier,
     bucketSets: () => setNamesOf(options.bucketSets.values(), state),
     databaseMs: () => logClock.databaseMs(),
+    wallMs: () => logClock.wallMs(),
     membersVersion: () =>
       String([
         departureMsOf(state),

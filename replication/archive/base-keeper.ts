@@ -17,6 +17,7 @@ import { findChain } from "./log-objects.ts"
 import { type LogWriter } from "./log-writer.ts"
 import { deleteObsolete, objectsOf, obsolescenceOf, repair } from "./maintenance.ts"
 import { copiedNoteOf, departureMsOf } from "./notes.ts"
+import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
 
 export interface BaseTimes {
   readonly baseIntervalMs: number
@@ -31,6 +32,7 @@ interface KeeperParts extends BaseWriterParts, BaseTimes {
   readonly appliedBytes: () => number
   /** Returns the database's time. */
   readonly databaseMs: () => number
+  readonly wallMs: () => number
   /** Returns a text that changes when a member is added, is replaced, leaves, or needs another share of the key. */
   readonly membersVersion: () => string
 }
@@ -99,10 +101,15 @@ export class BaseKeeper {
 
   /** The base keeps its age, so that frequent takeovers postpone neither the next base nor the trimming. */
   readonly #adopt = Effect.fnUntraced(function* (this: BaseKeeper, base: Base) {
-    const { state, databaseMs, baseIntervalMs } = this.#parts
+    const { state, databaseMs, wallMs, baseIntervalMs, graceMs } = this.#parts
     this.#isDamaged = !(yield* this.#writer.adopt(base))
     const [nowMs, ageMs] = [yield* monotonicMs, Math.max(0, databaseMs() - base.writtenAtMs)]
-    this.#kept = [{ base: this.#writer.newest!, sinceMs: nowMs - ageMs }]
+    // Trimming deletes objects, so both clocks must confirm the age.
+    const certainAgeMs = Math.max(
+      0,
+      expiryTimeOf(state, Math.min(databaseMs(), wallMs()), Math.min(ageMs, graceMs)) - base.writtenAtMs
+    )
+    this.#kept = [{ base: this.#writer.newest!, sinceMs: nowMs - certainAgeMs }]
     // The log may have been idle for most of that time.
     if (state.seq > base.seq) this.#behindSinceMs = nowMs - Math.min(ageMs, baseIntervalMs)
     this.#inherited = undefined

@@ -34,6 +34,7 @@ import { piecesWithin } from "../rewrite/stored-runs.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
+import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
 
 export interface PlannerOptions {
   /** The value of the setting `compaction.keys.max`. */
@@ -204,7 +205,10 @@ const nextPlan = Effect.fnUntraced(function* (
   settings: TopicSettings
 ) {
   const config = settings.compaction
-  const times = (): Times => ({ nowMs: tools.nowMs(), steadyMs: tools.steadyMs() })
+  const times = (): Times => ({
+    nowMs: tools.nowMs(),
+    steadyMs: expiryTimeOf(tools.state, tools.steadyMs(), config.deleteRetentionMs)
+  })
   const unfinished = unfinishedPass(partition)
   if (unfinished !== undefined) {
     const { generation, nextOffset, pass } = unfinished
@@ -312,12 +316,12 @@ const surveyFrom = (last: Survey | undefined, dirtyOffset: number, minLagMs: num
     : { dirtyOffset, minLagMs, endOffset: dirtyOffset, dirtyBytes: 0, firstMs: Infinity, youngMs: -Infinity }
 
 /** Returns whether `extendSurvey` may find more eligible records. */
-const isBehind = (survey: Survey, stableOffset: number, steadyMs: number | undefined): boolean =>
+const isBehind = (survey: Survey, stableOffset: number, steadyMs: number): boolean =>
   survey.endOffset < stableOffset && survey.youngMs < oldMsOf(survey, steadyMs)
 
 /** Continues the survey for a limited number of index pages. Returns false if more pages remain to be read. */
 const extendSurvey = Effect.fnUntraced(function* (tools: RewriteTools, partition: PartitionState, survey: Survey) {
-  const steadyMs = tools.steadyMs()
+  const steadyMs = expiryTimeOf(tools.state, tools.steadyMs(), survey.minLagMs)
   for (let pages = 0; isBehind(survey, stableOffsetOf(tools.state, partition), steadyMs); pages++) {
     if (pages === compactionLimits.pagesPerTurn) return false
     const stableOffset = stableOffsetOf(tools.state, partition)
@@ -347,8 +351,7 @@ const stableOffsetOf = (state: LogState, partition: PartitionState): number =>
  * Returns the time before which runs are old enough to compact. As in Kafka, all runs are old enough if there is no
  * minimum lag, even runs with future timestamps.
  */
-const oldMsOf = ({ minLagMs }: Survey, steadyMs: number | undefined): number =>
-  minLagMs === 0 ? Infinity : (steadyMs ?? -Infinity) - minLagMs
+const oldMsOf = ({ minLagMs }: Survey, steadyMs: number): number => (minLagMs === 0 ? Infinity : steadyMs - minLagMs)
 
 /** Records without a timestamp get the time of their commit. */
 const timeOf = (run: RunRef): number => (run.maxTimestampMs >= 0 ? run.maxTimestampMs : run.segment.appendTimeMs)

@@ -30,6 +30,7 @@ import { readGroups, updateGroups } from "./summaries.ts"
 import { type Sweep, sweepRange } from "./sweep.ts"
 import { dueAtMsOf, readTasks, replaceTasks, type Task, tasksFor, writeTasks } from "./tasks.ts"
 import { ALL_TIME, hullOf, joinRanges, rangeOfPeriod, type TimeRange } from "./time-range.ts"
+import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
 
 export type RoundError = WalkError | DeleteError | CommitLogError
 
@@ -87,7 +88,7 @@ export const runFullRound = Effect.fnUntraced(function* (memory: RoundMemory): E
   yield* log.ownBarrier
   const round = roundOf(memory, yield* markLive({ store, state: log.state }, log.databaseMs()))
   const scanMs = (yield* monotonicMs) - beganAtMs
-  memory.waits.beginRound(log.steadyMs(), yield* monotonicMs)
+  memory.waits.beginRound(log, yield* monotonicMs)
   const startWaits = (garbage: ReadonlyArray<SegmentList>) => noteTimestamps(memory, garbage.map(foundAtMsOf))
   for (const set of bucketSets.values()) {
     const deleter = { ...deleterOf(round, set), onWaiting: startWaits }
@@ -108,7 +109,7 @@ export const runIncrementalRound = Effect.fnUntraced(function* (
   const beganAtMs = yield* monotonicMs
   const summaries = yield* recordChanges(memory)
   let tasks = yield* readTasks(parts)
-  waits.beginRound(log.steadyMs(), yield* monotonicMs)
+  waits.beginRound(log, yield* monotonicMs)
   const audited = tasks.filter(({ kind }) => kind === "audited")
   if (isLeader(parts) && audited.every(({ atMs }) => waits.isOver(atMs, gcLimits.gcAuditMs))) {
     yield* scheduleAudit(parts, audited)
@@ -247,7 +248,7 @@ const deleterOf = (round: Round, set: TopologyBucketSet) => {
 /**
  * Decides whether enough time has passed since a timestamp that is stored in the database.
  *
- * A brief clock error must not shorten a wait. A wait is therefore over only if the steady clock (log-clock.ts) shows
+ * A clock error must not shorten a wait. A wait is therefore over only if the steady clock (log-clock.ts) shows
  * it, or if this process has known the timestamp for the whole wait, by its monotonic clock. The second rule applies
  * while the steady clock is unknown, and after the database's clock has been set back.
  */
@@ -255,12 +256,13 @@ export class Waits {
   /** The monotonic time at which each timestamp was first seen. */
   private seen = new Map<number, number>()
   private seenBefore = new Map<number, number>()
-  private steadyMs: number | undefined = undefined
+  private expiryMs = (_waitMs: number): number => -Infinity
   private roundMs = 0
 
   /** Fixes the time by which the round decides, and forgets the timestamps that the previous round did not see. */
-  beginRound(steadyMs: number | undefined, monotonicMs: number): void {
-    this.steadyMs = steadyMs
+  beginRound(log: Pick<CommitLog["Service"], "state" | "steadyMs">, monotonicMs: number): void {
+    const steadyMs = log.steadyMs()
+    this.expiryMs = (waitMs) => expiryTimeOf(log.state, steadyMs, waitMs)
     this.roundMs = monotonicMs
     // A round that failed before it saw anything does not restart the waits.
     if (this.seen.size === 0) return
@@ -274,7 +276,7 @@ export class Waits {
   }
 
   isOver(timestampMs: number, waitMs: number): boolean {
-    if (timestampMs + waitMs <= (this.steadyMs ?? -Infinity)) return true
+    if (timestampMs + waitMs <= this.expiryMs(waitMs)) return true
     return (this.seenAtMs(timestampMs) ?? Infinity) + waitMs <= this.roundMs
   }
 

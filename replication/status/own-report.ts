@@ -29,6 +29,9 @@ import { WriteCheck } from "#core/ports/write-check.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Collector } from "./collector.ts"
 import { watchLostRecords } from "./lost-records.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { durationText } from "#core/model/text/formatting.ts"
 
 export interface OwnReportParts {
   readonly file: Pick<TopologyFile, "topology" | "changedAtMs">
@@ -52,6 +55,7 @@ type Needs =
   | Mirrors
   | GroupCoordinator
   | CommitLog
+  | FollowedLog
   | SequencerView
   | PeerDirectory
   | QuorumStatus
@@ -66,6 +70,7 @@ export const makeOwnReport = Effect.fnUntraced(function* (
   const agent = yield* Agent
   const directory = yield* PeerDirectory
   const { state } = yield* CommitLog
+  const { logClock } = yield* FollowedLog
   const pinnedRegions = followPinnedRegions(state)
   const { backlogs } = yield* RepairStatus
   const lostRecords = yield* watchLostRecords({ state, store: yield* MetadataStore }, () =>
@@ -95,7 +100,11 @@ export const makeOwnReport = Effect.fnUntraced(function* (
       clientPort: parts.clientPort,
       upForMs: Math.round(parts.uptimeMs()),
       notReady: parts.notReady(),
-      notes: [...parts.notes(), ...guestListenerNotes(directory, pinnedRegions())],
+      notes: [
+        ...parts.notes(),
+        ...clockNotes(directory.self.name, logClock.wallAheadMs()),
+        ...guestListenerNotes(directory, pinnedRegions())
+      ],
       ...parts.peers(),
       isFenced: directory.isFenced(),
       connections: agent.connectionCount(),
@@ -114,6 +123,12 @@ export const makeOwnReport = Effect.fnUntraced(function* (
     }
   }
 })
+
+const clockNotes = (agent: string, aheadMs: number): ReadonlyArray<string> => {
+  if (Math.abs(aheadMs) <= logLimits.clockWrongMs) return []
+  const difference = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`
+  return [`the clock of ${agent} is ${difference} the database's clock, which delays expiry: correct the wrong clock`]
+}
 
 const mirrorReports = ({ reports }: Mirrors["Service"]): Pick<AgentReport, "mirrors"> => {
   const mirrors = reports()

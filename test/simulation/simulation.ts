@@ -311,6 +311,7 @@ class Simulation {
     this.migration = plan.migration && new Migration(this, plan.migration)
     this.#injector = new Injector(this.cluster, {
       holder: () => this.truth.holder,
+      onClockJump: (aheadMs) => this.ages.agentClockIsAhead(aheadMs),
       source: (this.mirroring ?? this.migration)?.source
     })
   }

@@ -7,8 +7,8 @@
  *   (remembered-segments.ts).
  * - `databaseMs` is the time that users see, for example for an append, an offset commit or a topic's creation.
  * - `steadyMs` measures ages before anything is deleted for being old. Each sample of the last 10 minutes implies a
- *   current time, and `steadyMs` is the earliest of these times. A clock that is briefly ahead therefore causes no
- *   deletion.
+ *   current time, and so does this machine's wall clock. `steadyMs` is the earliest of these times, so no single clock
+ *   that is ahead causes a deletion. clock-doubts.ts protects against a clock that was behind.
  *
  * If the database's clock jumps, either the old or the new time is wrong. The new time is trusted if this machine's
  * wall clock agrees with it, or once the database's clock has been stable for 10 minutes. A short clock error therefore
@@ -164,14 +164,18 @@ export class LogClock {
     if (first === undefined || this.samples.at(-1)!.atMs < beganAtMs) return undefined
     if (this.hasWarmup && first.atMs > beganAtMs) return undefined
     const leastMs = this.samples.reduce((least, { differenceMs }) => Math.min(least, differenceMs), Infinity)
-    return Math.floor(monotonicMs + leastMs)
+    return Math.min(Math.floor(monotonicMs + leastMs), this.wallMs())
+  }
+
+  wallMs(): number {
+    return Math.floor(this.clock.currentTimeMillisUnsafe())
   }
 
   /**
    * Returns how far this machine's wall clock is ahead of the database's. It is negative if the wall clock is behind.
    */
   wallAheadMs(): number {
-    return Math.round(this.clock.currentTimeMillisUnsafe() - this.reportedMs())
+    return this.wallMs() - this.reportedMs()
   }
 
   /** Samples the database's clock. */

@@ -9,7 +9,7 @@
  *
  * Invariants:
  * - No record is deleted too early. A record whose age or byte position is unknown is not deleted. Ages are measured
- *   with `steadyMs`, which brief clock errors cannot move (log-clock.ts). While `steadyMs` is undefined, only the size
+ *   with `steadyMs`, which no single clock can advance (log-clock.ts). While `steadyMs` is undefined, only the size
  *   limit applies.
  * - Old runs are in index pages. However many pages have expired, a check reads a limited number of them. A thousand
  *   partitions are checked at a time, and share their calls to the database (retention-pages.ts).
@@ -35,6 +35,7 @@ import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-own
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../features/topics/topic-rules.ts"
+import { expiryTimeOf } from "./clock-doubts.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">
@@ -170,7 +171,7 @@ const limitsOf = (
   // Use only cluster-wide defaults. With per-broker configs, the next sequencer could decide differently.
   const defaults = logState.configsOf(ALL_BROKERS)
   const { isDeletedFrom, retentionMs, retentionBytes } = effectiveTopicConfig(configs, defaults)
-  const oldMs = nowMs === undefined || retentionMs < 0 ? -Infinity : nowMs - retentionMs
+  const oldMs = retentionMs < 0 ? -Infinity : expiryTimeOf(logState, nowMs, retentionMs) - retentionMs
   return isDeletedFrom && (oldMs > -Infinity || retentionBytes >= 0) ? { oldMs, retentionBytes } : undefined
 }
 

@@ -4,6 +4,7 @@ import { awaitState, type CommitLog, type CommitLogError } from "../commit-log.t
 import { logLimits } from "../limits.ts"
 import { obstaclesOf, waitLeftMs } from "../features/snapshots/snapshots.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { expiryTimeOf } from "./clock-doubts.ts"
 
 type Log = CommitLog["Service"]
 
@@ -28,9 +29,8 @@ export const settleSnapshots = Effect.fnUntraced(function* (
 export const expireSnapshots = Effect.fnUntraced(function* (
   log: Pick<Log, "state" | "submit" | "steadyMs">
 ): Effect.fn.Return<void, CommitLogError> {
-  const nowMs = log.steadyMs() ?? -Infinity
-  for (const { snapshotId, name, expiresAtMs } of log.state.snapshots.taken) {
-    if (expiresAtMs > nowMs) continue
+  for (const { snapshotId, name, takenAtMs, expiresAtMs } of log.state.snapshots.taken) {
+    if (expiresAtMs > expiryTimeOf(log.state, log.steadyMs(), expiresAtMs - takenAtMs)) continue
     yield* log.submit({ kind: "delete-snapshot", snapshotId })
     yield* logEvent("snapshot.expired", { snapshot: name })
   }

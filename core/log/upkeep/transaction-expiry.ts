@@ -26,6 +26,7 @@ import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { buildEvictionFence } from "../features/transactions/evicted-producers.ts"
 import { type LogState } from "../state/log-state.ts"
+import { expiryTimeOf } from "./clock-doubts.ts"
 
 interface ExpiryParts extends Pick<CommitLog["Service"], "state" | "submit" | "databaseMs"> {
   readonly clock: Clock.Clock
@@ -94,9 +95,8 @@ export const expireTransactionalIds = Effect.fnUntraced(function* ({
   submit,
   steadyMs
 }: Pick<CommitLog["Service"], "state" | "submit" | "steadyMs">) {
-  const nowMs = steadyMs()
-  if (nowMs === undefined) return
   const expirationMs = transactionalIdExpirationMsOf(state.configsOf(ALL_BROKERS))
+  const nowMs = expiryTimeOf(state, steadyMs(), expirationMs)
   const seenSeq = state.seq
   const idle: Array<string> = []
   for (const { transactionalId, open, changedAtMs } of state.transactions.values()) {
@@ -155,8 +155,7 @@ const evict = Effect.fnUntraced(function* (log: Log, reason: "superseded" | "idl
   const excess = new Excess(state, reason === "idle" ? logLimits.idleIdsUsageMax : logLimits.supersededIdsUsageMax)
   if (excess.isZero || !hasFeature(state, "idEviction")) return
   const [producers, seenSeq] = [[...state.transactions.values()], state.seq]
-  const candidates =
-    reason === "idle" ? findIdle(producers, log.steadyMs()) : yield* inSlices(findSuperseded(producers))
+  const candidates = reason === "idle" ? findIdle(producers, log) : yield* inSlices(findSuperseded(producers))
   const chosen = candidates
     .toSorted((left, right) => lastUsedSeqOf(left) - lastUsedSeqOf(right))
     .filter((producer) => producer.open === undefined && excess.reduceBy(producer))
@@ -203,8 +202,10 @@ const lastUsedSeqOf = ({ initializedSeq, endedSeq }: TransactionalProducer): num
   Math.max(initializedSeq, endedSeq)
 
 /** Ages are measured with the steady clock, so no id is idle while that clock has no reading. */
-const findIdle = (producers: Producers, steadyMs = -Infinity): Producers =>
-  producers.filter(({ changedAtMs }) => steadyMs - changedAtMs >= logLimits.evictedIdIdleMsMin)
+const findIdle = (producers: Producers, { state, steadyMs }: Log): Producers => {
+  const nowMs = expiryTimeOf(state, steadyMs(), logLimits.evictedIdIdleMsMin)
+  return producers.filter(({ changedAtMs }) => nowMs - changedAtMs >= logLimits.evictedIdIdleMsMin)
+}
 
 const ID_IN_SERIES = /^(.+-\d+)-\d+$/
 

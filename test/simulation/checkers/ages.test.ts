@@ -1,4 +1,4 @@
-// The checker of ages excuses an early deletion only after a clock error that agents may have trusted.
+// The checker of ages excuses an early deletion only after two clocks have had the same error.
 import { expect, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
 import { Ages, PASSERS } from "./ages.ts"
@@ -8,11 +8,13 @@ const HOUR_MS = 3_600_000
 const SHORT_MS = 500
 
 /** Removes offsets that are kept for an hour, after the clock has had the errors `[durationMs, aheadMs]` in turn. */
-const removeAfter = (periods) => {
+const removeAfter = (periods, agentAheadMs = 2 * HOUR_MS) => {
   const clockErrors = []
   const groupId = `${PASSERS}0`
   let nowMs = 0
   const ages = new Ages({ keepsMs: HOUR_MS, nowMs: () => nowMs, clockErrors })
+  ages.agentClockIsAhead(agentAheadMs)
+  ages.applied({ kind: "format-raised", level: 7 }, 0)
   ages.applied({ kind: "offsets-committed", groupId }, 1)
   for (const [durationMs, aheadMs] of [[10_000, 0], ...periods]) {
     clockErrors.push({ atMs: nowMs, aheadMs })
@@ -26,6 +28,13 @@ const remainingMs = logLimits.clockSteadyMs - shortErrors.length * SHORT_MS
 
 it("a clock that is ahead for long enough excuses a deletion, even if its error changes often", () => {
   expect(removeAfter([...shortErrors, [remainingMs, HOUR_MS]])).not.toThrow()
+})
+
+it("the database's clock alone excuses no deletion", () => {
+  for (const aheadMs of [HOUR_MS, -HOUR_MS]) {
+    expect(removeAfter([[logLimits.clockSteadyMs, aheadMs]], aheadMs)).not.toThrow()
+    expect(removeAfter([[logLimits.clockSteadyMs, aheadMs]], 0)).toThrow("before its time")
+  }
 })
 
 it("a clock that is not ahead for long enough excuses no deletion", () => {

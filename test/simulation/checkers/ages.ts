@@ -2,8 +2,9 @@
  * Checks against the true time that nothing expires early. This covers records under `retention.ms`, and the committed
  * offsets of inactive groups.
  *
- * A time that the database's clock has reported for long enough is considered correct, so a persistent clock error may
- * make data appear older or younger.
+ * No single clock excuses an early deletion. An error counts only as far as an agent's clock has had it too, and only if
+ * the database's clock has had it for long enough. Below format level 7, the log cannot record that the database's clock
+ * was behind, so that error counts alone.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -28,11 +29,19 @@ export interface AgesOptions {
 export class Ages {
   readonly #options: AgesOptions
   readonly #committedAtMs = new Map<string, number>()
+  /** The errors of agents' clocks, starting with none. */
+  readonly #agentErrorsMs = [0]
+  /** When the log reached format level 7. */
+  #protectedFromMs = Infinity
   recordsDeleted = 0
   offsetsDeleted = 0
 
   constructor(options: AgesOptions) {
     this.#options = options
+  }
+
+  agentClockIsAhead(aheadMs: number): void {
+    this.#agentErrorsMs.push(aheadMs)
   }
 
   /** Checks the age of all records before the new log start offset. */
@@ -44,7 +53,9 @@ export class Ages {
   }
 
   applied(effect: LogEffect, seq: number): void {
-    if (effect.kind === "offsets-committed" && isPasser(effect.groupId)) {
+    if (effect.kind === "format-raised" && effect.level >= 7) {
+      this.#protectedFromMs = Math.min(this.#protectedFromMs, this.#options.nowMs())
+    } else if (effect.kind === "offsets-committed" && isPasser(effect.groupId)) {
       this.#committedAtMs.set(effect.groupId, this.#options.nowMs())
     } else if (effect.kind === "offsets-removed" && isPasser(effect.groupId)) {
       this.offsetsDeleted++
@@ -56,17 +67,20 @@ export class Ages {
     const { keepsMs, nowMs, clockErrors } = this.#options
     if (keepsMs === undefined) return
     const ageMs = nowMs() - sinceMs
-    if (ageMs + persistentErrorMs(clockErrors, nowMs()) >= keepsMs - DOUBT_MS) return
+    const { mostMs, leastMs } = persistentErrors(clockErrors, nowMs())
+    const aheadMs = Math.min(mostMs, Math.max(...this.#agentErrorsMs))
+    const behindMs = Math.min(-leastMs, sinceMs < this.#protectedFromMs ? Infinity : -Math.min(...this.#agentErrorsMs))
+    if (ageMs + aheadMs + behindMs >= keepsMs - DOUBT_MS) return
     throw new CheckFailed("kept-long-enough", "something is deleted before its time", { ...what, ageMs, keepsMs })
   }
 }
 
 /**
- * Returns the spread between the lowest and the highest clock error that lasted long enough for agents to trust it.
+ * Returns the lowest and the highest error of the database's clock that lasted long enough for agents to trust it.
  *
  * An agent may miss the short errors, so the history counts both with and without them.
  */
-const persistentErrorMs = (all: ReadonlyArray<ClockErrorSince>, nowMs: number): number => {
+const persistentErrors = (all: ReadonlyArray<ClockErrorSince>, nowMs: number) => {
   const long = all.filter(({ atMs }, index) => (all[index + 1]?.atMs ?? nowMs) - atMs >= DOUBT_MS)
   let mostMs = 0
   let leastMs = 0
@@ -79,5 +93,5 @@ const persistentErrorMs = (all: ReadonlyArray<ClockErrorSince>, nowMs: number): 
       leastMs = Math.min(leastMs, Math.max(...aheadMs))
     }
   }
-  return mostMs - leastMs
+  return { mostMs, leastMs }
 }

@@ -24,7 +24,7 @@ export const CHECKS = {
   "high-watermark":
     "no high watermark goes back or ahead of the log, and no linearizable answer is behind an earlier one",
   "log-start": "a log start only goes forward, over takeovers and restores too, and nothing below it is given",
-  "kept-long-enough": "nothing is deleted for its age before its time, whatever clocks say for a moment",
+  "kept-long-enough": "nothing is deleted for its age before its time, whatever one clock says",
   "visible-at-once": "what was acknowledged or created anywhere is visible to whoever asks anywhere after that",
   "definite-failure": "what was surely refused is never in the log",
   "durable-before-log":

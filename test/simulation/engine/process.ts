@@ -123,8 +123,9 @@ export class ProcessClock implements Clock.Clock {
     this.#offsetMs = error.offsetMs
   }
 
-  jump(byMs: number): void {
-    this.#offsetMs = Math.min(OFFSET_MS_MAX, Math.max(-OFFSET_MS_MAX, this.#offsetMs + byMs))
+  /** Returns the clock's new error. */
+  jump(byMs: number): number {
+    return (this.#offsetMs = Math.min(OFFSET_MS_MAX, Math.max(-OFFSET_MS_MAX, this.#offsetMs + byMs)))
   }
 
   setRight(): void {

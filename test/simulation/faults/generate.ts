@@ -174,14 +174,13 @@ export const DRAWS = {
     },
     durationMs: 0
   }),
-  // The fault ends before agents would trust the wrong time (the scenario's `clockSteadyMs`).
-  "database-clock-wrong": (random) => ({
-    fault: {
-      kind: "database-clock-wrong",
-      byMs: Math.round(random.magnitude(20_000, 8_000_000)) * (random.chance(0.6) ? 1 : -1)
-    },
-    durationMs: random.magnitude(300, 4_000)
-  }),
+  // Agents adopt an error that outlasts the scenario's `clockSteadyMs`, so a long error is as small as a forward jump.
+  "database-clock-wrong": (random) => {
+    const isLong = random.chance(0.25)
+    const byMs = Math.round(random.magnitude(20_000, isLong ? 50_000 : 8_000_000)) * (random.chance(0.6) ? 1 : -1)
+    const durationMs = isLong ? random.between(8_000, 16_000) : random.magnitude(300, 4_000)
+    return { fault: { kind: "database-clock-wrong", byMs }, durationMs }
+  },
   "database-fault": (random, ground) => (random.chance(0.15) ? withoutRoom(random) : databaseFault(random, ground)),
   "database-fails-agent": (random, ground) => ({
     fault: {

@@ -20,6 +20,8 @@ interface Others {
   readonly holder: () => string | undefined
   /** The source cluster of a mirror. */
   readonly source: SourceCluster | undefined
+  /** Receives the error of an agent's wall clock after each jump. */
+  readonly onClockJump?: (aheadMs: number) => void
 }
 
 export class Injector {
@@ -132,9 +134,11 @@ export class Injector {
         if (process !== undefined) network.resetConnections(process, () => this.#random.chance(fault.share))
         return () => {}
       }
-      case "clock-jump":
-        this.#cluster.agentNamed(fault.agent).process?.clock.jump(fault.byMs)
+      case "clock-jump": {
+        const aheadMs = this.#cluster.agentNamed(fault.agent).process?.clock.jump(fault.byMs)
+        this.#others.onClockJump?.(aheadMs ?? 0)
         return () => {}
+      }
       case "database-clock-jump":
         database.setClock(fault.byMs)
         return () => {}

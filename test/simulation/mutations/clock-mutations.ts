@@ -2,6 +2,7 @@
 import { type Mutation } from "./mutation.ts"
 
 const LOG_CLOCK = "core/log/tail/log-clock.ts"
+const STEADY_TIME = "return Math.min(Math.floor(monotonicMs + leastMs), this.wallMs())"
 const LEAPS_BELIEVED = {
   file: LOG_CLOCK,
   find: "this.believedDifferenceMs = this.believedAfter(sample)",
@@ -39,7 +40,27 @@ export const CLOCK_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "old-for-a-moment",
     doc: "ages are counted by what the database tells now",
-    edits: [{ file: LOG_CLOCK, find: "return Math.floor(monotonicMs + leastMs)", replace: "return this.reportedMs()" }],
+    edits: [{ file: LOG_CLOCK, find: STEADY_TIME, replace: "return this.reportedMs()" }],
+    scenario: "ages",
+    caughtBy: ["kept-long-enough"]
+  },
+  {
+    name: "old-by-one-clock",
+    doc: "the database's clock alone decides that something is old",
+    edits: [{ file: LOG_CLOCK, find: STEADY_TIME, replace: "return Math.floor(monotonicMs + leastMs)" }],
+    scenario: "ages",
+    caughtBy: ["kept-long-enough"]
+  },
+  {
+    name: "stamped-too-early",
+    doc: "the log does not record that the database's clock was behind",
+    edits: [
+      {
+        file: "core/log/upkeep/clock-doubts.ts",
+        find: "if (changed === undefined) return",
+        replace: "if (changed !== null) return"
+      }
+    ],
     scenario: "ages",
     caughtBy: ["kept-long-enough"]
   }

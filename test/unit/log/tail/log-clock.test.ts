@@ -37,6 +37,7 @@ describe("LogClock", () => {
       const { database, state } = yield* setUp
       const store = { ...(yield* MemoryStore.make), now: Effect.sync(() => database.nowMs) }
       const logClock = new LogClock({ store, clock: yield* Clock.Clock, state, hasWarmup: false })
+      yield* TestClock.setTime(DATABASE_MS + 86_400_000)
       yield* logClock.sample
       database.nowMs += 86_400_000
       yield* logClock.sample
@@ -346,11 +347,23 @@ describe("the steady time, which decides expiry,", () => {
     })
   )
 
-  it.effect("follows a forward jump after 10 minutes, and a backward jump at once", () =>
+  it.effect("never follows one clock that is ahead", () =>
     Effect.gen(function* () {
-      const { database, logClock, now } = yield* watching
+      const { database, machine, logClock, now } = yield* watching
+      for (const wrong of [database, machine]) {
+        wrong.aheadMs = 8 * DAY_MS
+        yield* TestClock.adjust(30 * MINUTE_MS)
+        assert.strictEqual(logClock.steadyMs(), now())
+        wrong.aheadMs = 0
+      }
+    })
+  )
+
+  it.effect("follows a forward jump of both clocks after 10 minutes, and a backward jump at once", () =>
+    Effect.gen(function* () {
+      const { database, machine, logClock, now } = yield* watching
       yield* TestClock.adjust(20 * MINUTE_MS)
-      database.aheadMs = DAY_MS
+      database.aheadMs = machine.aheadMs = DAY_MS
       yield* TestClock.adjust(10 * MINUTE_MS)
       assert.strictEqual(logClock.steadyMs(), now())
       yield* TestClock.adjust(2 * logLimits.logClockReadMs)
