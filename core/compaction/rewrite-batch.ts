@@ -5,15 +5,29 @@
  * - The batch header keeps its first and last offset, producer, epoch, sequence and flags. Records keep their offset,
  *   timestamp, key, value and headers. Only `trimmedBatch` changes the first offset, and it adjusts the sequence to
  *   match.
- * - The same arguments produce the same bytes on every agent. A compressed batch is therefore recompressed with our own
- *   LZ4 encoder, whatever its original codec, if that makes it smaller.
+ * - The same arguments produce the same bytes on every agent. Meridian's own encoders therefore compress the records.
+ * - A batch keeps its codec, because its consumers may know no other. If the codec saves nothing, it is uncompressed.
  */
 import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
+import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "#core/records/codec-id.ts"
+import { encodeGzip } from "#core/records/gzip-encoder.ts"
+import { encodeSnappy } from "#core/records/snappy-encoder.ts"
+import { encodeZstd } from "#core/records/zstd-encoder.ts"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { writeVarlong } from "#core/records/build-batch.ts"
+
+const ENCODERS: Readonly<Record<number, (plain: Buffer) => Buffer>> = {
+  [CODEC_GZIP]: encodeGzip,
+  [CODEC_SNAPPY]: encodeSnappy,
+  [CODEC_LZ4]: encodeLz4Frame,
+  [CODEC_ZSTD]: encodeZstd
+}
+
+/** Agents of version 0.4.0 convert every codec to LZ4, so no other agent may rewrite such a batch while they can run. */
+export const isConvertedByOlderAgents = (batches: Buffer): boolean =>
+  batchHeader.someBatch(batches, (bytes, at) => ![CODEC_NONE, CODEC_LZ4].includes(batchHeader.codec(bytes, at)))
 
 export interface KeptRecords {
   /** The batch's records, uncompressed. */
@@ -37,11 +51,11 @@ export const rewriteBatch = (batch: Buffer, kept: KeptRecords, deleteHorizonMs: 
           kept.count,
           batch.readBigInt64BE(batchHeader.AT_BASE_TIMESTAMP) - BigInt(deleteHorizonMs)
         )
-  const frame = batchHeader.codec(batch, 0) === CODEC_NONE ? plain : encodeLz4Frame(plain)
+  const codec = batchHeader.codec(batch, 0)
+  const frame = ENCODERS[codec]?.(plain) ?? plain
   const isCompressed = frame.length < plain.length
   const bytes = Buffer.concat([batch.subarray(0, batchHeader.BATCH_HEADER_BYTES), isCompressed ? frame : plain])
-  let attributes =
-    (batchHeader.attributes(batch, 0) & ~batchHeader.CODEC_MASK) | (isCompressed ? CODEC_LZ4 : CODEC_NONE)
+  let attributes = (batchHeader.attributes(batch, 0) & ~batchHeader.CODEC_MASK) | (isCompressed ? codec : CODEC_NONE)
   if (deleteHorizonMs !== undefined) {
     attributes |= batchHeader.DELETE_HORIZON_BIT
     batchHeader.writeInt64(bytes, deleteHorizonMs, batchHeader.AT_BASE_TIMESTAMP)

@@ -29,11 +29,11 @@ const UNCOMPRESSED_BYTES_MAX = 2 ** 32 - 1
 /** The kinds of elements. The fourth kind is a match with a distance of four bytes. */
 const LITERALS = 0
 const NEAR_MATCH = 1
-const MATCH = 2
-const SHORT_LITERALS_MAX = 60
+export const MATCH = 2
+export const SHORT_LITERALS_MAX = 60
 
 export interface SnappyBlocks {
-  readonly compressSync: (bytes: Uint8Array, options: SnappyOptions) => Buffer
+  readonly compressSync: (bytes: Buffer, options: SnappyOptions) => Buffer
 }
 
 /**

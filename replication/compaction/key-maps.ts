@@ -214,7 +214,7 @@ class CleanerClient {
         const slice = yield* this.#call("clean", { batches: chunk.subarray(at), target: free })
         keep(slice)
         at += slice.readBytes
-        // The cleaner recompresses with LZ4, so a batch whose original codec compressed it better can grow without limit.
+        // The cleaner's encoders are simple, so a batch that its producer compressed better can grow without limit.
         if (keptBytes > limits.segmentBytesMax) return yield* unfit("rewritten batches are too large for a segment")
       }
     }

@@ -17,7 +17,7 @@ import {
   type Pass,
   type Times
 } from "#core/compaction/pass.ts"
-import { PlanPieces } from "#core/compaction/pieces.ts"
+import { inReads, PlanPieces } from "#core/compaction/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
@@ -29,7 +29,15 @@ import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { type OutputDraft, PerBucketSet, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
+import {
+  awaitsKeptCodecs,
+  KEPT_CODECS,
+  type OutputDraft,
+  PerBucketSet,
+  type PlannerShare,
+  type RewriteTools,
+  unfit
+} from "../rewrite/rewrite-kind.ts"
 import { piecesWithin } from "../rewrite/stored-runs.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
@@ -49,6 +57,8 @@ interface Planner extends PlannerOptions {
   readonly maps: KeyMaps
   readonly surveys: WeakMap<PartitionState, Survey>
   readonly attempts: Map<PartitionState, Attempt>
+  /** The partitions whose compaction waits for `KEPT_CODECS`. */
+  readonly postponed: WeakSet<PartitionState>
   /** The compaction pass that is allowed to have a large key map. A leader allows only one at a time. */
   large: Pick<MappedPass, "partition" | "generation"> | undefined
   readonly largePasses: LargePasses
@@ -86,6 +96,7 @@ export const makePlanner = (tools: RewriteTools, maps: KeyMaps, { keysMax }: Pla
     maps,
     surveys: new WeakMap(),
     attempts: new Map(),
+    postponed: new WeakSet(),
     large: undefined,
     largePasses: new LargePasses(),
     turn: 0,
@@ -180,6 +191,7 @@ const takeTurn = Effect.fnUntraced(function* (planner: Planner, tools: Tools, pa
   const settings = settingsOf(tools.state, partition.topic)
   const before = planner.attempts.get(partition)
   if (settings === undefined || tools.isMoving(partition)) return undefined
+  if (planner.postponed.has(partition) && !hasFeature(tools.state, KEPT_CODECS)) return undefined
   if (before !== undefined && tools.nowMs() < before.retryAtMs) return undefined
   const progress = progressOf(partition)
   const step = yield* Effect.result(nextPlan(planner, tools, partition, settings))
@@ -214,7 +226,7 @@ const nextPlan = Effect.fnUntraced(function* (
     const { generation, nextOffset, pass } = unfinished
     if (pass.keyCount > compactionLimits.keysSmallMax && !claimLarge(planner, tools, { partition, generation }))
       return undefined
-    return yield* draftPlan(tools, partition, settings, {
+    return yield* draftPlan(planner, tools, partition, settings, {
       generation,
       nextOffset,
       pass: nextStep(pass, config, times())
@@ -238,7 +250,7 @@ const nextPlan = Effect.fnUntraced(function* (
   const ends = { endOffset: cleanedEndOf(mapped, partition.highWatermark), goalOffset: endOffset }
   const removesMarkers = hasFeature(tools.state, "transactions")
   const pass = firstStep(last?.pass, { ...mapped, ...ends, removesMarkers }, config, times())
-  return yield* draftPlan(tools, partition, settings, { generation, nextOffset: 0, pass })
+  return yield* draftPlan(planner, tools, partition, settings, { generation, nextOffset: 0, pass })
 })
 
 const claimLarge = (planner: Planner, tools: Tools, pass: NonNullable<Planner["large"]>): boolean => {
@@ -273,6 +285,7 @@ const mapDirty = Effect.fnUntraced(function* (
 
 /** Drafts the plan that continues the pass from its current offset. */
 const draftPlan = Effect.fnUntraced(function* (
+  planner: Planner,
   tools: RewriteTools,
   partition: PartitionState,
   { isDeletedFrom, retentionMs }: TopicSettings,
@@ -283,6 +296,15 @@ const draftPlan = Effect.fnUntraced(function* (
   const most = { bytesMax: compactionLimits.planBytes, runsMax: compactionLimits.planRuns }
   const [stored = []] = yield* tools.loadStoredRuns([{ partition, fromOffset, toOffset: pass.endOffset, ...most }])
   if (stored.length === 0) return yield* unfit(`the index page of offset ${fromOffset} is unusable`)
+  for (const runs of hasFeature(tools.state, KEPT_CODECS) ? [] : inReads(stored.map(({ run }) => run))) {
+    if (!(yield* Effect.scoped(Effect.map(tools.read(runs), (chunks) => awaitsKeptCodecs(tools.state, chunks)))))
+      continue
+    planner.postponed.add(partition)
+    planner.large = planner.large?.partition === partition ? undefined : planner.large
+    yield* planner.maps.dropWhere((mapping) => mapping.partition === partition)
+    yield* logEvent("compaction.postponed", { topic: partition.topic.name, partition: partition.partition })
+    return undefined
+  }
   const chosen = new PlanPieces(isDeletedFrom && retentionMs >= 0 ? retentionMs : undefined)
   const pieces = piecesWithin(chosen, { partition, generation }, stored)
   return { parameters: parametersOf(pass, partition.logStartOffset), slices: [pieces] } satisfies OutputDraft

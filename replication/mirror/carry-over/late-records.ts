@@ -71,6 +71,11 @@ export const buildLateBatch = (
     if (batchHeader.baseOffset(batches, at) >= nextOffset) return
     const origin = originOf(to, batches, at)
     if (origin === "feed") return
+    // Records keep their codec, so a batch with another one belongs to the next step.
+    if (origin === "late" && records.length > 0 && batchHeader.codec(batches, at) !== codec) {
+      nextOffset = batchHeader.baseOffset(batches, at)
+      return
+    }
     const [firstRecord, offsetDeltas] = [records.length, new Array<number>()]
     const isIdempotent = batchHeader.producerId(batches, at) >= 0 && !batchHeader.isTransactional(batches, at)
     if (isIdempotent && origin === "late") {

@@ -10,7 +10,7 @@ import { withMarkerHorizon } from "#core/compaction/rewrite-batch.ts"
 import { UnmarkedRecords } from "#core/compaction/unmarked-records.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker } from "#core/records/transaction-marker.ts"
-import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_ZSTD } from "#core/records/codec-id.ts"
+import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "#core/records/codec-id.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { javaBatches, printRecords } from "../records/golden-batches.ts"
@@ -127,10 +127,12 @@ describe("the cleaner", () => {
     assert.isAbove(rewritten, 4)
   })
 
-  it("compresses with LZ4 what was compressed, where that is smaller", () => {
+  it("keeps a batch's codec, unless it saves nothing", () => {
     const codecAfter = (value: string, codec: number): number =>
       batchHeader.codec(clean([batchOf(0, `a=1 a=${value}`, { codec })])[0]!, 0)
-    assert.strictEqual(codecAfter("x".repeat(200), CODEC_GZIP), CODEC_LZ4)
+    for (const codec of [CODEC_GZIP, CODEC_SNAPPY, CODEC_LZ4, CODEC_ZSTD]) {
+      assert.strictEqual(codecAfter("x".repeat(200), codec), codec)
+    }
     assert.strictEqual(codecAfter("x", CODEC_GZIP), CODEC_NONE)
     assert.strictEqual(codecAfter("x".repeat(200), CODEC_NONE), CODEC_NONE)
   })
@@ -139,12 +141,12 @@ describe("the cleaner", () => {
     assert.throws(() => clean([batchOf(0, "a=1", { codec: CODEC_GZIP }).fill(7, 64)]), RecordError)
   })
 
-  it("writes the same bytes as every earlier release, whatever the seed", () => {
+  it("writes the bytes of format level 7, whatever the seed", () => {
     const pairs = Array.from({ length: 900 }, (_, index) => `k${(index * index) % 331}=${"v".repeat(index % 40)}`)
     const batches = [0, 300, 600].map((at) => batchOf(at, pairs.slice(at, at + 300).join(" "), { codec: CODEC_GZIP }))
     for (const seed of ["12345678", "abcdefgh"]) {
       const digest = createHash("sha256").update(Buffer.concat(clean(batches, { seed, keysMax: 150 })))
-      assert.strictEqual(digest.digest("hex").slice(0, 32), "4693b53fd94a8abb746c742bb01ef6d5")
+      assert.strictEqual(digest.digest("hex").slice(0, 32), "d1fc50a861a1f3d7592ca9efa11ed80a")
     }
   })
 })

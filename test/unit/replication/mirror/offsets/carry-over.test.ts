@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
 import { lastPromotionOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { recordCount } from "#core/records/batch-header.ts"
+import { codec, recordCount } from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
@@ -76,6 +76,20 @@ describe("a carry-over", () => {
     assert.deepEqual([(await carry(world, true)).records, world.carried], [1, []])
     await carry(world)
     assert.deepEqual(carriedOf(world), ["a 77 own=null meridian.mirror=old meridian.source.offset=10"])
+  })
+
+  it("keeps each record's codec", async () => {
+    const world = promoted()
+    for (const each of [1, 1, 0, 4]) writeLate(world, ["a"], { codec: each })
+    await carry(world)
+    assert.deepEqual(
+      world.carried.map((batch) => [codec(batch, 0), recordCount(batch, 0)]),
+      [
+        [1, 2],
+        [0, 1],
+        [4, 1]
+      ]
+    )
   })
 
   it("appends each record once if commands run at the same time or are repeated, also within a large batch", async () => {
