@@ -324,6 +324,7 @@ const backgroundWork = ({
       ...copies,
       ...repairBudgetOf(settings),
       intervalMs: settings.scrubIntervalMs,
+      verifyIntervalMs: settings.scrubVerifyIntervalMs,
       deletesOrphans: settings.scrubDeletesOrphans,
       isGcEnabled: settings.freeEnabled,
       lookMs: scrubCheckMs

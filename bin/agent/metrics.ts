@@ -290,9 +290,16 @@ const observeRepair = Effect.fnUntraced(function* (nowMs: () => number) {
 
 const observeScrub = Effect.fnUntraced(function* (nowMs: () => number) {
   const { observe } = yield* Metrics
-  const { counters, checkedToMs, isFilling } = yield* BackgroundScrubStatus
+  const { counters, checkedToMs, verifiedAtMs, isFilling } = yield* BackgroundScrubStatus
   yield* observe("scrubObjects", () => ofBuckets(counters, ({ objects }) => objects))
   yield* observe("scrubBytes", () => ofBuckets(counters, ({ repairedBytes }) => repairedBytes))
+  yield* observe("scrubVerifiedBytes", () => ofBuckets(counters, ({ verifiedBytes }) => verifiedBytes))
+  yield* observe("scrubVerifiedAge", () =>
+    Object.keys(counters).flatMap((bucket) => {
+      const atMs = verifiedAtMs(bucket)
+      return atMs === undefined ? [] : [{ value: Math.max(0, nowMs() - atMs) / 1_000, attributes: { bucket } }]
+    })
+  )
   yield* observe("scrubFindings", () =>
     Object.entries(counters).flatMap(([bucket, { missing, damaged, repaired, orphansDeleted, foreign }]) =>
       Object.entries({ missing, damaged, replaced: repaired, orphan_deleted: orphansDeleted, foreign }).map(

@@ -40,6 +40,8 @@ export const configLimits = {
   fetchSessions: 1_000,
   /** The time from the start of one full scrub of all buckets to the start of the next. */
   scrubIntervalMs: 7 * 24 * 3_600_000,
+  /** Four full scrubs share the reading of all copies. */
+  scrubVerifyIntervalMs: 28 * 24 * 3_600_000,
   /** Kafka's `producer.id.expiration.ms`. The state of an idle producer expires after this time. */
   producerIdExpirationMs: 86_400_000,
   /** Kafka's `transaction.max.timeout.ms` and `transactional.id.expiration.ms`. */

@@ -270,14 +270,25 @@ const UPKEEP_SETTINGS = {
       "How often a full scrub compares the objects in every bucket with the segments that should exist. With 0, " +
       "only new segments are checked."
   }),
+  scrubVerifyIntervalMs: integer({
+    name: "scrub.verify.interval.ms",
+    isShared: true,
+    unit: "ms",
+    defaultValue: configLimits.scrubVerifyIntervalMs,
+    min: 0,
+    max: 365 * DAY_MS,
+    doc:
+      "How often each region reads all of its own copies to find damage. Each full scrub reads a part of them, at up " +
+      "to repair.bytes.per.second. With 0, or without full scrubs, only the reads of consumers find damage."
+  }),
   scrubDeletesOrphans: boolean({
     name: "scrub.delete.orphans",
     isShared: true,
     defaultValue: false,
     doc:
-      "Whether the scrub deletes all segments that were never committed, including those written around a change " +
-      "of sequencer. After a restore from backup, the segments of the last minute before the disaster look like " +
-      "such orphans, so leave this off right after a restore."
+      "Whether the scrub deletes all segments that were never committed, including those from before the last " +
+      "recovery of the database. They may hold records that the recovery has skipped, so leave this off after a " +
+      "recovery with gaps."
   })
 } as const
 

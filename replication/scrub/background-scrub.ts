@@ -4,9 +4,9 @@
  * Each bucket is scrubbed by one agent, in the bucket's region if possible. Segments are grouped into periods by their
  * creation time, and a period is closed when none of its segments can be committed any more. Each period is checked
  * once after it has closed. The check records missing copies that were not recorded because their writer died, replaces
- * damaged copies, and deletes orphans. From time to time, a slow full walk checks all periods again. The progress of
- * both kinds of check is stored in the database, so another agent can continue where one stopped. If two agents scrub
- * the same bucket, they only duplicate work.
+ * damaged copies, and deletes orphans. From time to time, a slow full walk checks all periods again, and reads
+ * a part of the copies to find damage (verification.ts). The progress of both kinds of check is stored in the database,
+ * so another agent can continue where one stopped. If two agents scrub the same bucket, they only duplicate work.
  *
  * Progress is stored for each incarnation of a bucket (incarnation.ts), so a bucket that was replaced under the same
  * name is checked from the beginning. A bucket's name may also refer to another bucket for a while, possibly another
@@ -20,6 +20,7 @@ import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
+import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type MetadataError, MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -35,6 +36,7 @@ import {
   exchangedName,
   incarnationName
 } from "../buckets/incarnation.ts"
+import { timelineIn } from "../archive/timelines.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type CopyBudget, type CopyEngine, type CopyPlace, makeCopyEngine } from "../copies/copy-engine.ts"
 import { isMemberOf, withoutEvacuated } from "../quorum/expected-buckets.ts"
@@ -51,6 +53,7 @@ import {
   readRestoreGuards,
   writeRestoreGuard
 } from "./restore-guard.ts"
+import { nextPartOf, withinBytes } from "./verification.ts"
 import { type WalkCursor, decodeWalk, encodeWalk } from "./scrub-plan.ts"
 
 export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
@@ -61,6 +64,8 @@ export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
    * full walks.
    */
   readonly intervalMs: number
+  /** The time in which the full walks verify every copy. 0 disables the verification. */
+  readonly verifyIntervalMs: number
   readonly lookMs: number
   readonly residents: ScrubSource["residents"]
   /** Returns the log's time. */
@@ -68,13 +73,12 @@ export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
   readonly isOurs: BucketScrubber["isOurs"]
   readonly incarnationOf: IncarnationOf
   readonly exchangedAtMs: ExchangedAtMs
-  /**
-   * If true, all orphans are deleted. Otherwise only the orphans that were created within the log's current epoch are
-   * deleted.
-   */
+  /** If true, all orphans are deleted. Otherwise only those of the current epoch or timeline are deleted. */
   readonly deletesOrphans: boolean
   /** Returns the epoch of the log state, or undefined while garbage collection is not allowed. */
   readonly epoch: () => number | undefined
+  /** Returns the number of the archive's timeline, or undefined while the archive is off. */
+  readonly timeline: () => number | undefined
   /** Returns the sequence number of the log state. */
   readonly seq: () => number
 }
@@ -89,6 +93,8 @@ export class BackgroundScrubStatus extends Context.Service<
      * another agent scrubs it.
      */
     readonly checkedToMs: (bucket: string) => number | undefined
+    /** Returns when the last walk that has verified a part of the bucket started, if this agent verifies the bucket. */
+    readonly verifiedAtMs: (bucket: string) => number | undefined
     /**
      * Returns whether the bucket may still lack copies because it was recreated empty, or because its name referred to
      * another bucket for a while. This is true as soon as this agent notices the replacement, or reads the record of it
@@ -105,14 +111,18 @@ export class BackgroundScrubStatus extends Context.Service<
 
 /** Runs the background scrub in an agent. The agent's log state determines which segments should exist. */
 export const layer = (
-  options: Omit<BackgroundScrubOptions, "residents" | "nowMs" | "seq" | "epoch"> & { readonly isGcEnabled: boolean }
+  options: Omit<BackgroundScrubOptions, "residents" | "nowMs" | "seq" | "epoch" | "timeline"> & {
+    readonly isGcEnabled: boolean
+  }
 ) =>
   Layer.effect(
     BackgroundScrubStatus,
     Effect.gen(function* () {
       const { state, nowMs } = yield* CommitLog
       const epoch = () => (options.isGcEnabled && hasFeature(state, "storage") ? state.epoch : undefined)
-      return yield* make({ ...options, residents: listResidentSegments(state), nowMs, seq: () => state.seq, epoch })
+      const timeline = () => timelineIn(state)?.number
+      const residents = listResidentSegments(state)
+      return yield* make({ ...options, residents, nowMs, seq: () => state.seq, epoch, timeline })
     }).pipe(inBackground)
   )
 
@@ -134,7 +144,9 @@ export const make = Effect.fnUntraced(function* (
     peers: yield* PeerDirectory,
     repair: yield* RepairStatus,
     log: { guardedSeq: -1, later: undefined },
-    ownEpoch: new OwnEpoch()
+    archive: yield* ArchiveWaits,
+    ownEpoch: new OwnEpoch(),
+    knownTimeline: undefined
   }
   const workers = options.buckets.map((bucket) => new Worker(bucket, options.bucketSets))
   for (const worker of workers) {
@@ -152,6 +164,7 @@ export const make = Effect.fnUntraced(function* (
   return BackgroundScrubStatus.of({
     counters: Object.fromEntries(workers.map(({ bucket, counters }) => [bucket.name, counters])),
     checkedToMs: (name) => workers.find(({ bucket }) => bucket.name === name)?.checkedToMs,
+    verifiedAtMs: (name) => workers.find(({ bucket }) => bucket.name === name)?.verifiedAtMs,
     isFilling: (name) => workers.some((worker) => worker.bucket.name === name && mayLackCopies(scrub, worker)),
     laterLog: () => (scrub.log.later === undefined ? undefined : laterLogText(scrub.log.later))
   })
@@ -167,7 +180,10 @@ interface BackgroundScrub extends BackgroundScrubOptions, ScrubSource {
    * that this database does not know (restore-guard.ts).
    */
   readonly log: { guardedSeq: number; later: RestoreGuards["later"] }
+  readonly archive: ArchiveWaits
   readonly ownEpoch: OwnEpoch
+  /** A timeline of the archive, and the time at which an agent first saw it. */
+  knownTimeline: { readonly number: number; readonly sinceMs: number } | undefined
 }
 
 class Worker {
@@ -176,6 +192,7 @@ class Worker {
   readonly counters = new ScrubCounters()
   readonly listRate = new TokenBucket(scrubLimits.scrubListsPerSecond)
   checkedToMs: number | undefined = undefined
+  verifiedAtMs: number | undefined = undefined
   /**
    * The last result of `checkFilling`, and the time of the bucket's last replacement that the database had recorded
    * then.
@@ -217,8 +234,25 @@ const keepRestoreGuard = Effect.fnUntraced(function* (scrub: BackgroundScrub): E
   }
 })
 
-const certainAfterMs = ({ ownEpoch, epoch, nowMs }: BackgroundScrub): number =>
-  ownEpoch.certainAfterMs(epoch(), nowMs())
+/**
+ * Returns the creation time after which orphans are deleted without an operator's confirmation. Every recovery starts a
+ * new timeline, and agents stop if their database lacks an archived entry. A timeline therefore proves across changes of
+ * the sequencer what an epoch proves without an archive.
+ */
+const certainAfterMs = ({ ownEpoch, epoch, nowMs, timeline, knownTimeline }: BackgroundScrub): number => {
+  const isUnbroken = epoch() !== undefined && knownTimeline !== undefined && knownTimeline.number === timeline()
+  const ofTimelineMs = isUnbroken ? knownTimeline.sinceMs + limits.orphanHorizonMs : Infinity
+  return Math.min(ownEpoch.certainAfterMs(epoch(), nowMs()), ofTimelineMs)
+}
+
+const learnTimeline = Effect.fnUntraced(function* (scrub: BackgroundScrub) {
+  const number = scrub.timeline()
+  if (number === undefined || number === scrub.knownTimeline?.number) return
+  const name = `scrub/timeline/${number}`
+  const sinceMs = (yield* scrub.store.progress(name)) || Math.max(1, scrub.nowMs())
+  yield* scrub.store.noteProgress({ name, value: sinceMs })
+  scrub.knownTimeline = { number, sinceMs }
+})
 
 /** Returns undefined if a bucket or the database did not respond. */
 const checkForLaterLog = Effect.fnUntraced(function* (scrub: BackgroundScrub) {
@@ -253,9 +287,10 @@ const scrubWorkersBucket = Effect.fnUntraced(function* (
   if (incarnation !== undefined) yield* checkFilling(scrub, worker, incarnation)
   const { sets } = worker
   if (sets.length === 0 || !isMine(scrub, bucket)) {
-    worker.checkedToMs = undefined
+    worker.checkedToMs = worker.verifiedAtMs = undefined
     return
   }
+  yield* learnTimeline(scrub)
   // The time through which no more segments can be committed is recorded even while the bucket is unavailable, because
   // the grace period for orphans passes regardless.
   const closedThroughMs = Math.min(yield* noteClosedThrough(scrub), yield* readClosedPastGrace(scrub))
@@ -273,7 +308,20 @@ const scrubWorkersBucket = Effect.fnUntraced(function* (
   }
   worker.checkedToMs = checkedToMs
   for (const timeRange of setsInBucket) yield* continueWalk(scrub, worker, timeRange, { beganAtMs, requestedAtMs })
+  if (partsOf(scrub, bucket) === 0) return
+  const times = yield* Effect.forEach(setsInBucket, ({ names }) => store.progress(names.verified))
+  // Until a part is verified, the time counts from the first scrub by an agent that verifies.
+  for (const { names } of setsInBucket.filter((_, index) => times[index] === 0)) {
+    yield* store.noteProgress({ name: names.verified, value: beganAtMs })
+  }
+  worker.verifiedAtMs = Math.min(...times.map((timeMs) => timeMs || beganAtMs))
 })
+
+/** Returns how many walks share the verification of the bucket, or 0 for none. No other region reads the copies. */
+const partsOf = ({ intervalMs, verifyIntervalMs, region }: BackgroundScrub, bucket: Bucket): number =>
+  intervalMs === 0 || verifyIntervalMs === 0 || bucket.region !== region
+    ? 0
+    : Math.max(1, Math.floor(verifyIntervalMs / intervalMs))
 
 /** The progress key for the time at which a full walk of all buckets was last requested. */
 export const WALK_REQUESTED = "scrub/asked"
@@ -289,6 +337,9 @@ interface SetInBucket {
     readonly begun: string
     /** The start time of the last completed walk. */
     readonly whole: string
+    /** The number of walks that have verified their part, and the start time of the last of them. */
+    readonly parts: string
+    readonly verified: string
   }
 }
 
@@ -302,7 +353,9 @@ export const namesOf = (
     new: `scrub/new/${place}`,
     walk: `scrub/walk/${place}`,
     begun: `scrub/begun/${place}`,
-    whole: `scrub/whole/${place}`
+    whole: `scrub/whole/${place}`,
+    parts: `scrub/parts/${place}`,
+    verified: `scrub/verified/${place}`
   }
 }
 
@@ -388,26 +441,35 @@ const continueWalk = Effect.fnUntraced(function* (
     yield* store.noteProgress({ name: names.whole, value: beganAtMs })
     return yield* store.noteProgress({ name: names.begun, value: beganAtMs })
   }
+  const wholeMs = yield* store.progress(names.whole)
   if (at.fromMs === 0) {
     const isDue = intervalMs > 0 && beganAtMs - begunAtMs >= intervalMs
-    const wholeMs = yield* store.progress(names.whole)
     // A walk that started but failed before it made any progress is still due.
     if (!isDue && wholeMs >= Math.max(begunAtMs, requestedAtMs)) return
     begunAtMs = beganAtMs
     yield* store.noteProgress({ name: names.begun, value: begunAtMs })
   }
   const toMs = yield* store.progress(names.new)
+  // A requested walk restores missing copies, which is too urgent to wait for the verification.
+  const parts = wholeMs < requestedAtMs ? 0 : partsOf(scrub, worker.bucket)
+  const finished = yield* store.progress(names.parts)
+  const isRead = parts === 0 ? () => false : nextPartOf(finished, parts)
+  const scrubber = { ...makeScrubber(scrub, worker, set), deepRate: scrub.engine.rate, isRead }
   const startedAtMs = monotonicMsOf(clock)
   while (at.fromMs < toMs && !isBehind(scrub, worker)) {
     if (monotonicMsOf(clock) - startedAtMs >= scrub.lookMs) return
-    const expected = yield* readExpectations(scrub, { bucketSet: set.name, fromMs: at.fromMs, beforeMs: toMs })
-    yield* scrubBucket(makeScrubber(scrub, worker, set), worker.bucket, expected)
+    const all = yield* readExpectations(scrub, { bucketSet: set.name, fromMs: at.fromMs, beforeMs: toMs })
+    const expected = withinBytes(all, isRead, (scrub.bytesPerSecond * scrubLimits.verifyStepMs) / 1_000)
+    yield* scrubBucket(scrubber, worker.bucket, expected)
     at = { ...at, fromMs: expected.timeRange.beforeMs ?? toMs }
     yield* store.noteProgress({ name: names.walk, value: encodeWalk(at) })
   }
   if (at.fromMs < toMs) return
   yield* store.noteProgress({ name: names.whole, value: begunAtMs })
   yield* store.noteProgress({ name: names.walk, value: encodeWalk({ walk: at.walk + 1, fromMs: 0 }) })
+  if (parts === 0) return
+  yield* store.noteProgress({ name: names.parts, value: finished + 1 })
+  yield* store.noteProgress({ name: names.verified, value: begunAtMs })
 })
 
 const makeScrubber = (scrub: BackgroundScrub, worker: Worker, set: TopologyBucketSet): BucketScrubber => ({
@@ -415,7 +477,12 @@ const makeScrubber = (scrub: BackgroundScrub, worker: Worker, set: TopologyBucke
   set,
   repairs: "recorded",
   deletesOrphansAfterMs: () => (scrub.deletesOrphans ? -1 : certainAfterMs(scrub)),
-  isNewest: Effect.map(checkForLaterLog(scrub), (seen) => seen !== undefined && seen.later === undefined),
+  // The archive accepts the current entries only if they continue its own.
+  isNewest: Effect.zipWith(
+    Effect.suspend(() => (scrub.deletesOrphans ? Effect.succeed(true) : scrub.archive.forEntries)),
+    Effect.map(checkForLaterLog(scrub), (seen) => seen !== undefined && seen.later === undefined),
+    (isArchived, isNewest) => isArchived && isNewest
+  ),
   deepRate: undefined,
   listRate: worker.listRate,
   nowMs: scrub.nowMs,

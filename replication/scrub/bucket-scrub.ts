@@ -47,8 +47,10 @@ export interface BucketScrubber {
    * (restore-guard.ts).
    */
   readonly isNewest: Effect.Effect<boolean>
-  /** If this is set, each object is read in full at this rate. Otherwise only sizes are compared. */
+  /** If this is set, objects are read in full at this rate. Otherwise only sizes are compared. */
   readonly deepRate: TokenBucket | undefined
+  /** Selects the objects to read. The default is all of them. */
+  readonly isRead?: (segment: ExpectedSegment) => boolean
   /** Limits the rate of list requests. */
   readonly listRate: TokenBucket
   /** Returns the log's time. */
@@ -82,6 +84,7 @@ export class ScrubCounters {
   damaged = 0
   repaired = 0
   repairedBytes = 0
+  verifiedBytes = 0
   /** The orphans that are not deleted yet. In a dry run, that is all of them. */
   orphans = 0
   orphansDeleted = 0
@@ -167,7 +170,7 @@ const settlePage = Effect.fnUntraced(function* (
     }
   }
   counters.expected += missing.length + damaged.length + present.length
-  const found = yield* readDeep(scrubber, bucket, present)
+  const found = yield* readDeep(scrubber, bucket, present.filter(scrubber.isRead ?? (() => true)))
   damaged.push(...found)
   counters.missing += missing.length
   counters.present += present.length - found.length
@@ -183,10 +186,11 @@ const settlePage = Effect.fnUntraced(function* (
  * because all copies of one listing page would not fit in memory.
  */
 const readDeep = Effect.fnUntraced(function* (
-  { deepRate, engine, set }: BucketScrubber,
+  scrubber: BucketScrubber,
   bucket: Bucket,
   segments: ReadonlyArray<ExpectedSegment>
 ): Effect.fn.Return<ReadonlyArray<Defect>, ObjectStoreError> {
+  const { deepRate, engine, set } = scrubber
   if (deepRate === undefined || isForeignSet(set.name, engine.region)) return []
   const faults = yield* Effect.forEach(
     segments,
@@ -194,7 +198,7 @@ const readDeep = Effect.fnUntraced(function* (
       withReserved(
         engine.memory,
         segment.segmentBytes,
-        Effect.andThen(paced(deepRate, segment.segmentBytes), findDamage(bucket, segment))
+        Effect.andThen(paced(deepRate, segment.segmentBytes), withRetries(findDamage(scrubber, bucket, segment)))
       ),
     { concurrency: limits.repairsPerBucket }
   )
@@ -205,12 +209,16 @@ const readDeep = Effect.fnUntraced(function* (
 })
 
 const findDamage = Effect.fnUntraced(function* (
+  { counters, repairs }: BucketScrubber,
   bucket: Bucket,
   segment: ExpectedSegment
 ): Effect.fn.Return<string | undefined, ObjectStoreError> {
   const copy = yield* verifyCopy(bucket, segment)
   if (copy.kind === "unknown") return yield* copy.error
-  if (copy.kind === "absent") return "the bucket lists the object, but a GET does not find it"
+  // Garbage collection and tiering delete objects while an agent reads. If the copy is needed, the next listing misses it.
+  if (copy.kind === "absent")
+    return repairs === "recorded" ? undefined : "the bucket lists the object, but a GET does not find it"
+  counters.verifiedBytes += segment.segmentBytes
   return copy.kind === "damaged" ? copy.why : undefined
 })
 

@@ -32,6 +32,8 @@ export const scrubLimits = {
    * still read it.
    */
   orphanGraceMs: 300_000,
+  /** A full walk stores its progress after it has read copies for about this long. */
+  verifyStepMs: 30_000,
   /** How often a starting agent checks whether a bucket is being refilled, until it gets a result. */
   fillingCheckMs: 1_000,
   /** The progress report of an evacuation counts at most this many missing copies. */

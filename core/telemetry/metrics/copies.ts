@@ -86,6 +86,18 @@ export const COPY_METRICS = {
     "Bytes written to the bucket to replace damaged copies with valid ones.",
     "bucket"
   ),
+  scrubVerifiedBytes: counter(
+    "meridian_scrub_verified_bytes",
+    "By",
+    "Bytes that this agent's scrub has read from the bucket to find damaged copies.",
+    "bucket"
+  ),
+  scrubVerifiedAge: gauge(
+    "meridian_scrub_verified_age_seconds",
+    "s",
+    "Time since the start of the last full scrub that has verified its part of the bucket. Above twice `scrub.interval.ms`, the verification is late. Only the agent that verifies the bucket reports it.",
+    "bucket"
+  ),
   bucketFilling: gauge(
     "meridian_bucket_filling",
     "1",

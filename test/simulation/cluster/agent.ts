@@ -128,6 +128,7 @@ export const partsOf = ({
   const simulated = {
     ...settings,
     scrubIntervalMs: scrub.intervalMs,
+    scrubVerifyIntervalMs: 4 * scrub.intervalMs,
     scrubDeletesOrphans: scrub.isByDefault !== true,
     retentionCheckMs: RETENTION_CHECK_MS,
     // Scenarios override this limit. With 0, the cluster behaves as a new one, and otherwise as an upgraded one.

@@ -8,6 +8,7 @@ import { TestClock } from "effect/testing"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { scrubLimits } from "#replication/scrub/limits.ts"
+import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -18,6 +19,7 @@ import { RepairStatus } from "#replication/repair/repairer.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
 import * as BackgroundScrub from "#replication/scrub/background-scrub.ts"
+import { decodeWalk } from "#replication/scrub/scrub-plan.ts"
 import { agentIn, makeWorld, peersOf } from "../quorum/quorum-world.ts"
 import { ScrubLog, listResidentSegments } from "./scrub-world.ts"
 
@@ -42,6 +44,8 @@ const start = Effect.fnUntraced(function* (
     shard: 0,
     getTimeoutMs: limits.getTimeoutMs,
     intervalMs: INTERVAL_MS,
+    verifyIntervalMs: 3 * INTERVAL_MS,
+    timeline: () => undefined,
     lookMs: scrubLimits.scrubScanMs,
     residents: Effect.sync(() => listResidentSegments(log.state)),
     nowMs: () => log.nowMs,
@@ -156,6 +160,95 @@ describe("a bucket with more rows than repair should have to do", () => {
       assert.strictEqual(yield* scrubbed({ rows, waiting: 0 }), 1)
     })
   )
+})
+
+describe("latent damage", () => {
+  const damaged = Effect.fnUntraced(function* (change: Partial<BackgroundScrub.BackgroundScrubOptions> = {}) {
+    const started = yield* start(undefined, change)
+    const { world, log, pass } = started
+    const keys: Array<string> = []
+    for (let index = 0; index < 12; index++) {
+      log.nowMs += limits.segmentListPeriodMs
+      keys.push((yield* log.lay()).key)
+    }
+    yield* pass(2 * limits.orphanHorizonMs)
+    yield* log.lay()
+    yield* log.flushIndex()
+    yield* log.flushIndex()
+    yield* pass(4 * scrubLimits.orphanGraceMs)
+    const [own, other, valid] = world.buckets.map(({ inner }) => inner)
+    for (const key of keys) {
+      const bytes = Buffer.from((yield* valid!.get(key)).bytes)
+      bytes[bytes.length >> 1]! ^= 1
+      for (const store of [own!, other!]) yield* Effect.andThen(store.deleteMany([key]), store.put(key, [bytes]))
+    }
+    const isDamaged = (key: string) =>
+      Effect.zipWith(own!.get(key), valid!.get(key), (left, right) => !left.bytes.equals(right.bytes))
+    const countDamaged = Effect.map(Effect.filter(keys, isDamaged), ({ length }) => length)
+    const nextWalk = Effect.suspend(() => ((log.nowMs += INTERVAL_MS), pass(2 * scrubLimits.scrubScanMs)))
+    return { ...started, countDamaged, nextWalk }
+  })
+
+  it.effect("is repaired within the interval, one part in each walk, and only the bucket's region looks for it", () =>
+    Effect.gen(function* () {
+      const { status, countDamaged, nextWalk } = yield* damaged()
+      const counts = [yield* countDamaged]
+      for (let walk = 0; walk < 3; walk++) counts.push(yield* Effect.andThen(nextWalk, countDamaged))
+      assert.deepEqual([counts[0], new Set(counts).size, counts[3]], [12, 4, 0])
+      assert.isAbove(status.counters.b1!.verifiedBytes, 0)
+      assert.deepEqual([status.counters.b2!.verifiedBytes, status.verifiedAtMs("b2")], [0, undefined])
+    })
+  )
+
+  it.effect("is sought in paced steps, whose progress is in the database", () =>
+    Effect.gen(function* () {
+      const { world, pass, countDamaged, nextWalk } = yield* damaged({
+        bytesPerSecond: 8,
+        verifyIntervalMs: INTERVAL_MS
+      })
+      const { walk } = BackgroundScrub.namesOf({ name: "b1" }, { id: "", emptySinceMs: 0 }, SET)
+      yield* nextWalk
+      yield* pass(8 * scrubLimits.scrubScanMs)
+      assert.isAbove(yield* countDamaged, 0)
+      assert.isBelow(yield* countDamaged, 12)
+      assert.isAbove(decodeWalk(yield* world.metadata.progress(walk)).fromMs, 0)
+    })
+  )
+
+  it.effect("does not delay a walk that was requested to restore missing copies", () =>
+    Effect.gen(function* () {
+      const { world, log, status, nextWalk } = yield* damaged()
+      yield* world.metadata.noteProgress({ name: BackgroundScrub.WALK_REQUESTED, value: log.nowMs })
+      const { objects } = status.counters.b1!
+      yield* nextWalk
+      assert.isAbove(status.counters.b1!.objects, objects)
+      assert.strictEqual(status.counters.b1!.verifiedBytes, 0)
+    })
+  )
+})
+
+describe("an orphan from just before a change of the sequencer", () => {
+  const isKept = Effect.fnUntraced(
+    function* (timelineAfter: number, _isArchived: boolean) {
+      let timeline = 1
+      const { world, log, pass, epoch } = yield* start(undefined, { timeline: () => timeline })
+      yield* pass(limits.orphanHorizonMs + 2 * scrubLimits.scrubScanMs)
+      const { key } = yield* log.put()
+      ;[epoch.value, timeline] = [2, timelineAfter]
+      yield* pass(2 * limits.orphanHorizonMs)
+      yield* log.lay()
+      yield* log.flushIndex()
+      yield* log.flushIndex()
+      yield* pass(3 * scrubLimits.orphanGraceMs)
+      return yield* Effect.isSuccess(world.buckets[0]!.inner.head(key))
+    },
+    (test, _timeline, isArchived) =>
+      Effect.provideService(test, ArchiveWaits, { forChanges: Effect.void, forEntries: Effect.succeed(isArchived) })
+  )
+
+  it.effect("is deleted if the archive's timeline is unbroken", () => Effect.map(isKept(1, true), assert.isFalse))
+  it.effect("is kept after a recovery", () => Effect.map(isKept(2, true), assert.isTrue))
+  it.effect("is kept until the archive has accepted the log", () => Effect.map(isKept(1, false), assert.isTrue))
 })
 
 describe("without the word of an operator", () => {
