@@ -66,3 +66,15 @@ it("an agent that reaches the database a little later than the others after an o
     assert.isFalse(running.isFenced(), `after an outage of ${outageMs} ms`)
   }
 })
+
+it("a clock that disagrees with the database's is a problem until it is corrected", () => {
+  const script = new ScriptedCluster(1, [1, 1, 1])
+  const end = script.faults.begin({ kind: "database-clock-wrong", byMs: 3_600_500 })
+  script.run(35_000)
+  const { state, problems } = readStatus(script)
+  assert.deepEqual([state, problems.length], ["degraded", 3])
+  for (const { text } of problems) assert.match(text, /^the clock of .+ behind the database's clock/)
+  end()
+  script.run(35_000)
+  assert.deepEqual(readStatus(script).problems, [])
+})
