@@ -239,17 +239,22 @@ const keepRestoreGuard = Effect.fnUntraced(function* (scrub: BackgroundScrub): E
  * new timeline, and agents stop if their database lacks an archived entry. A timeline therefore proves across changes of
  * the sequencer what an epoch proves without an archive.
  */
-const certainAfterMs = ({ ownEpoch, epoch, nowMs, timeline, knownTimeline }: BackgroundScrub): number => {
+const certainAfterMs = (scrub: BackgroundScrub): number => {
+  const { ownEpoch, epoch, timeline, knownTimeline } = scrub
   const isUnbroken = epoch() !== undefined && knownTimeline !== undefined && knownTimeline.number === timeline()
   const ofTimelineMs = isUnbroken ? knownTimeline.sinceMs + limits.orphanHorizonMs : Infinity
-  return Math.min(ownEpoch.certainAfterMs(epoch(), nowMs()), ofTimelineMs)
+  return Math.min(ownEpoch.certainAfterMs(epoch(), latestMsOf(scrub)), ofTimelineMs)
 }
+
+/** One clock that is behind must not make the segments of a lost log look as if they belonged to this one. */
+const latestMsOf = ({ nowMs, engine }: BackgroundScrub): number =>
+  Math.ceil(Math.max(1, nowMs(), engine.clock.currentTimeMillisUnsafe()))
 
 const learnTimeline = Effect.fnUntraced(function* (scrub: BackgroundScrub) {
   const number = scrub.timeline()
   if (number === undefined || number === scrub.knownTimeline?.number) return
   const name = `scrub/timeline/${number}`
-  const sinceMs = (yield* scrub.store.progress(name)) || Math.max(1, scrub.nowMs())
+  const sinceMs = (yield* scrub.store.progress(name)) || latestMsOf(scrub)
   yield* scrub.store.noteProgress({ name, value: sinceMs })
   scrub.knownTimeline = { number, sinceMs }
 })

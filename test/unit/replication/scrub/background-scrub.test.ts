@@ -229,7 +229,8 @@ describe("latent damage", () => {
 
 describe("an orphan from just before a change of the sequencer", () => {
   const isKept = Effect.fnUntraced(
-    function* (timelineAfter: number, _isArchived: boolean) {
+    function* (timelineAfter: number, _isArchived: boolean, logBehindMs: number = 0) {
+      yield* TestClock.setTime(logBehindMs)
       let timeline = 1
       const { world, log, pass, epoch } = yield* start(undefined, { timeline: () => timeline })
       yield* pass(limits.orphanHorizonMs + 2 * scrubLimits.scrubScanMs)
@@ -247,6 +248,9 @@ describe("an orphan from just before a change of the sequencer", () => {
   )
 
   it.effect("is deleted if the archive's timeline is unbroken", () => Effect.map(isKept(1, true), assert.isFalse))
+  it.effect("is kept if it precedes the timeline by the agent's clock", () =>
+    Effect.map(isKept(1, true, 3_600_000), assert.isTrue)
+  )
   it.effect("is kept after a recovery", () => Effect.map(isKept(2, true), assert.isTrue))
   it.effect("is kept until the archive has accepted the log", () => Effect.map(isKept(1, false), assert.isTrue))
 })
