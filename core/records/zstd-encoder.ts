@@ -41,7 +41,7 @@ const makeField = (firstValue: number, extraBits: ReadonlyArray<number>, weights
       if (position < spreadEnd) numbers.push(position)
       position = (position + (size >> 1) + (size >> 3) + 3) % size
     }
-    const [valueBits, byNext] = [extraBits[range]!, new Array<State>(size)]
+    const [valueBits, byNext] = [extraBits[range]!, Array.from<State>({ length: size })]
     for (const [index, number] of numbers.sort((left, right) => left - right).entries()) {
       const nextBits = Math.clz32(numbers.length + index) - Math.clz32(size)
       const nextMin = ((numbers.length + index) << nextBits) - size
@@ -52,7 +52,7 @@ const makeField = (firstValue: number, extraBits: ReadonlyArray<number>, weights
   return (value, next) => ranges.find(({ valueEnd }) => value < valueEnd)!.byNext[next]!
 }
 
-const repeat = (value: number, count: number): ReadonlyArray<number> => new Array<number>(count).fill(value)
+const repeat = (value: number, count: number): ReadonlyArray<number> => Array.from({ length: count }, () => value)
 const countFrom = (first: number, length: number): ReadonlyArray<number> =>
   Array.from({ length }, (_, at) => first + at)
 
