@@ -8,10 +8,24 @@ import { serveThread } from "#backends/threads/serve.ts"
 import { crcIndexJob } from "#core/fetch/cache/crc-index.ts"
 import type { AnyJob } from "#core/model/job.ts"
 import { validateBatches } from "#core/produce/admission/validation-job.ts"
+import { validBatchesJob } from "#core/client/reading/valid-batches.ts"
+import { matchJob } from "#core/records/compare-records.ts"
+import { timestampLookupJob } from "#core/records/timestamp-lookup.ts"
+import { outgoingJob } from "#replication/mirror/reverse/outgoing-batches.ts"
 import { cleanerJob } from "#replication/compaction/cleaner-job.ts"
 import { copyRunsJob } from "#replication/rewrite/copy-runs-job.ts"
 
-const JOBS: ReadonlyArray<AnyJob> = [validateBatches, copyRunsJob, cleanerJob, digestJob, crcIndexJob]
+const JOBS: ReadonlyArray<AnyJob> = [
+  validateBatches,
+  copyRunsJob,
+  cleanerJob,
+  digestJob,
+  crcIndexJob,
+  timestampLookupJob,
+  matchJob,
+  validBatchesJob,
+  outgoingJob
+]
 
 serveThread({
   [CONNECTION_SERVICE]: makeConnectionService(),

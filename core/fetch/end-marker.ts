@@ -16,6 +16,7 @@ import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { allowanceOf, withinAllowance } from "#core/records/compression.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { buildMarkerRecord } from "#core/records/transaction-marker.ts"
@@ -44,7 +45,8 @@ export const withEndMarker = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<Buff
   batchHeader.walkBatches(chunk, (at) => void (lastAt = at))
   const batch = chunk.subarray(lastAt)
   const lastOffset = batchHeader.lastOffset(batch, 0)
-  if (hasRecordAt(batch, lastOffset)) return chunks
+  // A batch that is too expensive to read is served as it is stored.
+  if (withinAllowance(allowanceOf(batch.length), () => hasRecordAt(batch, lastOffset)) !== false) return chunks
   const marker = buildBatch({
     baseOffset: lastOffset,
     leaderEpoch: LOG_EPOCH,

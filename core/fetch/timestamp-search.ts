@@ -11,14 +11,18 @@
  * for such a timestamp reads every run whose indexed timestamp is at the cap, and compares the full 64-bit timestamps
  * of the records.
  */
-import { Effect, Result } from "effect"
+import { Effect } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type Int64 } from "#core/model/int64.ts"
 import { limits } from "#core/model/limits.ts"
 import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { firstRecordSince, latestRecord, type TimestampedOffset } from "#core/records/timestamp-lookup.ts"
+import { orRecordProblem } from "#core/records/record-error.ts"
+import { type TimestampedOffset, type TimestampLookup, timestampLookupJob } from "#core/records/timestamp-lookup.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { runRecordJob } from "#core/runtime/record-jobs.ts"
+import { withHold } from "./cache/shared-load.ts"
 import { type DecodedPage } from "#core/log/checkpoint/index-page.ts"
 import { type IndexPages, IndexPageUnreadable } from "./index-pages.ts"
 import { type Runs } from "./fetch-plan.ts"
@@ -36,8 +40,14 @@ type SearchError = SegmentUnreadable | IndexPageUnreadable | CommitLogError
 
 export const NOT_FOUND: TimestampedOffset = { offset: -1, timestampMs: -1 }
 
-/** Searches one batch. Returns undefined to continue with the next batch. */
-type Search = (batch: Buffer, at: number) => TimestampedOffset | undefined
+/** Searches one batch. Returns undefined to continue with the next batch, and fails if the batch cannot be decoded. */
+type Search = (batch: Buffer) => Effect.Effect<TimestampedOffset | undefined, string>
+
+const lookUp = (lookup: TimestampLookup): ReturnType<Search> =>
+  runRecordJob(timestampLookupJob, lookup, lookup.batch.length).pipe(
+    Effect.mapError(({ message }) => message),
+    Effect.flatMap((found) => (typeof found === "string" ? Effect.fail(found) : Effect.succeed(found)))
+  )
 
 /**
  * Searches the batches of a run in order, until one contains the record. If a batch cannot be decoded, the run is
@@ -48,33 +58,34 @@ const searchRun = (
   run: RunRef,
   minTimestampMs: number,
   search: Search
-): Effect.Effect<TimestampedOffset | undefined, SegmentUnreadable> => {
-  const read = runs.read(run, (bytes) =>
-    Result.try({
-      try: () => searchBatches(bytes, run, minTimestampMs, search),
-      catch: (cause) => new SegmentUnreadable({ segmentId: run.segment.segmentId, failures: [String(cause)] })
+): Effect.Effect<TimestampedOffset | undefined, SegmentUnreadable> =>
+  withHold(
+    Effect.fnUntraced(function* (hold) {
+      const unreadable = (failure: string) =>
+        new SegmentUnreadable({ segmentId: run.segment.segmentId, failures: [failure] })
+      const read = runs.read(run, (bytes) => {
+        hold(bufferPool.hold([bytes]))
+        return orRecordProblem(() => batchesSince(bytes, run, minTimestampMs))
+      })
+      const batches = Effect.isEffect(read) ? yield* read : read
+      if (typeof batches === "string") return yield* unreadable(batches)
+      for (const batch of batches) {
+        const found = yield* Effect.mapError(search(batch), unreadable)
+        if (found !== undefined) return found
+      }
+      return undefined
     })
   )
-  return Result.isResult(read) ? Effect.fromResult(read) : Effect.flatMap(read, Effect.fromResult)
-}
 
-const searchBatches = (
-  bytes: Buffer,
-  run: RunRef,
-  minTimestampMs: number,
-  search: Search
-): TimestampedOffset | undefined => {
+const batchesSince = (bytes: Buffer, run: RunRef, minTimestampMs: number): ReadonlyArray<Buffer> => {
+  const batches: Array<Buffer> = []
   const whole = { fromOffset: run.baseOffset, bytesMax: bytes.length, minOneBatch: true }
   for (const chunk of sliceRun(bytes, run, whole).chunks) {
-    let found: TimestampedOffset | undefined
-    batchHeader.walkBatches(chunk, (at) => {
-      if (batchHeader.maxTimestamp(chunk, at) < minTimestampMs) return true
-      found = search(chunk, at)
-      return found === undefined
+    batchHeader.walkBatches(chunk, (at, length) => {
+      if (batchHeader.maxTimestamp(chunk, at) >= minTimestampMs) batches.push(chunk.subarray(at, at + length))
     })
-    if (found !== undefined) return found
   }
-  return undefined
+  return batches
 }
 
 /** Finds the first record, at or after the log start, whose timestamp is at least the given one. */
@@ -84,7 +95,7 @@ export const firstAtOrAfter = Effect.fnUntraced(function* (
   timestampMs: Int64
 ): Effect.fn.Return<TimestampedOffset, SearchError> {
   const fromOffset = state.logStartOffset
-  const search: Search = (batch, at) => firstRecordSince(batch, at, { timestampMs, fromOffset })
+  const search: Search = (batch) => lookUp({ batch, fromOffset, timestampMs })
   return (yield* searchSince(services, state, timestampMs, search)) ?? NOT_FOUND
 })
 
@@ -250,7 +261,7 @@ export const withLargestTimestamp = Effect.fnUntraced(function* (
     if (latest.found !== undefined && latest.found.timestampMs >= wholeMs) return latest.found
   }
   if (whole === undefined) return NOT_FOUND
-  const search: Search = (batch, at) => latestRecord(batch, at, fromOffset)
+  const search: Search = (batch) => lookUp({ batch, fromOffset })
   return (yield* searchRun(services.runs, whole, whole.maxTimestampMs, search)) ?? NOT_FOUND
 })
 
@@ -288,12 +299,11 @@ class LatestRecord {
     this.#fromOffset = fromOffset
   }
 
-  readonly search: Search = (batch, at) => {
-    const latest = latestRecord(batch, at, this.#fromOffset)
-    if (latest === undefined) return undefined
-    if (this.found === undefined || latest.timestampMs > this.found.timestampMs) this.found = latest
-    return undefined
-  }
+  readonly search: Search = (batch) =>
+    Effect.map(lookUp({ batch, fromOffset: this.#fromOffset }), (latest) => {
+      if (latest !== undefined && latest.timestampMs > (this.found?.timestampMs ?? -Infinity)) this.found = latest
+      return undefined
+    })
 }
 
 interface LatestRuns {

@@ -14,11 +14,19 @@ export const produceLimits = {
    * compressed batch counts this many times.
    */
   compressedWorkFactor: 16,
+  /** A byte that is recompressed counts this many times, and more at the highest levels of gzip. */
+  recompressionWorkFactor: 32,
+  slowRecompressionWorkFactor: 256,
+  /** A batch whose recompression is more work keeps the producer's codec, so that no thread seems to hang. */
+  batchRecompressionWorkMax: 256 * MiB,
+  /** The most work that the main thread does for one request. */
+  mainThreadWorkMax: 4 * MiB,
   /** A batch or a request with less work than this is validated faster than it is sent to a thread. */
   offloadedBatchWorkMin: 16 * KiB,
   offloadedRequestWorkMin: 1 * MiB,
   /** A request is split into jobs of about this much work, so that several threads can share it. */
   validationJobWork: 8 * MiB,
+  validationJobsAtOnce: 4,
   /** How many batches of one request are read back at once, if their producer id may be shared. */
   confirmationsAtOnce: 16,
   /** A producer counts as blocked for this long after the last evidence (producer-window.ts). */

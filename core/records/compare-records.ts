@@ -1,5 +1,8 @@
 /** Compares records by their contents, however their batches are encoded [pure]. */
 import { createHash } from "node:crypto"
+import { type Job } from "#core/model/job.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { orRecordProblem } from "./record-error.ts"
 import * as batchHeader from "./batch-header.ts"
 import { isCarriedBatch, ORIGIN_HEADERS } from "./carried-batch.ts"
 import { RecordCursor } from "./record-cursor.ts"
@@ -20,20 +23,38 @@ export const matchOf = (stored: Buffer, offset: number, { batch, comparesTimesta
   // A carried batch does not show whether its timestamps were the producer's.
   const isCarried = isCarriedBatch(stored, 0)
   const hasOwnTimes = !isCarried && [stored, batch].every((each) => batchHeader.timestampType(each, 0) === "create")
-  const cursor = new RecordCursor()
-  const digestOf = (headerCount: number): string =>
-    digestOfRecord(cursor, comparesTimestamps && hasOwnTimes ? cursor.timestamp : 0, headerCount)
-  const expected = new Map<number, string>()
-  for (cursor.open(batch); cursor.next();) expected.set(offset + cursor.offsetDelta, digestOf(cursor.headerCount))
+  const [expected, found] = [new RecordCursor(), new RecordCursor()]
+  const isEqual = (): boolean => {
+    if (comparesTimestamps && hasOwnTimes && expected.timestamp !== found.timestamp) return false
+    if (isCarried) return digestOfRecord(expected, 0) === digestOfRecord(found, 0, found.headerCount - ORIGIN_HEADERS)
+    // A batch can have millions of records, and a digest of each would take many seconds.
+    return (
+      found.bytes.compare(
+        expected.bytes,
+        expected.contentIndex,
+        expected.endIndex,
+        found.contentIndex,
+        found.endIndex
+      ) === 0
+    )
+  }
+  expected.open(batch)
+  let hasNext = expected.next()
   let equal = 0
-  for (cursor.open(stored); cursor.next();) {
-    if (!expected.has(cursor.offset)) continue
-    if (expected.get(cursor.offset) !== digestOf(cursor.headerCount - (isCarried ? ORIGIN_HEADERS : 0)))
-      return "different"
+  for (found.open(stored); found.next();) {
+    while (hasNext && offset + expected.offsetDelta < found.offset) hasNext = expected.next()
+    if (!hasNext || offset + expected.offsetDelta > found.offset) continue
+    if (!isEqual()) return "different"
     equal += 1
   }
   if (equal === 0) return "absent"
-  return equal === expected.size ? "whole" : "partial"
+  return equal === expected.recordCount ? "whole" : "partial"
+}
+
+/** Returns a message if a batch is invalid. */
+export const matchJob: Job<{ stored: Buffer; offset: number; retry: Retry }, OrProblem<{ readonly match: Match }>> = {
+  name: "compare retry",
+  run: ({ stored, offset, retry }) => orRecordProblem(() => ({ match: matchOf(stored, offset, retry) }))
 }
 
 export const digestOfRecord = (record: RecordCursor, timestamp: number, headerCount = record.headerCount): string => {

@@ -4,8 +4,8 @@
  * Decompression never returns more than the caller's limit, and never allocates more than that limit plus 1 MiB,
  * whatever the input claims. Invalid input throws RecordError.
  *
- * These functions block the event loop, so callers must limit the size. Decompression takes 0.4 to 1 ms per MiB, and
- * gzip compression up to 30 ms.
+ * These functions block the event loop. Decompression takes 0.4 to 1 ms per MiB of output, and gzip compression up to
+ * 30 ms. A few KiB can expand to many MiB, so the main thread reads other programs' batches `withinAllowance`.
  */
 import zlib from "node:zlib"
 import { assertCount } from "#core/model/assert.ts"
@@ -47,6 +47,31 @@ export const compress = (codec: number, bytes: Buffer, level?: number): Buffer =
   }
 }
 
+export const TOO_EXPENSIVE = Symbol("too expensive")
+
+/** The bytes that this thread may still decompress. It is negative once a decompression has exceeded it. */
+let allowance = Infinity
+
+/** Returns the result of `compute`, unless it needs to decompress more than `bytes` in total. */
+export const withinAllowance = <A>(bytes: number, compute: () => A): A | typeof TOO_EXPENSIVE => {
+  allowance = Math.floor(bytes)
+  try {
+    const result = compute()
+    return allowance < 0 ? TOO_EXPENSIVE : result
+  } catch (error) {
+    if (allowance < 0) return TOO_EXPENSIVE
+    throw error
+  } finally {
+    allowance = Infinity
+  }
+}
+
+export const allowanceLeft = (): number => allowance
+
+/** Returns an allowance that keeps the work in proportion to the size of a batch. */
+export const allowanceOf = (batchBytes: number): number =>
+  Math.max(batchBytes * recordLimits.expansionMax, recordLimits.expansionBytesMin)
+
 /** Returns a new buffer, or the input itself for `none`. Throws RecordError if the result would exceed `bytesMax`. */
 export const decompress = (codec: number, bytes: Buffer, bytesMax: number, lz4Header?: Lz4Header): Buffer => {
   const plain = decompressToScratch(codec, bytes, bytesMax, lz4Header)
@@ -62,11 +87,15 @@ export const decompressToScratch = (
 ): Buffer => {
   assertCount(bytesMax, "bytesMax")
   const memory = keptMemory?.deref() ?? keepNewMemory()
+  const allowed = Math.max(0, Math.min(bytesMax, allowance))
   try {
-    const plain = decompressWith(memory, codec, bytes, bytesMax, lz4Header)
-    if (plain.length > bytesMax) throw tooLarge(bytesMax)
+    const plain = decompressWith(memory, codec, bytes, allowed, lz4Header)
+    if (plain.length > allowed) throw tooLarge(allowed)
+    allowance -= plain.length
     return plain
   } catch (cause) {
+    // Even corrupt data may have produced that many bytes, and the error may depend on the limit.
+    if (allowed < bytesMax) allowance = -1
     if (cause instanceof RecordError) throw cause
     throw new RecordError("corrupt-compression", `cannot decompress: ${(cause as Error).message}`)
   } finally {

@@ -46,6 +46,7 @@ interface Converted {
   readonly batch: Buffer
   /** The index of the first byte after the converted messages. */
   readonly end: number
+  readonly uncompressedBytes: number
 }
 
 /**
@@ -56,7 +57,8 @@ export const convertOldMessages = (bytes: Buffer, at: number): Converted | undef
   const first = readMessage(bytes, at)
   if (first === undefined) return undefined
   if (first.codec !== CODEC_NONE) {
-    return { batch: buildBatchFromMessages(first, unpack(first, batchHeader.magic(bytes, at))), end: first.end }
+    const inner = unpack(first, batchHeader.magic(bytes, at))
+    return { batch: buildBatchFromMessages(first, inner), end: first.end, uncompressedBytes: inner.at(-1)!.end }
   }
   const messages = [first]
   let end = first.end
@@ -66,7 +68,7 @@ export const convertOldMessages = (bytes: Buffer, at: number): Converted | undef
     messages.push(next)
     end = next.end
   }
-  return { batch: buildBatchFromMessages(first, messages), end }
+  return { batch: buildBatchFromMessages(first, messages), end, uncompressedBytes: end - at }
 }
 
 /** Whether `next` can be appended to a batch that holds `messages`. */

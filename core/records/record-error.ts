@@ -28,3 +28,13 @@ export class RecordError extends Error {
 
 export const tooLarge = (bytesMax: number): RecordError =>
   new RecordError("too-large", `records take more than ${bytesMax} bytes uncompressed`)
+
+/** Returns the result of `read`, or the message of its RecordError. */
+export const orRecordProblem = <A>(read: () => A): A | string => {
+  try {
+    return read()
+  } catch (cause) {
+    if (cause instanceof RecordError) return cause.message
+    throw cause
+  }
+}

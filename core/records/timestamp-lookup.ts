@@ -1,5 +1,8 @@
 /** Finds records in a batch by timestamp, for ListOffsets [pure]. Throws RecordError if the batch is invalid. */
 import { type Int64 } from "#core/model/int64.ts"
+import { type Job } from "#core/model/job.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { orRecordProblem } from "./record-error.ts"
 import { RecordCursor } from "./record-cursor.ts"
 
 export interface TimestampedOffset {
@@ -41,6 +44,24 @@ export const latestRecord = (batch: Buffer, at: number, fromOffset: number): Tim
     cursor.release()
   }
   return offset === -1 ? undefined : { offset, timestampMs }
+}
+
+export interface TimestampLookup {
+  readonly batch: Buffer
+  readonly fromOffset: number
+  /** Without it, the job finds the record with the largest timestamp. */
+  readonly timestampMs?: Int64
+}
+
+/** Returns a message if the batch is invalid. */
+export const timestampLookupJob: Job<TimestampLookup, OrProblem<TimestampedOffset | undefined>> = {
+  name: "look up timestamp",
+  run: ({ batch, fromOffset, timestampMs }) =>
+    orRecordProblem(() =>
+      timestampMs === undefined
+        ? latestRecord(batch, 0, fromOffset)
+        : firstRecordSince(batch, 0, { timestampMs, fromOffset })
+    )
 }
 
 /** All calls share this cursor, because they are synchronous. */

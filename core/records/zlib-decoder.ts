@@ -10,7 +10,7 @@ import zlib from "node:zlib"
 import { KiB, MiB } from "#core/model/byte-units.ts"
 import { RecordError, tooLarge } from "./record-error.ts"
 import { type ScratchBuffer } from "./scratch-buffer.ts"
-import { isOneZstdFrame, zstdFrameBytes } from "./zstd-frame.ts"
+import { zstdFrameBytes } from "./zstd-frame.ts"
 
 export type ZlibFormat = "gzip" | "zstd"
 
@@ -48,15 +48,17 @@ export class ZlibDecoder {
 
   /** Returns a view of `output`, or a new buffer. If `bytesMax` is 0, the result may still have one byte. */
   decompress(bytes: Buffer, output: ScratchBuffer, bytesMax: number): Buffer {
-    // A zstd context is not reset between batches, because Node would allocate it and its window again. It therefore
-    // gets only whole frames, so that one client's input cannot leave it in the middle of a frame.
-    if (this.#format === "zstd" && !isOneZstdFrame(bytes)) return decompressOnce(this.#format, bytes, bytesMax)
     // The stream reports an error twice: at once in `errored`, and later as an event.
     const stream = (this.#stream ??= FORMATS[this.#format].open().on("error", () => {}))
     if (!hasHandle(stream)) return decompressOnce(this.#format, bytes, bytesMax)
     try {
       if (this.#format === "gzip") stream._handle.reset()
-      const size = this.#write(stream, bytes, output, bytesMax)
+      // A zstd context is not reset between batches, because Node would allocate it and its window again. It therefore
+      // gets only whole frames, so that one client's input cannot leave it in the middle of a frame.
+      let size = 0
+      const bounds = { room: chunkBytesFor(bytes), bytesMax }
+      for (const part of this.#format === "gzip" ? [bytes] : framesOf(bytes))
+        size = this.#write(stream, part, output, size, bounds)
       return output.bytes.subarray(0, size)
     } catch (error) {
       this.#stream = undefined
@@ -65,13 +67,18 @@ export class ZlibDecoder {
     }
   }
 
-  #write(stream: StreamWithHandle, bytes: Buffer, output: ScratchBuffer, bytesMax: number): number {
+  /** Appends to the `size` bytes of the output, and returns its new size. */
+  #write(
+    stream: StreamWithHandle,
+    bytes: Buffer,
+    output: ScratchBuffer,
+    size: number,
+    { room, bytesMax }: Record<"room" | "bytesMax", number>
+  ): number {
     const state = stream._writeState
-    const room = chunkBytesFor(bytes)
     let unread = bytes.length
-    let size = 0
     do {
-      output.reserve(size + room, size, bytesMax)
+      output.reserve(size + room, size, bytesMax + room)
       stream._handle.writeSync(
         FORMATS[this.#format].finish,
         bytes,
@@ -113,20 +120,25 @@ export const decompressOnce = (format: ZlibFormat, bytes: Buffer, bytesMax: numb
 const decompressFrames = (bytes: Buffer, bytesMax: number): Buffer => {
   const parts: Array<Buffer> = []
   let total = 0
-  let at = 0
-  while (at < bytes.length) {
-    const frameBytes = zstdFrameBytes(bytes.subarray(at))
-    if (frameBytes === undefined) {
-      throw new RecordError("corrupt-compression", `the zstd data has no complete frame at byte ${at}`)
-    }
-    const frame = bytes.subarray(at, at + frameBytes)
+  for (const frame of framesOf(bytes)) {
     const part = zlib.zstdDecompressSync(frame, optionsFor(bytes, bytesMax - total))
     parts.push(part)
     total += part.length
     if (total > bytesMax) throw tooLarge(bytesMax)
-    at += frameBytes
   }
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts, total)
+}
+
+const framesOf = (bytes: Buffer): ReadonlyArray<Buffer> => {
+  const frames: Array<Buffer> = []
+  for (let at = 0; at < bytes.length;) {
+    const frameBytes = zstdFrameBytes(bytes.subarray(at))
+    if (frameBytes === undefined) {
+      throw new RecordError("corrupt-compression", `the zstd data has no complete frame at byte ${at}`)
+    }
+    frames.push(bytes.subarray(at, (at += frameBytes)))
+  }
+  return frames
 }
 
 /** zlib needs a limit of at least one byte. */

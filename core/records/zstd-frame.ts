@@ -19,9 +19,6 @@ const BLOCK_HEADER_BYTES = 3
 /** A block of this type has one byte, and its size is the number of repetitions. */
 const BLOCK_REPEATED = 1
 
-/** Returns whether the bytes are exactly one frame, as Kafka's clients write it. The frame may still be corrupt. */
-export const isOneZstdFrame = (bytes: Buffer): boolean => endOfDataFrame(bytes) === bytes.length
-
 /** Returns the size of the first frame, or undefined if the bytes do not start with a whole frame. */
 export const zstdFrameBytes = (bytes: Buffer): number | undefined => {
   const end = endOfDataFrame(bytes) ?? endOfSkippableFrame(bytes)

@@ -522,11 +522,12 @@ export class Connection {
     slot.fiber = fiber
     fiber.addObserver((exit) => {
       releaseFrame(slot)
-      if (this.#ended) return
+      if (this.#ended) return Exit.isSuccess(exit) && !("hangup" in exit.value) ? order.leave() : order.fail()
       slot.response = Exit.isSuccess(exit) ? exit.value : { hangup: `a request failed: ${String(exit.cause)}` }
       // If the connection ends, this request's batches may not have been appended. Later produce requests must then not
       // append theirs, so they never get their turn.
-      if (!("hangup" in slot.response)) order.leave()
+      if ("hangup" in slot.response) order.fail()
+      else order.leave()
       slot.fiber = undefined
       if (this.#unordered.has(slot)) return this.#flushUnordered(slot, slot.response)
       if ("hangup" in slot.response) this.#hangsUp = true

@@ -8,6 +8,7 @@
 export class ProduceOrder {
   #before: ProduceOrder | undefined
   #hasLeft = false
+  #hasFailed = false
   #waiting: (() => void) | undefined
 
   /** `before` is the place of the previous request, if that is still running. */
@@ -19,9 +20,12 @@ export class ProduceOrder {
     return this.#before === undefined || this.#before.#hasLeft
   }
 
-  /** Calls the listener once, when all earlier requests have called `leave`. There can be only one listener. */
+  /**
+   * Calls the listener once, when all earlier requests have called `leave`, or when one has called `fail`. There can be
+   * only one listener.
+   */
   whenFirst(listener: () => void): void {
-    if (this.isFirst) return listener()
+    if (this.isFirst || this.#before!.#hasFailed) return listener()
     this.#before!.#waiting = listener
   }
 
@@ -31,13 +35,18 @@ export class ProduceOrder {
    */
   leave(): void {
     if (this.#hasLeft) return
-    if (!this.isFirst) {
-      this.#before!.#waiting = () => this.leave()
-      return
-    }
+    if (!this.isFirst) return this.whenFirst(() => (this.isFirst ? this.leave() : this.fail()))
     this.#hasLeft = true
     this.#before = undefined
     this.#waiting?.()
     this.#waiting = undefined
+  }
+
+  /** Ends the wait of the later requests, which never become first. It has no effect after this request has left. */
+  fail(): void {
+    this.#hasFailed = true
+    const waiting = this.#waiting
+    this.#waiting = undefined
+    waiting?.()
   }
 }

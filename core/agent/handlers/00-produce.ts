@@ -56,7 +56,13 @@ import { hasFeature } from "#core/log/format/format-level.ts"
 export const produce = defineHandler(
   Produce,
   PER_RESOURCE,
-  (services) => (request, context, access) => Effect.catch(write(services, request, context, access), hangUp)
+  (services) => (request, context, access) =>
+    Effect.catch(
+      isUnacknowledged(request)
+        ? writeUnacknowledged(services, request, context, access)
+        : write(services, request, context, access),
+      hangUp
+    )
 )
 
 type Request = RequestOf<typeof Produce>
@@ -85,35 +91,66 @@ const write = Effect.fnUntraced(function* (
   const isInDoubt =
     mayBeWronglyRefused(services, references, transactionalId, producerIds) ||
     (resource !== undefined && !access.allows("Write", resource))
-  const certainty = yield* isInDoubt ? confirmState(log) : confirmIfMissingOrDenied(log, access, "Write", references)
+  const confirmed = isInDoubt ? confirmState(log) : confirmIfMissingOrDenied(log, access, "Write", references)
+  const certainty = yield* acks === 0 ? Effect.interruptible(confirmed) : confirmed
 
-  // 2. Validate a heavy request on worker threads. A request with acks=0 does not wait for them, because its client may
-  // close the connection right after sending it, which would cancel the request.
+  // 2. Validate a heavy request now, while earlier requests are still waiting for their worker threads.
   const validator = new RequestValidator(apiVersion, [log.databaseMs(), clock.currentTimeMillisUnsafe()])
   const window = (context.history.producerWindow ??= services.producerWindows.open(context))
   const pending: PendingProduce = { services, request, context, access, certainty, validator, window }
-  if (acks !== 0 && mayBeHeavy(request)) yield* validator.prepare(batchesToValidate(pending), context.countWork)
+  const prepare = () => validator.prepare(batchesToValidate(pending), context.countWork)
+  if (mayBeHeavy(request)) yield* prepare() ?? Effect.void
 
   // 3. The remaining steps start in the order of the connection's requests.
-  if (!order.isFirst) yield* Effect.callback<void>((resume) => order.whenFirst(() => resume(Effect.void)))
+  if (!order.isFirst) {
+    const isFirst = yield* Effect.callback<boolean>((resume) =>
+      order.whenFirst(() => resume(Effect.succeed(order.isFirst)))
+    )
+    if (!isFirst) return { hangup: "an earlier request has failed" }
+  }
   if (transactionalId !== null) {
     yield* delayWhileHeldBack(services, context, producerIds, references)
     yield* delayIfLate(services, context, request)
     if (resource !== undefined && !access.authorize("Write", resource)) return denyTransactionalId(services, request)
   }
 
-  // 4. Admit the batches and append them, without a wait in between.
+  // 4. Validate the remaining batches, admit all and append them, without a wait in between.
+  for (let work = prepare(); work !== undefined; work = prepare()) yield* work
   const screen = isTransactional ? screenOf(pending) : undefined
   const { accepted, responses } = admitBatches(pending)
   const appended = accepted.length > 0 ? append(pending, accepted) : NO_OUTCOMES
   order.leave()
 
   // 5. Respond once the batches are committed, or have failed.
-  const outcomes = yield* appended
+  const outcomes = yield* acks === 0 ? Effect.interruptible(appended) : appended
   if (responses.some(isOverProducerLimit)) yield* refusals.tooManyProducers(context)
   if (isTransactional) yield* logTransactionRefusal(pending, outcomes)
   return respond(services, acks, screen === undefined ? responses : yield* screen(responses))
 })
+
+/** A transactional request relies on being cancelled with its connection (late-requests/transactions.ts). */
+const isUnacknowledged = ({ acks, transactionalId }: Request): boolean => acks === 0 && transactionalId === null
+
+/**
+ * A client with acks=0 may close its connection right after a request. The request must still be appended, and must
+ * count against the request budget until then. Only its waits for the log can be interrupted.
+ */
+const writeUnacknowledged: typeof write = (services, request, context, access) =>
+  Effect.uninterruptible(
+    Effect.suspend(() => {
+      let release = context.takeBudget()
+      const takeBudget = (): (() => void) => {
+        const taken = release
+        release = () => {}
+        return taken
+      }
+      const written = write(services, request, { ...context, takeBudget }, access)
+      return Effect.ensuring(
+        written,
+        Effect.sync(() => release())
+      )
+    })
+  )
 
 /**
  * In transaction protocol 2, an abort changes the epoch, so no sequence is reused. A client that repartitions its retries

@@ -111,14 +111,24 @@ const groupsOf = (request: RequestOf<typeof OffsetFetch>, apiVersion: number): R
 
 /**
  * Removes repeated requests for all offsets of the same group, because each response can be a hundred thousand times as
- * long as the group name that requests it.
+ * long as the group name that requests it. It also removes repeated partitions, whose metadata can have 4 KB each.
  */
 const distinct = (requested: ReadonlyArray<GroupRequest>): ReadonlyArray<GroupRequest> => {
   const requestedInFull = new Set<string>()
-  return requested.filter(({ groupId, topics }) => {
-    const isRepeated = topics === null && requestedInFull.has(groupId)
-    if (topics === null) requestedInFull.add(groupId)
-    return !isRepeated
+  const seen = new Map<string, Map<string, Set<number>>>()
+  return requested.flatMap((group) => {
+    const { groupId, topics } = group
+    if (topics === null) return !requestedInFull.has(groupId) && requestedInFull.add(groupId) ? group : []
+    const byTopic = seen.get(groupId) ?? seen.set(groupId, new Map()).get(groupId)!
+    const once = topics.map((topic) => {
+      const key = topic.name || topic.topicId
+      const indexes = byTopic.get(key) ?? byTopic.set(key, new Set()).get(key)!
+      return {
+        ...topic,
+        partitionIndexes: topic.partitionIndexes.filter((index) => !indexes.has(index) && indexes.add(index))
+      }
+    })
+    return { ...group, topics: once }
   })
 }
 

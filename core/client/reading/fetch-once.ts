@@ -11,7 +11,8 @@ import { atLeaders, refusalOf, unavailable } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 import { type PartitionOffset } from "../admin/list-offsets.ts"
 import { byTopic, FETCH_BY_NAME } from "./reader-loops.ts"
-import { takeValidBatches } from "./valid-batches.ts"
+import { runRecordJob } from "#core/runtime/record-jobs.ts"
+import { hasOldMessages, takeValidBatches, type ValidBatches, validBatchesJob } from "./valid-batches.ts"
 
 export interface FetchedOnce extends PartitionOffset {
   /** Whole batches, starting with the one that contains the offset. Empty if the offset is out of range. */
@@ -67,7 +68,7 @@ export const fetchOnce = (
         const { errorCode, records, lastStableOffset, highWatermark } = response
         const refusal = errorCode === errorCodes.OFFSET_OUT_OF_RANGE ? undefined : refusalOf(errorCode, operation)
         if (refusal !== undefined) return yield* refusal
-        const { batches, nextOffset, problem } = takeValidBatches(records ?? Buffer.alloc(0), start.offset)
+        const { batches, nextOffset, problem } = yield* readValidBatches(records ?? Buffer.alloc(0), start.offset)
         if (problem !== undefined) {
           return yield* new ClusterError({ reason: "InvalidBatch", outcome: "definite", operation, cause: problem })
         }
@@ -78,6 +79,14 @@ export const fetchOnce = (
       return found
     })
   )
+
+/** Works like `takeValidBatches`, but converts large old messages on a worker thread. */
+export const readValidBatches = (records: Buffer, fromOffset: number): Effect.Effect<ValidBatches, ClusterError> =>
+  hasOldMessages(records)
+    ? Effect.mapError(runRecordJob(validBatchesJob, { records, fromOffset }, records.length), ({ message }) =>
+        unavailable("Fetch", message)
+      )
+    : Effect.sync(() => takeValidBatches(records, fromOffset))
 
 interface ListedAbort {
   readonly producerId: number

@@ -14,7 +14,8 @@ import { type SessionRequest } from "./fetch-session.ts"
 import { toClusterError, noLeader, refusalOf, retryPause, unavailable } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 import { type Broker, type ReadPartition, type ReaderState } from "./reader-state.ts"
-import { takeValidBatches } from "./valid-batches.ts"
+import { readValidBatches } from "./fetch-once.ts"
+import { hasOldMessages, takeValidBatches, type ValidBatches } from "./valid-batches.ts"
 import { readTopicIds } from "../topic-ids.ts"
 import { offsetAt } from "../admin/topics.ts"
 
@@ -127,6 +128,7 @@ const fetchOnce = Effect.fnUntraced(function* (
   const ids = yield* Effect.mapError(readTopicIds(cluster, broker.address, names), (error) =>
     toClusterError(operation, error)
   )
+  const converted = yield* convertMessages(broker, response.responses)
   // A throttled response omits partitions even if they have changed, so it does not confirm that their offsets are
   // current.
   if (response.throttleTimeMs === 0) state.responded(broker)
@@ -138,10 +140,31 @@ const fetchOnce = Effect.fnUntraced(function* (
       if (found === undefined) continue
       bytes += fetched.records?.length ?? 0
       const isConfirmed = topic === "" || !hasTopicId(found) || ids.get(topic) === found.topicId
-      take(state, found, isConfirmed ? fetched : { ...fetched, errorCode: errorCodes.UNKNOWN_TOPIC_ID })
+      take(
+        state,
+        found,
+        isConfirmed ? fetched : { ...fetched, errorCode: errorCodes.UNKNOWN_TOPIC_ID },
+        converted.get(fetched)
+      )
     }
   }
   return bytes
+})
+
+/** Converts the old messages of a response in advance, so that the response can then be taken without a wait. */
+const convertMessages = Effect.fnUntraced(function* (
+  { session }: Broker,
+  responses: ResponseOf<typeof Fetch>["responses"]
+): Effect.fn.Return<ReadonlyMap<FetchedPartition, ValidBatches>, ClusterError> {
+  const converted = new Map<FetchedPartition, ValidBatches>()
+  for (const { topic, topicId, partitions } of responses) {
+    for (const fetched of partitions) {
+      if (fetched.records === null || !hasOldMessages(fetched.records)) continue
+      const found = session.requestedPartition(`${topic || session.nameOf(topicId)}/${fetched.partitionIndex}`)
+      if (found !== undefined) converted.set(fetched, yield* readValidBatches(fetched.records, found.offset))
+    }
+  }
+  return converted
 })
 
 const hasTopicId = (found: ReadPartition | undefined): boolean => found !== undefined && found.topicId !== UUID_ZERO
@@ -200,7 +223,7 @@ export const byTopic = <P extends { readonly topic: string; readonly topicId?: U
   return topics
 }
 
-const take = (state: ReaderState, found: ReadPartition, fetched: FetchedPartition): void => {
+const take = (state: ReaderState, found: ReadPartition, fetched: FetchedPartition, converted?: ValidBatches): void => {
   const { topic, topicId, partition, offset: fromOffset } = found
   const { errorCode, records, highWatermark, logStartOffset, lastStableOffset, divergingEpoch } = fetched
   const operation = `Fetch from ${topic}/${partition}`
@@ -212,7 +235,7 @@ const take = (state: ReaderState, found: ReadPartition, fetched: FetchedPartitio
   }
   const ends = { topic, topicId, partition, highWatermark, logStartOffset, lastStableOffset }
   state.ended(found, ends)
-  const { batches, nextOffset, leaderEpoch, problem } = takeValidBatches(records ?? NOTHING, fromOffset)
+  const { batches, nextOffset, leaderEpoch, problem } = converted ?? takeValidBatches(records ?? NOTHING, fromOffset)
   if (batches.length > 0) state.received(found, { ...ends, fromOffset, nextOffset, batches }, leaderEpoch)
   if (problem === undefined) return state.worked(found)
   const error = unavailable(operation, problem)

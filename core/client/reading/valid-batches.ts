@@ -3,6 +3,8 @@
  * messages are converted, without changing offsets, timestamps or the codec.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
+import { type Job } from "#core/model/job.ts"
+import { recordLimits } from "#core/records/limits.ts"
 import { convertOldMessages } from "#core/records/old-messages.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { type OrProblem } from "#core/model/problem.ts"
@@ -18,8 +20,8 @@ export interface ValidBatches {
 }
 
 /**
- * Extracts the valid batches. If the last batch of the response is truncated, it is left out. `fromOffset` is the
- * offset that was requested.
+ * Extracts the valid batches. If the last batch of the response is truncated, it is left out, and so are the
+ * batches beyond the limit on conversion. `fromOffset` is the offset that was requested.
  */
 export const takeValidBatches = (records: Buffer, fromOffset: number): ValidBatches => {
   const parts: Array<Buffer> = []
@@ -27,7 +29,8 @@ export const takeValidBatches = (records: Buffer, fromOffset: number): ValidBatc
   let nextOffset = fromOffset
   let leaderEpoch = -1
   let problem: string | undefined
-  while (records.length - at > batchHeader.AT_MAGIC) {
+  let convertedBytes = 0
+  while (records.length - at > batchHeader.AT_MAGIC && convertedBytes < recordLimits.conversionBytesMax) {
     const isOld = batchHeader.magic(records, at) < batchHeader.MAGIC_V2
     const found = isOld ? converted(records, at) : readBatch(records, at)
     if (found === undefined) break
@@ -45,6 +48,7 @@ export const takeValidBatches = (records: Buffer, fromOffset: number): ValidBatc
     if (isOld) {
       parts.push(records.subarray(partAt, at), batch)
       partAt = end
+      convertedBytes += found.uncompressedBytes!
     }
     const batchEnd = batchHeader.nextOffset(batch, 0)
     nextOffset = Math.max(nextOffset, batchEnd)
@@ -57,7 +61,23 @@ export const takeValidBatches = (records: Buffer, fromOffset: number): ValidBatc
   return problem === undefined ? taken : { ...taken, problem }
 }
 
+/** Returns whether `takeValidBatches` would convert messages, which takes far longer than their size suggests. */
+export const hasOldMessages = (records: Buffer): boolean => {
+  for (let at = 0; records.length - at > batchHeader.AT_MAGIC;) {
+    if (batchHeader.magic(records, at) < batchHeader.MAGIC_V2) return true
+    at += Math.max(batchHeader.batchBytes(records, at), batchHeader.BATCH_HEADER_BYTES)
+  }
+  return false
+}
+
+export const validBatchesJob: Job<{ readonly records: Buffer; readonly fromOffset: number }, ValidBatches> = {
+  name: "convert messages",
+  run: ({ records, fromOffset }) => takeValidBatches(records, fromOffset)
+}
+
 interface Found {
+  /** It is set for converted messages. */
+  readonly uncompressedBytes?: number
   readonly batch: Buffer
   /** The index of the first byte after the batch. */
   readonly end: number

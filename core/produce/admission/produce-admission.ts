@@ -169,7 +169,7 @@ const admitTopic = (admission: Admission, data: TopicData): Array<PartitionRespo
       const message = `${state.topic.name} is an internal topic, which clients cannot write to`
       return refused(index, errorCodes.INVALID_TOPIC_EXCEPTION, message)
     }
-    const verdict = validator.validate(records, rules)
+    const verdict = validator.verdictOf(records, rules)
     if (!verdict.ok) return refusedAsInvalid(state, verdict)
     const batch: Accepted = {
       topicId: state.topic.topicId,

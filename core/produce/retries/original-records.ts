@@ -1,10 +1,10 @@
 /** Reads the records that a retry claims to repeat, and compares them with it. */
 import { Effect } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { causeText } from "#core/model/text/cause-text.ts"
+import { runRecordJob } from "#core/runtime/record-jobs.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { type Match, matchOf, type Retry } from "#core/records/compare-records.ts"
+import { type Match, matchJob, type Retry } from "#core/records/compare-records.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { loadRunAt } from "#core/fetch/run-lookup.ts"
 import { type SearchServices } from "#core/fetch/timestamp-search.ts"
@@ -28,8 +28,13 @@ export const compareWithStored = Effect.fnUntraced(function* (
   return yield* compareWithBatch(Effect.isEffect(read) ? yield* read : read, offset, retry)
 })
 
-export const compareWithBatch = (stored: Buffer, offset: number, retry: Retry): Effect.Effect<Match, Unreadable> =>
-  Effect.try({
-    try: () => matchOf(stored, offset, retry),
-    catch: (cause) => ({ message: `offset ${offset} cannot be decoded: ${causeText(cause)}` })
-  })
+export const compareWithBatch = Effect.fnUntraced(function* (
+  stored: Buffer,
+  offset: number,
+  { batch, comparesTimestamps }: Retry
+): Effect.fn.Return<Match, Unreadable> {
+  const input = { stored, offset, retry: { batch, comparesTimestamps } }
+  const found = yield* runRecordJob(matchJob, input, stored.length + batch.length)
+  if (typeof found !== "string") return found.match
+  return yield* Effect.fail({ message: `offset ${offset} cannot be decoded: ${found}` })
+})

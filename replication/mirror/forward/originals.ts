@@ -241,8 +241,8 @@ const findEarliestOffset = (
     batchHeader.baseTimestamp(batch, 0) - (comparesTimestamps ? 0 : forwardLimits.forwardRestampedWithinMs)
   const timestampMs = retries.reduce((earliest, retry) => Math.min(earliest, earliestMsOf(retry)), Infinity)
   if (timestampMs <= 0) return Effect.succeed(partition.logStartOffset)
-  const search = searchSince(services, partition, timestampMs, (batches, at) => {
-    return { offset: batchHeader.baseOffset(batches, at), timestampMs }
-  })
+  const search = searchSince(services, partition, timestampMs, (batch) =>
+    Effect.succeed({ offset: batchHeader.baseOffset(batch, 0), timestampMs })
+  )
   return Effect.map(search, (first) => first?.offset ?? partition.highWatermark)
 }

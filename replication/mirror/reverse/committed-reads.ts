@@ -27,12 +27,12 @@ export interface CommittedRead {
   readonly problem: string | undefined
 }
 
-/** Calls `use` with one read for each start. The batches are valid only during that call. */
+/** Calls `use` with one read for each start. The batches are valid only during that call and its effect. */
 export const readCommitted = <A>(
   reading: Reading,
   starts: ReadonlyArray<{ readonly state: PartitionState; readonly offset: number }>,
   bytesMax: number,
-  use: (reads: ReadonlyArray<CommittedRead>) => A
+  use: (reads: ReadonlyArray<CommittedRead>) => A | Effect.Effect<A>
 ): Effect.Effect<A> =>
   withHold(
     Effect.fnUntraced(function* (hold) {
@@ -49,7 +49,8 @@ export const readCommitted = <A>(
       const planned = Effect.isEffect(planning) ? yield* planning : planning
       const { results } = yield* withAborted(pages, yield* readPlan(reading, planned, hold))
       const reads = wanted.map((each) => committedIn(results.get(each) ?? NOTHING, each.offset))
-      return use(reads.map((read, index) => ({ ...read, problem: refusals[index] ?? read.problem })))
+      const used = use(reads.map((read, index) => ({ ...read, problem: refusals[index] ?? read.problem })))
+      return Effect.isEffect(used) ? yield* used as Effect.Effect<A> : (used as A)
     })
   )
 

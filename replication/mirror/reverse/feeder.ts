@@ -31,7 +31,9 @@ import { type CommittedRead, readCommitted } from "./committed-reads.ts"
 import { FedPartition } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
 import { feedLimits } from "./limits.ts"
-import { buildOutgoing } from "./outgoing-batches.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { runRecordJob } from "#core/runtime/record-jobs.ts"
+import { type Outgoing, outgoingJob } from "./outgoing-batches.ts"
 import { sendForever } from "./sender.ts"
 import { checkForever } from "./source-check.ts"
 import { feedStopText } from "./stop-text.ts"
@@ -158,10 +160,14 @@ const read = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLimit, du
   const from = due.map(({ queuedPosition }) => queuedPosition)
   const starts = due.map(({ state }, index) => ({ state, offset: from[index]!.offset }))
   for (const partition of due) partition.isReading = true
-  const convert = (committed: CommittedRead, index: number) =>
-    committed.problem ?? buildOutgoing(due[index]!.gate.admit(committed), from[index]!, due[index]!)
+  const convert = (committed: CommittedRead, index: number): Effect.Effect<OrProblem<ReadonlyArray<Outgoing>>> => {
+    if (committed.problem !== undefined) return Effect.succeed(committed.problem)
+    const { gate, producerId, batchBytesMax } = due[index]!
+    const job = runRecordJob(outgoingJob, [gate.admit(committed), from[index]!, { producerId, batchBytesMax }], 0)
+    return Effect.catch(job, ({ message }) => Effect.succeed(message))
+  }
   const bytesMax = Math.min(feedLimits.readBytes, limit.turnBytes)
-  const all = yield* readCommitted(feeding, starts, bytesMax, (reads) => reads.map(convert))
+  const all = yield* readCommitted(feeding, starts, bytesMax, (reads) => Effect.all(reads.map(convert)))
   const batches = all.flatMap((outgoing) => (typeof outgoing === "string" ? [] : outgoing))
   const bytes = batches.reduce((sum, each) => sum + (each.bytes?.length ?? 0), 0)
   yield* limit.waitFor(bytes)

@@ -11,12 +11,14 @@
 import * as batchHeader from "#core/records/batch-header.ts"
 import { BatchJoiner } from "#core/records/batch-joiner.ts"
 import { CODEC_NONE } from "#core/records/codec-id.ts"
+import { type Job } from "#core/model/job.ts"
+import { recordLimits } from "#core/records/limits.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type ProducerFields, setProducer, unstampBatch } from "#core/records/stamp-batch.ts"
-import { type CommittedRead } from "./committed-reads.ts"
+import type { CommittedRead } from "./committed-reads.ts"
 import { feedLimits } from "./limits.ts"
 import { PositionWalk, type Step } from "./position-walk.ts"
-import { type FeedPosition } from "#core/log/features/feeds/feed-progress.ts"
+import type { FeedPosition } from "#core/log/features/feeds/feed-progress.ts"
 
 /** A step without `bytes` only skips offsets. */
 export interface Outgoing extends Step {
@@ -51,7 +53,13 @@ export const buildOutgoing = (
     outgoing.push({ bytes: joiner.finish(codec, producerOfLast(joiner.recordCount)), ...walk.takeStep() })
   }
   joiner.clear()
+  let decodedBytes = 0
   for (const batch of batches) {
+    if (decodedBytes >= recordLimits.conversionBytesMax && walk.offset > from.offset) {
+      // The next read starts at this batch.
+      nextOffset = walk.offset
+      break
+    }
     const [baseOffset, count] = [batchHeader.baseOffset(batch, 0), batchHeader.recordCount(batch, 0)]
     const fits = batch.length <= batchBytesMax || count === 1
     if (baseOffset >= walk.offset && isPlain(batch) && fits && !(isBacklog && isSmall(batch))) {
@@ -71,11 +79,17 @@ export const buildOutgoing = (
       walk.passRecords(cursor.offset, 1)
       joiner.add(cursor)
     }
+    decodedBytes += cursor.bytes.length
   }
   finishJoined()
   if (nextOffset === walk.offset) return outgoing
   walk.skipTo(nextOffset)
   return [...outgoing, walk.takeStep()]
+}
+
+export const outgoingJob: Job<Parameters<typeof buildOutgoing>, ReadonlyArray<Outgoing>> = {
+  name: "build outgoing batches",
+  run: (input) => buildOutgoing(...input)
 }
 
 /** Returns whether the batch is as its producer built it. Brokers reject a batch that compaction has changed. */

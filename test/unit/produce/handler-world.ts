@@ -19,6 +19,9 @@ import { type RequestContext } from "#core/server/reply.ts"
 import { NO_SPREADING } from "../../fakes/fixed-routes.ts"
 import { createTopicOf, NOW_MS, settle, stateWithTopic } from "../log/log-builders.ts"
 
+/** A request starts one job in each turn of the event loop. */
+const settled = Effect.repeat(Effect.yieldNow, { times: 10 })
+
 export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = [], partitions = 8) {
   const state = stateWithTopic()
   settle(state, [{ ...createTopicOf("events", 2, partitions), configs }])
@@ -84,13 +87,16 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
             ) ?? reply
         ),
         Effect.provideService(Workers, workers),
-        Effect.forkChild({ startImmediately: true })
+        Effect.forkChild({ startImmediately: true }),
+        Effect.tap(settled)
       )
   }
   const complete = (index: number) => Effect.andThen(Deferred.succeed(jobs[index]!, undefined), Effect.yieldNow)
   const lose = (index: number) =>
-    Effect.andThen(Deferred.fail(jobs[index]!, new WorkerLost({ message: "it crashed" })), Effect.yieldNow)
-  const finish = <A>(fiber: Fiber.Fiber<A>) =>
-    Effect.andThen(Effect.forEach([...jobs.keys()], complete), Fiber.join(fiber))
+    Effect.andThen(Deferred.fail(jobs[index]!, new WorkerLost({ message: "it crashed" })), settled)
+  const finish = Effect.fnUntraced(function* <A>(fiber: Fiber.Fiber<A>) {
+    while (fiber.pollUnsafe() === undefined) yield* Effect.andThen(Effect.forEach([...jobs.keys()], complete), settled)
+    return yield* Fiber.join(fiber)
+  })
   return { state, agent, history, appended, lost, jobs, send, complete, lose, finish }
 })

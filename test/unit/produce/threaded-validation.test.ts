@@ -25,16 +25,67 @@ const changeLimits = (change: Partial<Record<keyof typeof produceLimits, number>
 }
 
 describe("a produce request", () => {
-  it.effect("uses no thread if it is light or has acks=0, and several threads if it is large", () =>
+  it.effect("uses no thread if it is light, and several threads if it is large", () =>
     Effect.gen(function* () {
       const { send, jobs, appended } = yield* setUp()
       const large = Array.from({ length: 8 }, () => batchOf(MiB - KiB, CODEC_NONE))
       yield* send([batchOf(KiB), batchOf(64 * KiB, CODEC_NONE)])
-      yield* send(large, 0)
-      assert.deepStrictEqual([jobs.length, appended.length], [0, 10])
+      assert.deepStrictEqual([jobs.length, appended.length], [0, 2])
       changeLimits({ ...produceLimits, validationJobWork: 3 * MiB })
       yield* send(large)
       assert.strictEqual(jobs.length, 2)
+    })
+  )
+
+  it.effect("leaves a small batch to a thread if it expands far, and accepts it", () =>
+    Effect.gen(function* () {
+      const { send, finish, jobs, appended } = yield* setUp()
+      const batches = [batchOf(KiB, CODEC_ZSTD), batchOf(MiB, CODEC_ZSTD), batchOf(2 * KiB, CODEC_ZSTD)]
+      const request = yield* send(batches)
+      assert.deepStrictEqual([jobs.length, appended.length], [1, 0])
+      assert.deepStrictEqual(yield* finish(request), [NONE, NONE, NONE])
+      assert.deepStrictEqual(
+        appended.map(({ batch }) => batch),
+        batches
+      )
+    })
+  )
+
+  it.effect("ends each job after its share of work, and does not read the batches beyond the request's limit", () =>
+    Effect.gen(function* () {
+      changeLimits({ ...produceLimits, validationJobWork: MiB / 2, requestBytesUncompressedMax: 2.5 * MiB })
+      const { send, finish, jobs } = yield* setUp()
+      const errors = yield* finish(yield* send(Array.from({ length: 8 }, () => batchOf(MiB, CODEC_ZSTD))))
+      assert.deepStrictEqual(errors, [NONE, NONE, ...Array.from({ length: 6 }, () => MESSAGE_TOO_LARGE)])
+      assert.strictEqual(jobs.length, 3)
+    })
+  )
+
+  it.effect("is appended in order with acks=0, even if its client leaves while a thread validates it", () =>
+    Effect.gen(function* () {
+      const { send, complete, appended } = yield* setUp()
+      const batches = [batchOf(MiB, CODEC_ZSTD), batchOf(1)]
+      const requests = yield* Effect.forEach(batches, (batch) => send([batch], 0))
+      for (const request of requests) request.interruptUnsafe()
+      yield* complete(0)
+      assert.deepStrictEqual(
+        appended.map(({ batch }) => batch),
+        batches
+      )
+    })
+  )
+
+  it.effect("keeps the producer's codec if the topic's level would occupy a thread for seconds", () =>
+    Effect.gen(function* () {
+      const { send, finish, appended } = yield* setUp([
+        ["compression.type", "gzip"],
+        ["compression.gzip.level", "9"]
+      ])
+      yield* finish(yield* send([batchOf(KiB, CODEC_ZSTD), batchOf(2 * MiB, CODEC_ZSTD)]))
+      assert.deepStrictEqual(
+        appended.map(({ batch }) => batchHeader.codec(batch, 0)),
+        [CODEC_GZIP, CODEC_ZSTD]
+      )
     })
   )
 
@@ -135,7 +186,7 @@ describe("the limits of a request that is split into jobs", () => {
 
   it.effect("apply to its recompressed bytes in order", () =>
     Effect.gen(function* () {
-      changeLimits({ requestBytesRecompressedMax: 25 * KiB })
+      changeLimits({ requestBytesRecompressedMax: 25 * KiB, validationJobWork: MiB })
       const { send, finish, appended, jobs } = yield* setUp([["compression.type", "zstd"]])
       const codecs = [CODEC_GZIP, CODEC_ZSTD, CODEC_NONE, CODEC_GZIP]
       yield* finish(yield* send(codecs.map((codec) => batchOf(10 * KiB, codec))))

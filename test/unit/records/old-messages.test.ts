@@ -7,6 +7,7 @@ import { assert, describe, it } from "vitest"
 import { takeValidBatches } from "#core/client/reading/valid-batches.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 
 interface OldSet {
@@ -48,6 +49,13 @@ const checkedBytes = (messages: Buffer): ReadonlyArray<number> => {
 }
 
 describe.each(sets)("format $format, codec $codec, $timestampType time", (set) => {
+  it("converts only the first batch once the limit on conversion is reached", ({ onTestFinished }) => {
+    onTestFinished(changeLimits({ conversionBytesMax: 1 }))
+    const messages = Buffer.from(set.messages, "base64")
+    const { batches, problem } = takeValidBatches(Buffer.concat([messages, messages]), 0)
+    assert.deepStrictEqual([batches.length, problem], [batchHeader.batchBytes(batches, 0), undefined])
+  })
+
   const messages = Buffer.from(set.messages, "base64")
   const first = set.records[0]![0]
   const next = set.records.at(-1)![0] + 1

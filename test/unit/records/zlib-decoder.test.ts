@@ -6,7 +6,7 @@ import zlib from "node:zlib"
 import { afterEach, assert, describe, it, vi } from "vitest"
 import { ScratchBuffer } from "#core/records/scratch-buffer.ts"
 import { decompressOnce, ZlibDecoder } from "#core/records/zlib-decoder.ts"
-import { isOneZstdFrame } from "#core/records/zstd-frame.ts"
+import { zstdFrameBytes } from "#core/records/zstd-frame.ts"
 
 const BYTES_MAX = 1_000_000
 const COMPRESS = { gzip: zlib.gzipSync, zstd: zlib.zstdCompressSync } as const
@@ -73,13 +73,17 @@ describe.each(["gzip", "zstd"] as const)("the %s decoder", (format) => {
   })
 })
 
-it("recognizes exactly one whole zstd frame, with each kind of header and block", () => {
+it("finds the end of a whole zstd frame, with each kind of header and block", () => {
   const { ZSTD_c_checksumFlag: checksum, ZSTD_c_contentSizeFlag: contentSize } = zlib.constants
   for (const plain of [Buffer.alloc(0), TEXT, Buffer.alloc(300, TEXT), Buffer.alloc(300_000)]) {
     for (const params of [{}, { [checksum]: 1 }, { [contentSize]: 0 }]) {
       const frame = zlib.zstdCompressSync(plain, { params })
       const inputs = [frame, frame.subarray(0, -1), Buffer.concat([frame, Buffer.alloc(1)]), frame.subarray(1)]
-      assert.deepEqual(inputs.map(isOneZstdFrame), [true, false, false, false], frame.toString("hex"))
+      assert.deepEqual(
+        inputs.map(zstdFrameBytes),
+        [frame.length, undefined, frame.length, undefined],
+        frame.toString("hex")
+      )
     }
   }
 })

@@ -23,6 +23,17 @@ describe("ProduceOrder", () => {
     assert.deepStrictEqual(order, [0, 1, 2, 3])
   })
 
+  it("ends the waits behind a request that has failed, without making one of them first", () => {
+    const { places } = line(4)
+    const found: Array<boolean> = []
+    places[1]!.leave()
+    places[2]!.whenFirst(() => found.push(places[2]!.isFirst))
+    places[0]!.fail()
+    places[2]!.fail()
+    places[3]!.whenFirst(() => found.push(places[3]!.isFirst))
+    assert.deepStrictEqual(found, [false, false])
+  })
+
   it("is there at once where nobody is in front any more", () => {
     const first = new ProduceOrder(undefined)
     assert.isTrue(first.isFirst)
