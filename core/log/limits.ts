@@ -143,6 +143,12 @@ export const logLimits = {
   sequencerHeartbeatMs: 200,
   /** A sequencer that has been silent for this long may be replaced. */
   sequencerSilentMs: 1_000,
+  /**
+   * That time doubles, up to the maximum, with each takeover in the last `takeoversRememberedMs` whose sequencer is still
+   * running.
+   */
+  sequencerSilentMaxMs: 16_000,
+  takeoversRememberedMs: 300_000,
   /** A sequencer that has been silent for this long is pinged. */
   sequencerPingAfterMs: 500,
   /**

@@ -283,6 +283,7 @@ const upkeep = (
     noteTime: submitHere(sequencer, { kind: "note-time" }),
     shard: tail.state.shard,
     options: { homeRegion: peers.homeRegion, ...options.indexFlusher },
+    settlingMs: parts.failover.settlingMs,
     runsMax: () => parts.residentLimits().flushAt,
     delegation: new Delegation({ peers, clock, state: () => tail.state })
   })
@@ -314,7 +315,7 @@ const upkeep = (
     retention.run,
     periodically(purgeTopics(log)),
     periodically(expireTransactionalIds(log)),
-    evictTransactionalIds(log),
+    Effect.suspend(() => Effect.delay(evictTransactionalIds(log), parts.failover.settlingMs())),
     periodically(expireSnapshots(log)),
     settleSnapshots(log),
     backPressure.watch,

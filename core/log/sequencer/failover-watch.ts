@@ -26,6 +26,7 @@ import {
   preferredSuccessor,
   type Presence,
   presenceAfter,
+  RecentTakeovers,
   retryLater,
   successorOnLeaving,
   type Successors,
@@ -55,6 +56,7 @@ interface State extends Parts {
    */
   watchingSinceMs: number
   readonly lost: LostEpochs
+  readonly takeovers: RecentTakeovers
   readonly quiet: QuietMoment
   /** The time of the last message from this epoch's sequencer. */
   heardAtMs: number
@@ -73,6 +75,8 @@ export interface FailoverWatch {
   readonly heard: (epoch: number) => void
   /** Builds the response to a ping. */
   readonly pong: () => Pong
+  /** Returns how long a new sequencer postpones work that can wait, because the agents seem to be overloaded. */
+  readonly settlingMs: () => number
   /** Postpones non-urgent handovers while `isBusy` returns true (see `SequencerView`). */
   readonly postponeMovesWhile: (isBusy: () => boolean) => () => void
   /** Sends heartbeats to all agents while this agent is the sequencer and is making progress. */
@@ -95,6 +99,7 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
     ...parts,
     watchingSinceMs: nowMs,
     lost: new LostEpochs(peers),
+    takeovers: new RecentTakeovers(peers),
     quiet: new QuietMoment(),
     heardAtMs: Number.NEGATIVE_INFINITY,
     epochSinceMs: nowMs,
@@ -103,12 +108,14 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
     successorSession: undefined
   }
   state.lost.epochBegan(tail.state.holder, nowMs)
+  state.takeovers.epochBegan(tail.state.holder, nowMs)
   tail.onEpoch(() => {
     state.epochSinceMs = monotonicMsOf(clock)
     const isMember = state.epochSinceMs < peers.memberUntilMs()
     state.heardAtMs = state.epochSinceMs
     state.watchingSinceMs = state.epochSinceMs + (isMember ? 0 : logLimits.sequencerRejoinMs)
     state.lost.epochBegan(tail.state.holder, state.epochSinceMs)
+    state.takeovers.epochBegan(tail.state.holder, state.epochSinceMs, exitedSessionOf(state))
   })
   return {
     heard: (epoch) => {
@@ -123,6 +130,8 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
       isActing: isProgressing(state),
       formatLevel: FORMAT_LEVEL
     }),
+    // The takeover that has just happened does not count.
+    settlingMs: () => Math.max(0, patienceOf(state) - logLimits.sequencerSilentMs),
     postponeMovesWhile: (isBusy) => state.quiet.register(isBusy),
     heartbeat: heartbeat(state),
     run: watch(state),
@@ -167,14 +176,33 @@ const watch = Effect.fnUntraced(function* (state: State) {
     else if (!sequencer.isHolder) {
       const observation = observe(state)
       suspicion = suspect(suspicion, observation, yield* Random.next)
-      if (suspicion === undefined) yield* pingIfSilent(state, observation)
+      if (suspicion === undefined)
+        yield* pingIfSilent(state, observation, logLimits.sequencerSilentMs - observation.silentMs)
+      // A ping during a long wait reveals a sequencer that has exited in the meantime.
+      else if (isDistant(suspicion, nowMs)) yield* pingIfSilent(state, observation, limits.sequencerPingTimeoutMs)
       else if (nowMs >= suspicion.takeOverAtMs) {
         if (!(yield* takeOver(state, suspicion))) suspicion = retryLater(suspicion, nowMs, yield* Random.next)
       }
     }
-    yield* Effect.sleep(suspicion === undefined ? logLimits.failoverCheckMs : logLimits.failoverCheckSoonMs)
+    const isSoon = suspicion !== undefined && !isDistant(suspicion, nowMs)
+    yield* Effect.sleep(isSoon ? logLimits.failoverCheckSoonMs : logLimits.failoverCheckMs)
   }
 })
+
+const isDistant = ({ takeOverAtMs, patienceMs }: Suspicion, nowMs: number): boolean =>
+  patienceMs > 0 && takeOverAtMs - nowMs > limits.sequencerPingTimeoutMs + logLimits.failoverCheckMs
+
+const patienceOf = ({ takeovers, peers, clock }: State): number =>
+  takeovers.patienceMs(peers.members(), monotonicMsOf(clock))
+
+const exitedSessionOf = ({ submitter: { routeFailure } }: State): string | undefined =>
+  routeFailure?.reason === "Gone" ? routeFailure.session : undefined
+
+/** Returns whether the sequencer's port has refused a connection, or this agent is its next process. */
+const hasExited = (state: State): boolean => {
+  const { holder } = state.tail.state
+  return holder === undefined || holder.session === exitedSessionOf(state) || holder.name === state.peers.self.name
+}
 
 /**
  * Returns the agent to hand over to now, if any. A sequencer that is fenced (see `LogPeers.isFenced`) hands over
@@ -207,17 +235,18 @@ const observe = (state: State): Observation => {
     defers: hasBetterNeighbour(peers.self, peers.members(), tail.state.holder),
     silentMs: nowMs - Math.max(heardAtMs, state.watchingSinceMs),
     patienceMs:
-      (holder === "unlisted" ? logLimits.sequencerUnlistedMs : 0) + (isStuck ? lost.takeOverAfterMs(session) : 0)
+      (holder === "unlisted" ? logLimits.sequencerUnlistedMs : 0) +
+      Math.max(isStuck ? lost.takeOverAfterMs(session) : 0, hasExited(state) ? 0 : patienceOf(state))
   }
 }
 
-const holderSeen = ({ tail, peers, submitter, ...state }: State, nowMs: number): Observation["holder"] => {
+const holderSeen = (state: State, nowMs: number): Observation["holder"] => {
+  const { tail, peers } = state
   const { holder } = tail.state
   const { self } = peers
   if (holder === undefined) return "none"
   if (holder.session === self.session) return "self"
-  const isRefusing = submitter.routeFailure?.session === holder.session && submitter.routeFailure.reason === "Gone"
-  if (isRefusing || holder.name === self.name) return "gone"
+  if (hasExited(state)) return "gone"
   const isListed = peers.members().some((member) => member.session === holder.session)
   // If the member list was read before the epoch started, it may lack a sequencer that has only just joined the
   // cluster.
@@ -229,16 +258,16 @@ const holderSeen = ({ tail, peers, submitter, ...state }: State, nowMs: number):
 
 /**
  * Pings a silent sequencer. The sequencer may be healthy, because it sends heartbeats only to agents that it already
- * knows. This agent waits for the response only until the silence has lasted `logLimits.sequencerSilentMs`.
+ * knows. `waitMs` keeps the wait for the response from delaying a takeover.
  */
-const pingIfSilent = Effect.fnUntraced(function* (state: State, { silentMs }: Observation) {
+const pingIfSilent = Effect.fnUntraced(function* (state: State, { silentMs }: Observation, waitMs: number) {
   const { tail, peers, clock } = state
   const { holder, epoch } = tail.state
   if (holder === undefined || silentMs < logLimits.sequencerPingAfterMs) return
   const member = peers.members().find(({ session }) => session === holder.session)
   if (member === undefined) return
   const pong = yield* peers.ping(member).pipe(
-    Effect.timeoutOption(Math.min(limits.sequencerPingTimeoutMs, logLimits.sequencerSilentMs - silentMs)),
+    Effect.timeoutOption(Math.min(limits.sequencerPingTimeoutMs, waitMs)),
     Effect.catch((error) => {
       if (error.reason === "Gone") state.submitter.routeFailure = { session: holder.session, reason: "Gone" }
       return Effect.succeedNone
@@ -250,10 +279,13 @@ const pingIfSilent = Effect.fnUntraced(function* (state: State, { silentMs }: Ob
   state.stuckEpoch = pong.value.isActing ? undefined : epoch
 })
 
-const takeOver = Effect.fnUntraced(function* ({ tail, sequencer, peers }: State, { epoch }: Suspicion) {
+const takeOver = Effect.fnUntraced(function* (state: State, { epoch }: Suspicion) {
+  const { tail, sequencer, peers } = state
   // Read the log to its end first, because another agent may already have taken over.
   const isWhole = yield* Effect.orElseSucceed(isHistoryIntact(tail, peers), () => false)
   if (!isWhole || tail.state.epoch !== epoch) return false
+  // The sequencer may have been heard during the read, if it was this agent that was slow.
+  if (suspect(undefined, observe(state), 0) === undefined) return false
   const { name, region, session } = peers.self
   return (yield* sequencer.beginEpoch({ name, region, session })) === "begun"
 })

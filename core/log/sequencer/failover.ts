@@ -3,10 +3,10 @@
  * These rules do not pick the winner. The winner is the agent that inserts the next slot of the log (`beginEpoch` in
  * sequencer.ts).
  *
- * Safety therefore does not depend on these heuristics, and an unnecessary takeover costs only a few milliseconds. A
- * sequencer is considered dead if its port refuses connections or its session has left the agent list. It is suspected
- * if it has been silent for a while. Agents try to take over in the order of their regions (region-preference.ts), each
- * after a random delay. Within a region, agents with the role `sequence` try first.
+ * Safety therefore does not depend on these heuristics, and an unnecessary takeover costs only CPU time. A sequencer is
+ * considered dead if its port refuses connections or its session has left the agent list. It is suspected if it has
+ * been silent for a while. Agents try to take over in the order of their regions (region-preference.ts), each after a
+ * random delay. Within a region, agents with the role `sequence` try first.
  */
 import { logLimits } from "#core/log/limits.ts"
 import { type LogMember } from "#core/log/log-peers.ts"
@@ -146,6 +146,47 @@ export const successorOnLeaving = ({
     .filter((member) => member.session !== self.session && maySequence(preference, member))
     .toSorted((left, right) => rank(left) - rank(right))
   return successor === undefined ? undefined : holderOf(successor)
+}
+
+/** The maximum number of takeovers that are tracked. Far fewer already cause the longest wait. */
+const TAKEOVERS_MAX = 64
+
+/**
+ * Counts the recent takeovers that have replaced a sequencer which is still running.
+ *
+ * Agents that are short of CPU time look silent to each other, and each new sequencer adds to the load. Every such
+ * takeover therefore doubles the silence that all agents tolerate. A sequencer that has died, or has handed over and
+ * stopped, leaves the agent list and then no longer counts.
+ */
+export class RecentTakeovers {
+  private readonly preference: RegionPreference
+  private holder: { readonly is: EpochHolder; readonly sinceMs: number } | undefined
+  private deposed: ReadonlyArray<{ readonly session: string; readonly atMs: number }> = []
+
+  constructor(preference: RegionPreference) {
+    this.preference = preference
+  }
+
+  /** Records that a new epoch has started. `exitedSession` is a process that is known to have exited. */
+  epochBegan(next: EpochHolder | undefined, nowMs: number, exitedSession?: string): void {
+    const before = this.holder
+    this.holder = next === undefined ? undefined : { is: next, sinceMs: nowMs }
+    if (before === undefined || next === undefined || before.is.session === exitedSession) return
+    const isPreferred = agentRankOf(this.preference, next, true) < agentRankOf(this.preference, before.is, true)
+    const isHandover =
+      isPreferred && nowMs - before.sinceMs >= logLimits.sequencerHomeAfterMs - logLimits.sequencerSilentMs
+    if (!isHandover) this.deposed = [...this.deposed, { session: before.is.session, atMs: nowMs }].slice(-TAKEOVERS_MAX)
+  }
+
+  /** Returns how much longer than `sequencerSilentMs` a sequencer may be silent. */
+  patienceMs(members: ReadonlyArray<Pick<LogMember, "session">>, nowMs: number): number {
+    const { length } = this.deposed.filter(
+      ({ session, atMs }) =>
+        nowMs - atMs < logLimits.takeoversRememberedMs && members.some((member) => member.session === session)
+    )
+    const backoff = { firstMs: logLimits.sequencerSilentMs, maxMs: logLimits.sequencerSilentMaxMs }
+    return Math.max(0, pauseAfter(length + 1, backoff) - logLimits.sequencerSilentMs)
+  }
 }
 
 /** The maximum number of processes whose losses are tracked. */

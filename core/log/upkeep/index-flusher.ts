@@ -44,6 +44,8 @@ interface IndexFlusherParts extends UpkeepParts {
   readonly options: IndexFlusherOptions
   /** Returns the current limit on in-memory runs (resident-limits.ts). It overrides `options.residentRunsMax`. */
   readonly runsMax?: () => number
+  /** Returns how long `run` postpones the jobs that are not urgent. */
+  readonly settlingMs?: () => number
   /** Without it, this agent does all the work itself. */
   readonly delegation?: Delegation
   /**
@@ -93,7 +95,8 @@ export const makeIndexFlusher = (given: IndexFlusherParts): IndexFlusher => {
     { step: trimmer.trimIfDue, failureEvent: "index.flush_failed" },
     { step: purger.purgeIfDue, failureEvent: "index.purge_failed" }
   ]
-  const loops = jobs.map((job) => repeatForever(job, { shard: parts.shard, intervalMs: options.intervalMs }))
+  const { shard, settlingMs } = parts
+  const loops = jobs.map((job) => repeatForever(job, { shard, intervalMs: options.intervalMs, settlingMs }))
   return {
     run: Effect.ensuring(
       Effect.raceAllFirst(loops),
@@ -116,8 +119,10 @@ const FAILURES_PER_WARNING = 10
 
 const repeatForever = Effect.fnUntraced(function* (
   { step, failureEvent, isUrgent }: Job,
-  { shard, intervalMs }: { readonly shard: number; readonly intervalMs: number }
+  { shard, intervalMs, settlingMs }: Record<"shard" | "intervalMs", number> & { settlingMs: (() => number) | undefined }
 ) {
+  const delayMs = settlingMs?.() ?? 0
+  if (delayMs > 0 && isUrgent?.() !== true) yield* sleepUnlessUrgent(delayMs, isUrgent)
   for (let failures = 0; ;) {
     const cause = yield* Effect.matchCause(step, { onSuccess: () => undefined, onFailure: (failed) => failed })
     failures = cause === undefined ? 0 : failures + 1
