@@ -113,6 +113,11 @@ export const frozenSequencer: SystemTest = {
       pausesMs.push(...tellLoss(context, streams, loss, more))
       await database.allReady()
       requireQuiet(database.log().slice(logBefore))
+      // While a replaced sequencer keeps running, agents tolerate a longer silence. Each round measures a first takeover.
+      const pid = lost.pid()
+      lost.signal("SIGKILL")
+      await until("the resumed agent has exited", followsDeadlineMs, () => !isAgent(pid))
+      await database.allReady()
     }
     await decideAll(context, database, streams)
     requirePauses(context, `SIGSTOP of the sequencer, ${freezes.length} rounds`, pausesMs)
