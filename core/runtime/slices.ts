@@ -11,6 +11,10 @@ export const inSlices = <A>(slices: Generator<void, A>): Effect.Effect<A> =>
     Effect.sync(() => slices.return(undefined as A))
   )
 
+/** Works like `inSlices`, but turns an exception of the generator into an error. */
+export const tryInSlices = <A, E>(slices: Generator<void, A>, toError: (cause: unknown) => E): Effect.Effect<A, E> =>
+  Effect.catchDefect(inSlices(slices), (cause) => Effect.fail(toError(cause)))
+
 const runSlices = Effect.fnUntraced(function* <A>(slices: Generator<void, A>): Effect.fn.Return<A> {
   for (;;) {
     const slice = slices.next()

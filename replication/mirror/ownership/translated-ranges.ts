@@ -13,7 +13,8 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
-import { RecordCursor } from "#core/records/record-cursor.ts"
+import { type RecordCursor } from "#core/records/record-cursor.ts"
+import { eachRecordInSlices } from "#core/records/record-slices.ts"
 import { type Comparison, type OffsetRange } from "../verify/compare-batches.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
@@ -59,19 +60,18 @@ export const readTranslated = Effect.fnUntraced(function* (
 export type IsCommitted = (producerId: number, offset: number) => boolean
 
 /** Calls `visit` for each record that is not a marker and belongs to no aborted or open transaction. */
-export const eachCommittedRecord = (
+export function* eachCommittedRecord(
   batches: Buffer,
   isCommitted: IsCommitted,
   visit: (record: RecordCursor, isCarried: boolean) => void
-): void => {
-  const cursor = new RecordCursor()
-  batchHeader.walkBatches(batches, (at) => {
-    if (batchHeader.isControl(batches, at)) return
-    const producerId = batchHeader.isTransactional(batches, at) ? batchHeader.producerId(batches, at) : undefined
-    const isCarried = isCarriedBatch(batches, at)
-    cursor.open(batches, at)
-    while (cursor.next())
-      if (producerId === undefined || isCommitted(producerId, cursor.offset)) visit(cursor, isCarried)
+): Generator<void, void> {
+  const ofRecords: Array<Buffer> = []
+  batchHeader.walkBatches(batches, (at, length) => {
+    if (!batchHeader.isControl(batches, at)) ofRecords.push(batches.subarray(at, at + length))
+  })
+  yield* eachRecordInSlices(ofRecords, (record, batch) => {
+    if (!batchHeader.isTransactional(batch, 0) || isCommitted(batchHeader.producerId(batch, 0), record.offset))
+      visit(record, isCarriedBatch(batch, 0))
   })
 }
 
@@ -79,12 +79,12 @@ export const eachCommittedRecord = (
  * Both clusters have compacted these ranges independently, so in a compacted topic only the records that both still
  * have must be equal. A record that was carried over is not compared. Throws RecordError if a batch cannot be decoded.
  */
-export const compareTranslated = (
+export function* compareTranslated(
   { log }: Pick<OpenMirror, "log">,
   { topic, partition }: PartitionState,
   { here, there }: { readonly here: { batches: Buffer; isCommitted: IsCommitted }; readonly there: SourceRead },
   { offset, endOffset }: OffsetRange
-): Comparison => {
+): Generator<void, Comparison> {
   const { isCompacted, timestampType } = effectiveTopicConfig(topic.configs, log.state.configsOf(ALL_BROKERS))
   // With LogAppendTime, each cluster gives a record its own timestamp.
   const digestOf = (record: RecordCursor): string =>
@@ -92,7 +92,7 @@ export const compareTranslated = (
   const isWithin = (local: number): boolean => local >= offset && local < endOffset
   const unmatched = new Map<number, string>()
   let carried = 0
-  eachCommittedRecord(here.batches, here.isCommitted, (record, isCarried) => {
+  yield* eachCommittedRecord(here.batches, here.isCommitted, (record, isCarried) => {
     if (!isWithin(record.offset)) return
     if (isCarried) carried += 1
     else unmatched.set(record.offset, digestOf(record))
@@ -102,7 +102,7 @@ export const compareTranslated = (
     log.state.abandoned.lastRangeIn({ topicId: topic.topicId, partition, baseOffset: local, nextOffset: local + 1 }) ===
       undefined
   let [records, differsAt] = [0, Infinity]
-  eachCommittedRecord(there.batches, constTrue, (record) => {
+  yield* eachCommittedRecord(there.batches, constTrue, (record) => {
     const local = there.localOffsetOf(record.offset)
     if (local === undefined || !isWithin(local) || (!unmatched.has(local) && mayBeCompacted(local))) return
     if (unmatched.get(local) === digestOf(record)) records += 1

@@ -15,6 +15,7 @@ import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { type OffsetPair, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { tryInSlices } from "#core/runtime/slices.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -130,10 +131,10 @@ const compareFrom = Effect.fnUntraced(function* (
 })
 
 const visitRecords = (...args: Parameters<typeof eachCommittedRecord>): Effect.Effect<void, MirrorError> =>
-  Effect.try({
-    try: () => eachCommittedRecord(...args),
-    catch: (cause) => new MirrorError({ message: `a batch cannot be read: ${String(cause)}` })
-  })
+  tryInSlices(
+    eachCommittedRecord(...args),
+    (cause) => new MirrorError({ message: `a batch cannot be read: ${String(cause)}` })
+  )
 
 /** The records of one cluster that have no counterpart yet. Each of several equal records needs its own. */
 class Unmatched {

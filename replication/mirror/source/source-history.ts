@@ -13,6 +13,7 @@ import { type PartitionState, type TopicState } from "#core/log/state/log-state.
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { lastPromotionOf, linkOf, shiftOf, termOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { tryInSlices } from "#core/runtime/slices.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -131,11 +132,10 @@ export const hasFirstLeader = (source: OpenMirror["source"], place: PartitionPla
   Effect.map(fetchLeaderEpoch(source, place, mirrorLimits.mirrorQueryMs), (epoch) => epoch === 0)
 
 const visitRecords = (batches: Buffer, visit: (record: RecordCursor) => void): Effect.Effect<void, DataUnreadable> =>
-  Effect.try({
-    try: () => eachCommittedRecord(batches, constTrue, visit),
-    catch: (cause) =>
-      new DataUnreadable({ message: `the records cannot be compared with the source's: ${String(cause)}` })
-  })
+  tryInSlices(
+    eachCommittedRecord(batches, constTrue, visit),
+    (cause) => new DataUnreadable({ message: `the records cannot be compared with the source's: ${String(cause)}` })
+  )
 
 /** Fails if the source no longer has the topic that was promoted. Call it after reading by name. */
 export const confirmPromotedSource = Effect.fnUntraced(function* (

@@ -9,7 +9,7 @@
 import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
-import { RecordCursor } from "#core/records/record-cursor.ts"
+import { eachRecordInSlices } from "#core/records/record-slices.ts"
 
 export interface OffsetRange {
   readonly offset: number
@@ -31,10 +31,10 @@ export interface Comparison {
 }
 
 /** Throws RecordError if a batch that differs cannot be decoded. */
-export const compareBatches = (
+export function* compareBatches(
   { source, copy }: { readonly source: Buffer; readonly copy: Buffer },
   range: OffsetRange
-): Comparison => {
+): Generator<void, Comparison> {
   const [there, here] = [batchesIn(source, range), batchesIn(copy, range)]
   let [records, markers, bytes] = [0, 0, 0]
   for (const [baseOffset, batch] of there) {
@@ -43,12 +43,12 @@ export const compareBatches = (
     const content = batch.subarray(batchHeader.AT_MAGIC)
     if (here.get(baseOffset)?.subarray(batchHeader.AT_MAGIC).equals(content) !== true) continue
     if (batchHeader.isControl(batch, 0)) markers += 1
-    else records += countRecords(batch, range)
+    else records += yield* countRecords(batch, range)
     there.delete(baseOffset)
     here.delete(baseOffset)
   }
-  const copies = digestsOf(here.values(), range)
-  for (const [offset, digest] of digestsOf(there.values(), range)) {
+  const copies = yield* digestsOf(here.values(), range)
+  for (const [offset, digest] of yield* digestsOf(there.values(), range)) {
     if (copies.get(offset) !== digest) return { records, markers, bytes, goneAtSource: 0, differsAt: offset }
     copies.delete(offset)
     records += 1
@@ -60,12 +60,12 @@ export const compareBatches = (
  * Counts the batch's records within the range, which may start inside the batch. A batch that is only partly within the
  * range is decoded only if compaction has left gaps in its offsets.
  */
-const countRecords = (batch: Buffer, range: OffsetRange): number => {
+function* countRecords(batch: Buffer, range: OffsetRange): Generator<void, number> {
   const [baseOffset, count] = [batchHeader.baseOffset(batch, 0), batchHeader.recordCount(batch, 0)]
   const offsets = batchHeader.offsetCount(batch, 0)
   const within = Math.min(baseOffset + offsets, range.endOffset) - Math.max(baseOffset, range.offset)
   if (within === offsets) return count
-  return count === offsets ? Math.max(0, within) : digestsOf([batch], range).size
+  return count === offsets ? Math.max(0, within) : (yield* digestsOf([batch], range)).size
 }
 
 /** Returns the non-empty batches by base offset. An end marker is omitted, because it appears in only some responses. */
@@ -80,15 +80,11 @@ const batchesIn = (batches: Buffer, { endOffset }: OffsetRange): Map<number, Buf
 }
 
 /** Returns a digest of each record, by offset. */
-const digestsOf = (batches: Iterable<Buffer>, range: OffsetRange): Map<number, string> => {
+function* digestsOf(batches: Iterable<Buffer>, range: OffsetRange): Generator<void, Map<number, string>> {
   const digests = new Map<number, string>()
-  const cursor = new RecordCursor()
-  for (const batch of batches) {
-    cursor.open(batch)
-    while (cursor.next()) {
-      if (cursor.offset < range.offset || cursor.offset >= range.endOffset) continue
-      digests.set(cursor.offset, digestOfRecord(cursor, cursor.timestamp))
-    }
-  }
+  yield* eachRecordInSlices(batches, (record) => {
+    if (record.offset >= range.offset && record.offset < range.endOffset)
+      digests.set(record.offset, digestOfRecord(record, record.timestamp))
+  })
   return digests
 }

@@ -19,6 +19,7 @@ import { separateStaleWrites } from "../forward/stale-writes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
+import { tryInSlices } from "#core/runtime/slices.ts"
 import { eachCommittedRecord, type IsCommitted, type SourceRead } from "../ownership/translated-ranges.ts"
 import { loadCommitted, mirrorStartOf, readMirrorPartition, readSourceOffset, readSourcePartition } from "./verify.ts"
 
@@ -102,11 +103,10 @@ export const readKeys = Effect.fnUntraced(function* (
     return yield* new MirrorError({ message: `offset ${offset} cannot be read: try again` })
   const isCommitted = yield* loadCommitted(mirror, search, batches)
   const { stale } = separateStaleWrites(batches, there)
-  const keys = yield* Effect.try({
-    try: () => keysOf({ batches, source: there, stale, range, isCommitted }),
-    catch: (cause) =>
-      new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
-  })
+  const keys = yield* tryInSlices(
+    keysOf({ batches, source: there, stale, range, isCommitted }),
+    (cause) => new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
+  )
   return { ...keys, nextOffset: range.endOffset, sourceEnd }
 })
 
@@ -124,7 +124,7 @@ const boundedEndOf = (batches: Buffer): number => {
   return endOffset
 }
 
-const keysOf = ({
+function* keysOf({
   batches,
   source,
   stale,
@@ -137,11 +137,11 @@ const keysOf = ({
   readonly stale: Buffer
   readonly range: OffsetRange
   readonly isCommitted: IsCommitted
-}): Pick<RangeKeys, "settled" | "orphaned"> => {
+}): Generator<void, Pick<RangeKeys, "settled" | "orphaned">> {
   const atSource = new Set<number | undefined>()
-  eachCommittedRecord(source.batches, constTrue, ({ offset }) => atSource.add(source.localOffsetOf(offset)))
+  yield* eachCommittedRecord(source.batches, constTrue, ({ offset }) => atSource.add(source.localOffsetOf(offset)))
   const [settled, orphaned] = [new Set<number>(), new Map<number, number>()]
-  eachCommittedRecord(batches, isCommitted, (record, isCarried) => {
+  yield* eachCommittedRecord(batches, isCommitted, (record, isCarried) => {
     if (record.offset < range.offset || record.offset >= range.endOffset || record.key() === null) return
     const key = hashOf(record.key()!)
     settled.delete(key)
@@ -150,7 +150,7 @@ const keysOf = ({
     else orphaned.set(key, record.offset)
   })
   // Compaction at the source removes a key's earlier records in favor of a stale write too.
-  eachCommittedRecord(stale, constTrue, (record) => {
+  yield* eachCommittedRecord(stale, constTrue, (record) => {
     const key = record.key() === null ? undefined : hashOf(record.key()!)
     if (key === undefined || (orphaned.get(key) ?? -1) > (source.localOffsetOf(record.offset) ?? -1)) return
     orphaned.delete(key)

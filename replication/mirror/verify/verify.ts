@@ -18,6 +18,7 @@ import { shiftOf, termStartOf } from "#core/log/features/ownership/topic-ownersh
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type AbortSearch, abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
+import { tryInSlices } from "#core/runtime/slices.ts"
 import { type Comparison, compareBatches, type OffsetRange } from "./compare-batches.ts"
 import { separateStaleWrites } from "../forward/stale-writes.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -160,14 +161,12 @@ export const compareRange = Effect.fnUntraced(function* (
   const there = { ...read, batches: separateStaleWrites(batches, read, mayBeStale).copied }
   const isCommitted = search && (yield* loadCommitted(mirror, search, batches))
   const range = { offset, endOffset: Math.min(here.nextOffset, there.nextOffset, endOffset) }
-  const comparison = yield* Effect.try({
-    try: () =>
-      isCommitted === undefined
-        ? compareBatches({ source: there.batches, copy: batches }, range)
-        : compareTranslated(mirror, state, { here: { batches, isCommitted }, there }, range),
-    catch: (cause) =>
-      new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
-  })
+  const comparison = yield* tryInSlices(
+    isCommitted === undefined
+      ? compareBatches({ source: there.batches, copy: batches }, range)
+      : compareTranslated(mirror, state, { here: { batches, isCommitted }, there }, range),
+    (cause) => new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
+  )
   return { ...comparison, nextOffset: range.endOffset, endOffset }
 })
 

@@ -7,6 +7,7 @@ import { type Settings } from "#core/config/settings.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
+import { atOnce } from "#core/model/at-once.ts"
 import { eachCommittedRecord } from "#replication/mirror/ownership/translated-ranges.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
@@ -198,10 +199,12 @@ export class ScriptedMirror {
     this.pass(500)
     const { responses } = this.request(Fetch, 12, { maxWaitMs: 0, minBytes: 0, topics, forgottenTopicsData: [] })
     const values = new Map<number, string>()
-    eachCommittedRecord(
-      responses[0]!.partitions[0]!.records!,
-      () => true,
-      (each) => values.set(each.offset, String(each.value()))
+    atOnce(
+      eachCommittedRecord(
+        responses[0]!.partitions[0]!.records!,
+        () => true,
+        (each) => values.set(each.offset, String(each.value()))
+      )
     )
     return values
   }

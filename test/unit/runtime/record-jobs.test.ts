@@ -7,6 +7,7 @@ import { inlineWorkers, Workers } from "#core/ports/workers.ts"
 import { compareWithBatch } from "#core/produce/retries/original-records.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_SNAPPY, CODEC_ZSTD } from "#core/records/codec-id.ts"
+import { eachRecordInSlices } from "#core/records/record-slices.ts"
 import { timestampLookupJob } from "#core/records/timestamp-lookup.ts"
 import { runRecordJob } from "#core/runtime/record-jobs.ts"
 import { buildOutgoing } from "#replication/mirror/reverse/outgoing-batches.ts"
@@ -41,6 +42,16 @@ describe("a job that reads records", () => {
       assert.deepStrictEqual(yield* counted(compared), ["whole", 1])
     })
   )
+
+  it("is replaced by slices where a mirror compares records, with a pause after each large batch", () => {
+    const visited: Array<number> = []
+    const batches = [0, 1, 2].map((offset) => batchOf(MiB, CODEC_ZSTD, offset))
+    const slices = eachRecordInSlices(batches, ({ offset }) => visited.push(offset))
+    assert.deepStrictEqual(
+      Array.from(slices, () => visited.length),
+      [1, 2, 3]
+    )
+  })
 
   it("ends a read of the reverse feed at the limit on conversion, without skipping the rest", () => {
     onTestFinished(changeLimits({ conversionBytesMax: 25 * KiB }))

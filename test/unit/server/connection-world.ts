@@ -63,7 +63,7 @@ export const setUp = (budgetBytes = 1_000_000, frameBytesMax = 1_000) => {
           if (name.startsWith("close")) closeLater(2_000, () => name === "close")
           parks.set(name, park)
           onEndLongPolls(() => longPollsEnded.push(name))
-          order.whenFirst(() => turns.push(name))
+          order.whenFirst(() => order.isFirst && turns.push(name))
           started.push(name)
           log.seenSeqs.push(seenSeq)
           hold(() => held.push(name))

@@ -10,6 +10,7 @@ import { buildBatch, buildEmptyBatch } from "#core/records/build-batch.ts"
 import { lastPromotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { MIRROR_CONFIG, MIRROR_SEALED_CONFIG, SEALED_DRAINED } from "#core/model/mirror-config.ts"
 import { abortOpenTransactions } from "#replication/mirror/promotion/promotion.ts"
+import { atOnce } from "#core/model/at-once.ts"
 import { compareBatches } from "#replication/mirror/verify/compare-batches.ts"
 import { buildPromotionRecord } from "#replication/mirror/ownership/promotion-records.ts"
 import { applyEffects, batchOf, commitOf, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
@@ -113,7 +114,7 @@ describe("a comparison of a source topic and its mirror topic", () => {
   const batch = (baseOffset, value) => buildBatch({ baseOffset, records: [{ key: null, value: Buffer.from(value) }] })
   const source = [batch(0, "a"), batch(1, "b"), batch(5, "c")]
   const compare = (there, here, end = 10) =>
-    compareBatches({ source: Buffer.concat(there), copy: Buffer.concat(here) }, { offset: 0, endOffset: end })
+    atOnce(compareBatches({ source: Buffer.concat(there), copy: Buffer.concat(here) }, { offset: 0, endOffset: end }))
 
   it("ignores differences in leader epochs and empty batches", () => {
     const here = source.map((bytes) => Buffer.from(bytes))
