@@ -10,9 +10,7 @@ import { type Cluster, ClusterError } from "../cluster.ts"
 import { atLeaders, refusalOf, unavailable } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 import { type PartitionOffset } from "../admin/list-offsets.ts"
-import { byTopic, FETCH_BY_NAME } from "./reader-loops.ts"
-import { runRecordJob } from "#core/runtime/record-jobs.ts"
-import { hasOldMessages, takeValidBatches, type ValidBatches, validBatchesJob } from "./valid-batches.ts"
+import { byTopic, FETCH_BY_NAME, readValidBatches } from "./reader-loops.ts"
 
 export interface FetchedOnce extends PartitionOffset {
   /** Whole batches, starting with the one that contains the offset. Empty if the offset is out of range. */
@@ -79,14 +77,6 @@ export const fetchOnce = (
       return found
     })
   )
-
-/** Works like `takeValidBatches`, but converts large old messages on a worker thread. */
-export const readValidBatches = (records: Buffer, fromOffset: number): Effect.Effect<ValidBatches, ClusterError> =>
-  hasOldMessages(records)
-    ? Effect.mapError(runRecordJob(validBatchesJob, { records, fromOffset }, records.length), ({ message }) =>
-        unavailable("Fetch", message)
-      )
-    : Effect.sync(() => takeValidBatches(records, fromOffset))
 
 interface ListedAbort {
   readonly producerId: number

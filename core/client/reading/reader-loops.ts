@@ -14,8 +14,8 @@ import { type SessionRequest } from "./fetch-session.ts"
 import { toClusterError, noLeader, refusalOf, retryPause, unavailable } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 import { type Broker, type ReadPartition, type ReaderState } from "./reader-state.ts"
-import { readValidBatches } from "./fetch-once.ts"
-import { hasOldMessages, takeValidBatches, type ValidBatches } from "./valid-batches.ts"
+import { runRecordJob } from "#core/runtime/record-jobs.ts"
+import { hasOldMessages, takeValidBatches, type ValidBatches, validBatchesJob } from "./valid-batches.ts"
 import { readTopicIds } from "../topic-ids.ts"
 import { offsetAt } from "../admin/topics.ts"
 
@@ -166,6 +166,14 @@ const convertMessages = Effect.fnUntraced(function* (
   }
   return converted
 })
+
+/** Works like `takeValidBatches`, but converts large old messages on a worker thread. */
+export const readValidBatches = (records: Buffer, fromOffset: number): Effect.Effect<ValidBatches, ClusterError> =>
+  hasOldMessages(records)
+    ? Effect.mapError(runRecordJob(validBatchesJob, { records, fromOffset }, records.length), ({ message }) =>
+        unavailable("Fetch", message)
+      )
+    : Effect.sync(() => takeValidBatches(records, fromOffset))
 
 const hasTopicId = (found: ReadPartition | undefined): boolean => found !== undefined && found.topicId !== UUID_ZERO
 
