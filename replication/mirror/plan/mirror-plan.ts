@@ -173,7 +173,9 @@ const syncOf = (facts: Facts, topics: ReadonlyArray<TopicStatus>): SyncProgress 
   const copiedRecords = partitions.reduce((sum, { copied = 0 }) => sum + copied, 0)
   const lagRecords = partitions.reduce((sum, { lag }) => sum + (lag?.records ?? 0), 0)
   const seconds = syncing.reduce((most, { secondsLeft = Infinity }) => Math.max(most, secondsLeft), 0)
-  return { copiedRecords, totalRecords: copiedRecords + lagRecords, secondsLeft: seconds === Infinity ? null : seconds }
+  const progress = { copiedRecords, totalRecords: copiedRecords + lagRecords }
+  if (topics.some(({ lag }) => lag === undefined)) return { ...progress, secondsLeft: null, isTotalLowerBound: true }
+  return { ...progress, secondsLeft: seconds === Infinity ? null : seconds }
 }
 
 const stageOfMirrored = (facts: Facts, topic: TopicState, status: TopicStatus): Stage => {

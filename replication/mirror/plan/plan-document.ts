@@ -50,7 +50,9 @@ export const isOwnedHere = (stage: Stage): boolean =>
 export interface SyncProgress {
   readonly copiedRecords: number
   readonly totalRecords: number
-  /** Null if the mirror is not catching up. */
+  /** The lag of some partitions is unknown, so `totalRecords` omits it. */
+  readonly isTotalLowerBound?: true
+  /** Null if the mirror is not catching up, or if the total is unknown. */
   readonly secondsLeft: number | null
 }
 

@@ -82,7 +82,8 @@ const syncPercentText = (sync: SyncProgress): string => `${Math.floor(syncRatioO
 export const syncText = (sync: SyncProgress): string => {
   const { copiedRecords, totalRecords, secondsLeft } = sync
   const left = secondsLeft === null ? "time left unknown" : `${durationText(secondsLeft * 1_000)} left`
-  return `${syncPercentText(sync)}, ${countText(copiedRecords)} of ${countText(totalRecords)} records, ${left}`
+  const [atMost, atLeast] = sync.isTotalLowerBound ? ["at most ", "at least "] : ["", ""]
+  return `${atMost}${syncPercentText(sync)}, ${countText(copiedRecords)} of ${atLeast}${countText(totalRecords)} records, ${left}`
 }
 
 export const stageText = ({ stage, sync }: Pick<TopicPlan, "stage" | "sync">): string =>

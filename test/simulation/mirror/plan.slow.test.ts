@@ -82,6 +82,17 @@ describe("the plan of a mirror", () => {
     assert.include(planOf(mirror), { ...unknown, command: "meridian mirror resume old" })
   })
 
+  it("shows a lower bound of the initial sync while the lag of a topic is unknown", () => {
+    const mirror = new ScriptedMirror()
+    mirror.write(mirror.topic("orders")[0]!, 100, { bytes: 16_384 })
+    const [payments] = mirror.topic("payments")
+    mirror.apply({ limits: { bytesPerSecond: 65_536 } })
+    mirror.until("a part is copied", () => (mirror.endOf("orders") ?? 0) >= 2)
+    payments!.leader = -1
+    mirror.pass(13_000)
+    assert.match(textOf(mirror), /initial sync: at most \d+ %, \d+ of at least 100 records, time left unknown/)
+  })
+
   it("shows the progress of the initial sync", () => {
     const mirror = new ScriptedMirror()
     mirror.write(mirror.topic("orders")[0]!, 40, { bytes: 16_384 })
