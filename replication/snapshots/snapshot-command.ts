@@ -72,7 +72,7 @@ interface SnapshotCluster {
 
 const TRANSACTIONAL_IDS_LISTED = 10
 
-/** The log state must be current. An unexpired snapshot that has the name and the topics is returned unchanged. */
+/** The log state must be current. A recent snapshot that has the name and the topics is returned unchanged. */
 const createSnapshot = Effect.fnUntraced(function* (
   cluster: SnapshotCluster,
   { name, topics: patterns, ...times }: Creation
@@ -96,6 +96,12 @@ const createSnapshot = Effect.fnUntraced(function* (
   const topicIds = new Set(snapshot.topics.map(({ topicId }) => topicId))
   if (topicIds.size !== topics.length || !topics.every(({ topicId }) => topicIds.has(topicId))) {
     return yield* invalid(`snapshot "${name}" already exists with other topics: delete it, or choose another name`)
+  }
+  // Such a snapshot is that of a periodic job's previous run, and would expire while this run reads it.
+  if (existed && snapshot.expiresAtMs - log.databaseMs() < times.ttlMs / 2) {
+    return yield* invalid(
+      `snapshot "${name}" already exists, and expires in less than half of --ttl: delete it, or choose another name`
+    )
   }
   return { outcome: existed ? "existed" : "taken", snapshot: rangesOf(state, snapshot) }
 })

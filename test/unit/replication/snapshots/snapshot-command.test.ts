@@ -89,6 +89,16 @@ describe("the cluster command snapshot", () => {
     })
   )
 
+  it.effect("does not return the snapshot of a periodic job's previous run, which is about to expire", () =>
+    Effect.gen(function* () {
+      const { create } = yield* start()
+      yield* inTime(create({ ttlMs: 8_000 }))
+      assert.include(yield* inTime(create({ ttlMs: 8_000 })), { outcome: "existed" })
+      yield* TestClock.adjust(4_500)
+      assert.include(yield* inTime(create({ ttlMs: 8_000 })), "expires in less than half of --ttl")
+    })
+  )
+
   it.effect("names the argument that is wrong", () =>
     Effect.gen(function* () {
       const { create } = yield* start()
