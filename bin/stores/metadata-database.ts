@@ -193,7 +193,7 @@ const openServer = Effect.fnUntraced(function* (
 
 /**
  * Must be called before the database file is opened. Fails if the file is missing although a bucket belongs to a cluster.
- * While no bucket responds, it waits and reports why.
+ * While most buckets do not respond, it waits and reports why.
  */
 export const refuseMissingDatabase = Effect.fnUntraced(function* (
   file: string,
@@ -207,7 +207,7 @@ export const refuseMissingDatabase = Effect.fnUntraced(function* (
     if (verdict.kind === "existing-cluster") {
       return yield* invalid(`the metadata database ${file} does not exist, but ${verdict.problem}`)
     }
-    const why = `the metadata database ${file} does not exist, and no bucket can be checked for segments: are their volumes mounted?`
+    const why = `the metadata database ${file} does not exist, and too few buckets can be checked for segments: are their volumes mounted?`
     onWaiting(why)
     if (attempts === 1) yield* logEvent("database.creation_delayed", { why })
     yield* Effect.sleep(pauseAfter(attempts, OPEN_BACKOFF))

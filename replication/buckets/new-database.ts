@@ -4,8 +4,8 @@
  *
  * The first start of a cluster creates the database or its tables. If a bucket contains segments or an archive, a
  * database existed before, and an empty database would hide every record. Only an operator may accept that. The agent also creates
- * nothing until at least one bucket responds, because the database and the buckets may be on a volume that is not
- * mounted yet.
+ * nothing while most buckets do not respond, because those may be a quorum with all records. They and the database may
+ * be on a volume that is not mounted yet.
  *
  * Invariant: if several agents start together on empty buckets, none of them is refused. An agent writes such objects
  * only after it has opened the database. So if this check finds one, and the database exists afterwards, another
@@ -48,7 +48,7 @@ export const checkNewDatabase = Effect.fnUntraced(function* <E>(
     if (names !== "") return { kind: "existing-cluster", problem }
   }
   const unknown = namesOf("unknown")
-  if (unknown.length === buckets.length) return { kind: "no-response" }
+  if (2 * unknown.length > buckets.length) return { kind: "no-response" }
   if (unknown.length > 0) yield* logEvent("database.created_unchecked", { database, unknown: unknown.join(", ") })
   return { kind: "allowed" }
 })
@@ -67,7 +67,7 @@ export const refuseNewDatabase = Effect.fnUntraced(function* (
     cause: new Error(
       verdict.kind === "existing-cluster"
         ? `the database has no Meridian tables, but ${verdict.problem}`
-        : "it has no Meridian tables, and no bucket can be checked for segments of an existing cluster"
+        : "it has no Meridian tables, and too few buckets can be checked for segments of an existing cluster"
     )
   })
 })

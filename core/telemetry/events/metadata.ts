@@ -8,7 +8,7 @@ export const METADATA_EVENTS = {
   "database.available": info("the metadata database is available now"),
   "database.lost_during_start": warning("the metadata database became unavailable while the agent was starting"),
   "database.creation_delayed": warning(
-    "the metadata database does not exist yet: the agent will create it once a bucket can be checked for existing data"
+    "the metadata database does not exist yet: the agent will create it once enough buckets can be checked for existing data"
   ),
   "database.created_unchecked": warning(
     "the agent is creating a new metadata database, although some buckets could not be checked for existing data"

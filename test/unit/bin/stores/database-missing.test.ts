@@ -85,7 +85,7 @@ describe("a database that does not exist", () => {
   it.effect("is made with a warning where a bucket fails or does not answer within 2 s", () => {
     const lines: Array<string> = []
     return Effect.gen(function* () {
-      const buckets = [bucketOf("empty"), failing, hanging]
+      const buckets = [bucketOf("empty"), bucketOf("second"), bucketOf("third"), failing, hanging]
       const looking = yield* Effect.forkChild(refuse(missingFile(), buckets), { startImmediately: true })
       yield* TestClock.adjust(1_999)
       assert.deepStrictEqual(lines, [])
@@ -117,7 +117,7 @@ describe("a database that does not exist", () => {
         assert.isUndefined(waiting.pollUnsafe())
         assert.include(
           told.at(-1),
-          `${file} does not exist, and no bucket can be checked for segments: are their volumes mounted?`
+          `${file} does not exist, and too few buckets can be checked for segments: are their volumes mounted?`
         )
         if (comes === "file") writeFileSync(file, "")
         else isMounted = true
@@ -132,6 +132,13 @@ describe("a database that does not exist", () => {
       const error = yield* Effect.flip(refuseNewDatabase([failing], Effect.succeed(true)))
       assert.strictEqual(error.reason, "Unavailable")
       yield* refuseNewDatabase([failing, bucketOf("empty")], Effect.succeed(true))
+    })
+  )
+
+  it.effect("is not created while the buckets that do not respond may be a quorum with all records", () =>
+    Effect.gen(function* () {
+      const error = yield* Effect.flip(refuseNewDatabase([bucketOf("new"), failing, failing], Effect.succeed(true)))
+      assert.strictEqual(error.reason, "Unavailable")
     })
   )
 
