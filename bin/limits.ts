@@ -14,6 +14,8 @@ export const programLimits = {
   userBatchBytes: 30_000,
   /** The timeout of each step of `meridian topic`. */
   topicCommandMs: 15_000,
+  /** The most names that one request of `meridian topic release` releases. */
+  namesReleasedAtOnce: 1_000,
   /** The largest text file, and the largest batch or node in a binary file, that `meridian users import` reads. */
   importBytesMax: 256 * 1024 * 1024,
   /** How long `meridian region` reports progress while the clients move. */

@@ -163,7 +163,9 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
     andThen(Tiering.layer({ ...copies, topologyDigest: topologyDigest(topology) })),
     andThen(overrides?.repair ?? Repair.layer({ ...copies, ...repairBudgetOf(settings) })),
-    andThen(Layer.mergeAll(LogCheck.layer, WriteForwarding.layer(settings), NameGuard.layer(settings))),
+    andThen(
+      Layer.mergeAll(LogCheck.layer, WriteForwarding.layer(settings), NameGuard.layer(settings, parts.checkPlacement))
+    ),
     // These three layers are merged so that they stop at the same time. Background work therefore ends while the agent
     // is still redirecting its clients.
     andThen(Layer.provide(Layer.mergeAll(Fencing.layer, background, kafkaListeners(parts)), pageSources))

@@ -90,8 +90,6 @@ export const logLimits = {
    * `User:ANONYMOUS`, so that principal's idle producers expire early before it is reached.
    */
   producersMax: 1_200_000,
-  /** The number of reserved and retired names above which a mirror creates no topic with a new name. */
-  mirrorReservedNamesMax: 100_000,
   /** How many deleted topics are purged at a time. */
   purgesAtOnce: 64,
   /** The total size of the newest entries that stay in memory. Older entries are read from the database when needed. */

@@ -272,6 +272,8 @@ export const limits = {
   // --- Configs ---
   /** The most brokers, groups and quotas that can have their own configs. */
   configResourcesMax: 10_000,
+  /** The most names without a topic that keep an owner or a restriction (core/log/features/ownership/reserved-names.ts). */
+  reservedNamesMax: 100_000,
   /** The maximum total size of one resource's config keys and values. */
   configBytesMax: 64 * KiB,
 

@@ -7,12 +7,28 @@
  * - Only a log entry changes the state. A deadline tells agents when to submit that entry, so no decision about the
  *   owner depends on a clock.
  */
-import { pinIn } from "./topic-placement.ts"
+import { INLINE_CONFIG, pinIn, PLACEMENT_CONFIG } from "./topic-placement.ts"
 
 export type Ownership = Vacancy | TopicOwnership
 
 /** The states of a name that has no topic in this cluster. */
-export type Vacancy = { readonly kind: "free" } | Reservation | RetiredName
+export type Vacancy = FreeName | Reservation | RetiredName
+
+/** What a name keeps of its deleted topic, for the next topic to inherit (restrictions.ts). */
+export interface Legacy {
+  /** Set only for a mirror topic. A later copy of that source topic inherits under any name. */
+  readonly sourceTopic?: string | undefined
+  /** Only a reservation keeps a placement that is not a pin. */
+  readonly placement?: string | undefined
+  /** `false` if the topic had opted out of inline writes. */
+  readonly inline?: string | undefined
+}
+
+/** Any creation may take the name. `name` is set if the name keeps a restriction. */
+export interface FreeName extends Legacy {
+  readonly kind: "free"
+  readonly name?: string
+}
 
 /** The states of a name that has a topic. */
 export type TopicOwnership =
@@ -33,25 +49,19 @@ export type TopicOwnership =
   | { readonly kind: "unconfirmed"; readonly mirror: string }
 
 /** The source owns the name, and only its mirror may create the topic. */
-export interface Reservation {
+export interface Reservation extends Legacy {
   readonly kind: "reserved"
   readonly name: string
   readonly mirror: string
-  /** The source topic and the placement of the deleted topic, if the name had one. The next topic inherits the placement. */
-  readonly sourceTopic?: string | undefined
-  readonly placement?: string | undefined
 }
 
 /**
  * The name was reserved when its mirror was deleted. The source may still have the topic, and its producers may still
  * be retrying here, so the name is never created automatically.
  */
-export interface RetiredName {
+export interface RetiredName extends Legacy {
   readonly kind: "retired"
   readonly name: string
-  /** Both are set only if the deleted topic was pinned. A later copy of the source topic, or under the name, inherits the pin. */
-  readonly sourceTopic?: string | undefined
-  readonly placement?: string | undefined
 }
 
 /** A pause of all writes to a topic, during which its owner can change. */
@@ -97,7 +107,7 @@ export interface LinkNotes {
   readonly fence: string | undefined
 }
 
-export const FREE = { kind: "free" } as const
+export const FREE: FreeName = { kind: "free" }
 export const LOCAL = { kind: "local" } as const
 
 export const newLink = (fields: Pick<MirrorLink, "mirror"> & Partial<MirrorLink>): MirrorLink => ({
@@ -174,20 +184,31 @@ const withSeal = (
   return state.kind === "mirrored" && !isDrained ? { ...state, kind: "sealed", hold: undefined, isDrained } : undefined
 }
 
+type NamedLegacy = Legacy & { readonly name: string }
+
 /** Returns the state of a name after its topic is deleted. */
-export const afterDeletion = (
-  state: TopicOwnership,
-  { name, placement }: { readonly name: string; readonly placement: string }
-): Vacancy => {
-  if (state.kind === "unconfirmed") return { kind: "reserved", name, mirror: state.mirror, placement }
-  if (!("link" in state)) return FREE
-  const { mirror, sourceTopic = name } = state.link
-  return { kind: "reserved", name, mirror, sourceTopic, placement }
+export const afterDeletion = (state: TopicOwnership, deleted: NamedLegacy): Vacancy => {
+  if (state.kind === "unconfirmed") return { ...deleted, kind: "reserved", mirror: state.mirror }
+  if (!("link" in state)) return asFree(deleted)
+  const { mirror, sourceTopic = deleted.name } = state.link
+  return { ...deleted, kind: "reserved", mirror, sourceTopic }
 }
 
-/** Only a pin is kept, because another placement would override a pinned default when a later mirror copies the topic. */
-export const asRetired = ({ name, sourceTopic, placement }: Omit<RetiredName, "kind">): RetiredName =>
-  pinIn(placement) === undefined ? { kind: "retired", name } : { kind: "retired", name, sourceTopic, placement }
+/** Returns the restrictions as topic configs. Another placement than a pin would override a pinned default. */
+export const restrictionsOf = ({ placement, inline }: Legacy): ReadonlyMap<string, string> =>
+  new Map(
+    Object.entries({ [INLINE_CONFIG]: inline, [PLACEMENT_CONFIG]: pinIn(placement) }).filter(
+      (config): config is [string, string] => config[1] !== undefined
+    )
+  )
+
+export const asFree = ({ name, placement, inline }: NamedLegacy): FreeName =>
+  restrictionsOf({ placement, inline }).size === 0 ? FREE : { kind: "free", name, placement: pinIn(placement), inline }
+
+export const asRetired = ({ name, sourceTopic, placement, inline }: NamedLegacy): RetiredName =>
+  restrictionsOf({ placement, inline }).size === 0
+    ? { kind: "retired", name }
+    : { kind: "retired", name, sourceTopic, placement: pinIn(placement), inline }
 
 /** Returns whether a topic may be created or undeleted under the name, with `first` as its state. */
 export const admits = (state: Vacancy, first: TopicOwnership): boolean =>

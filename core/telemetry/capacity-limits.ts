@@ -185,10 +185,10 @@ const TABLE = {
   },
   reserved_names: {
     scope: "cluster",
-    title: "the protected names of deleted mirror topics",
-    value: count(logLimits.mirrorReservedNamesMax),
-    effect: "Mirrors cannot create topics with new names",
-    fix: "release names that no producer uses by creating and deleting their topics"
+    title: "the names of deleted topics that keep a restriction or belong to a mirror's source",
+    value: count(limits.reservedNamesMax),
+    effect: "Topics with a pin or `meridian.inline=false` cannot be deleted, and mirrors copy no new topics",
+    fix: "release names that no producer uses (meridian topic release)"
   },
   credentials: {
     scope: "cluster",

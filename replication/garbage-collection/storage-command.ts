@@ -16,6 +16,8 @@
 import { Effect } from "effect"
 import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { NameGuard } from "#core/agent/topics/name-guard.ts"
+import { restrictionsOfName } from "#core/log/features/ownership/reserved-names.ts"
+import { missingRestrictions, restrictionsText } from "#core/model/restrictions.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
@@ -149,6 +151,11 @@ export const undelete = Effect.fnUntraced(function* (
     newName === undefined ? "restore the deleted topic under another name with --as NAME" : "choose another name"
   const rivalOf = (): string | undefined => log.state.topicByCollisionKey(collisionKey(name))?.name
   if (rivalOf() !== undefined) return yield* invalid(`${conflictText(name, rivalOf())}: ${fix}`)
+  const lacking = missingRestrictions(restrictionsOfName(log.state, name), configs)
+  if (lacking.size > 0) {
+    const why = `the name "${name}" keeps ${restrictionsText(lacking)} from another deleted topic`
+    return yield* invalid(`${why}: ${fix}, or run \`meridian topic release ${name}\` first`)
+  }
   const refusal = yield* checkName(name, "explicit")
   if (refusal?.owner === "source") return yield* invalid(`${refusal.message}: ${fix}`)
   if (refusal !== undefined) return yield* unavailable(refusal.message)

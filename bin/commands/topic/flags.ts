@@ -1,6 +1,6 @@
 /** The flags and help of `meridian topic`. */
 import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
-import { argument, clusterFlags, integerIn, optional, repeated, text, toggle } from "../shared/common-flags.ts"
+import { argument, clusterFlags, dryRun, integerIn, optional, repeated, text, toggle } from "../shared/common-flags.ts"
 
 const load = () => import("./topic.ts")
 
@@ -33,10 +33,23 @@ const describe = command("describe", {
   run: async (flags) => (await load()).describe(flags)
 })
 
+const release = command("release", {
+  summary:
+    "Ends the pin and the inline opt-out that the names of deleted topics keep, and frees the names of deleted mirrors",
+  changes: "irreversibly",
+  examples: ["meridian topic release patients", "meridian topic release 'test-*' --dry-run"],
+  flags: {
+    name: argument("name", "Name of a deleted topic, or a pattern with * and ?"),
+    dryRun: dryRun("the names and their restrictions"),
+    ...clusterFlags
+  },
+  run: async (flags) => (await load()).release(flags)
+})
+
 export const topic = commandGroup(
   "topic",
   "Creates and describes topics with their placement, which kafka-topics.sh does not know",
-  [create, describe]
+  [create, describe, release]
 ).pipe(
   listedIn("topics", 1),
   handledBy(async () => (await import("./handlers.ts")).topicHandlers)

@@ -10,6 +10,10 @@ import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { sizeOfTopic } from "#replication/garbage-collection/storage-report.ts"
 import { movesOf } from "#replication/move/move-progress.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
+import { buildVacancyChange, vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
+import { FREE, restrictionsOf } from "#core/model/ownership.ts"
+import { matchesGlob } from "#core/model/text/glob.ts"
+import { programLimits } from "../../limits.ts"
 import { TopicCommand } from "./requests.ts"
 
 export const topicHandlers = Effect.gen(function* () {
@@ -34,6 +38,21 @@ export const topicHandlers = Effect.gen(function* () {
         state: stateIn(cluster, name, names),
         move: movesOf(log.state).find((move) => move.topicId === topicId) ?? null
       }
+    }),
+    // A reserved name stays, because its mirror's next copy needs the restrictions.
+    release: Effect.fnUntraced(function* ({ pattern, isDryRun }) {
+      yield* Effect.mapError(log.barrier, unavailable)
+      const matched = vacanciesOf(log.state).filter(
+        ({ kind, name }) => kind !== "reserved" && matchesGlob(pattern, name!)
+      )
+      const names = matched
+        .slice(0, programLimits.namesReleasedAtOnce)
+        .map((each) => ({ name: each.name!, restrictions: Object.fromEntries(restrictionsOf(each)) }))
+      const commands = isDryRun ? [] : names.map(({ name }) => buildVacancyChange(log.state, name, FREE))
+      const results = yield* Effect.mapError(Effect.forEach(commands, log.submit, { concurrency: 64 }), unavailable)
+      if (results.some(({ result }) => result !== "configured"))
+        return yield* unavailable("a name has changed meanwhile: run the command again")
+      return { names, matched: matched.length }
     })
   })
 })

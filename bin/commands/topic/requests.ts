@@ -1,4 +1,4 @@
-/** Declares the cluster command `topic`, which reports the facts about a topic that Kafka's APIs do not have. */
+/** Declares the cluster command `topic`, which covers the facts about topics and their names that Kafka's APIs do not have. */
 import { Schema } from "effect"
 import { declareCommand } from "#core/agent/cluster-commands.ts"
 
@@ -29,6 +29,15 @@ const TopicDescription = Schema.Struct({
 })
 export type TopicDescription = typeof TopicDescription.Type
 
+const VacantName = Schema.Struct({ name: Schema.String, restrictions: Schema.Record(Schema.String, Schema.String) })
+export type VacantName = typeof VacantName.Type
+
 export const TopicCommand = declareCommand("topic", {
-  describe: { arguments: Schema.Struct({ name: Schema.String }), result: TopicDescription, permission: "Describe" }
+  describe: { arguments: Schema.Struct({ name: Schema.String }), result: TopicDescription, permission: "Describe" },
+  /** Releases up to `programLimits.namesReleasedAtOnce` names, and returns them with the number of all matches. */
+  release: {
+    arguments: Schema.Struct({ pattern: Schema.String, isDryRun: Schema.Boolean }),
+    result: Schema.Struct({ names: Schema.Array(VacantName), matched: Schema.Int }),
+    permission: "Alter"
+  }
 })

@@ -1,5 +1,5 @@
 /**
- * `meridian topic create` and `describe`. They set and read configs with Kafka's admin API, so the usual checks and
+ * `meridian topic create`, `describe` and `release`. The first two set and read configs with Kafka's admin API, so the usual checks and
  * permissions apply.
  */
 import { Effect } from "effect"
@@ -7,14 +7,15 @@ import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { type Cluster, type ClusterError, makeCluster } from "#core/client/cluster.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { TopicCommand, type TopicDescription } from "./requests.ts"
+import { restrictionsText } from "#core/model/restrictions.ts"
+import { TopicCommand, type TopicDescription, type VacantName } from "./requests.ts"
 import { failed, invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand, readClusterTarget } from "../shared/cluster-client.ts"
 import { failureText } from "../shared/failure-text.ts"
 import { type Lines, linesText, quietly, report, textTable } from "../shared/output.ts"
 import { createWithPlacement, readConfigs } from "./create-with-placement.ts"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
-import { bytesText, isoSeconds } from "#core/model/text/formatting.ts"
+import { bytesText, isoSeconds, plural } from "#core/model/text/formatting.ts"
 
 interface CreateFlags extends ClusterFlags {
   readonly name: string
@@ -40,9 +41,11 @@ export const create = Effect.fnUntraced(function* (flags: CreateFlags) {
   const { existed, placement, configs } = yield* withAdmin(flags, (cluster) =>
     createWithPlacement(cluster, { name, partitions, configs: Object.fromEntries(wanted) })
   )
+  // A topic reports Meridian's own configs only if they are set.
+  const actual = new Map([...configs, [PLACEMENT_CONFIG, placement]])
   const differences = [...wanted]
-    .filter(([config, value]) => (existed || config === PLACEMENT_CONFIG) && configs.get(config) !== value)
-    .map(([config]) => `${config}=${configs.get(config)}`)
+    .filter(([config, value]) => (existed || config === PLACEMENT_CONFIG) && actual.get(config) !== value)
+    .map(([config]) => (actual.has(config) ? `${config}=${actual.get(config)}` : `no ${config}`))
   if (existed && partitions !== CLUSTER_DEFAULT) {
     const view = yield* withAdmin(flags, (cluster) => cluster.viewAfter(0, name))
     // The count is 0 for a user who may not describe the topic.
@@ -90,6 +93,30 @@ export const describe = Effect.fnUntraced(function* (
   const all = yield* withAdmin(flags, (cluster) => readConfigs(cluster, name))
   const configs = all.filter(({ from }) => allConfigs || from === "topic")
   return yield* report({ ...topic, configs }, () => descriptionText(topic, configs))
+}, quietly)
+
+export const release = Effect.fnUntraced(function* (
+  flags: ClusterFlags & { readonly name: string; readonly dryRun: boolean }
+) {
+  const { name: pattern, dryRun: isDryRun } = flags
+  const send = yield* connectCommand(flags, TopicCommand)
+  const names: Array<VacantName> = []
+  let remaining: number
+  do {
+    const page = yield* send("release", { pattern, isDryRun })
+    names.push(...page.names)
+    remaining = page.matched - page.names.length
+  } while (remaining > 0 && !isDryRun)
+  const total = names.length + remaining
+  const rows = names.map(({ name, restrictions }) => [name, restrictionsText(new Map(Object.entries(restrictions)))])
+  const summary = `${isDryRun ? "would release" : "released"} ${plural(total, "name")}`
+  return yield* report({ isDryRun, total, names }, () =>
+    total === 0
+      ? linesText([
+          "no matching name can be released. A name that a topic has, or that a mirror reserves, does not count"
+        ])
+      : linesText(textTable(["name", "restrictions"], rows), [summary])
+  )
 }, quietly)
 
 const withAdmin = Effect.fnUntraced(

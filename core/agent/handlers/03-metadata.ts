@@ -56,9 +56,8 @@ import { type Access } from "#core/authorization/access.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
-import { withDefaultPlacement } from "#core/config/placement-config.ts"
+import { newTopicConfigsOf, submitCreation } from "../topics/new-topic.ts"
 import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "../security/access-checks.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Request = RequestOf<typeof Metadata>
 type TopicResponse = ResponseInput<typeof Metadata>["topics"][number]
@@ -85,12 +84,13 @@ const createOnDemand = (
   name: string
 ): Effect.Effect<TopicState | number> => {
   const { log, entropy, settings, refusals } = services
+  const chosen = newTopicConfigsOf(log.state, name, new Map())
   const command = {
     kind: "create-topic" as const,
     topicId: topicIdOf(entropy.uuid(), defaultReplicationFactor(services, context.listener)),
     name,
     partitions: settings.numPartitions,
-    configs: [...withDefaultPlacement(new Map(), log.state.configsOf(ALL_BROKERS))]
+    configs: [...chosen.configs]
   }
   const refuseAsFull = () => Effect.as(refusals.noRoomForTopic(context, name), errorCodes.POLICY_VIOLATION)
   if (lacksRoomFor(log, sizeOfTopic(command.partitions, command.configs))) return refuseAsFull()
@@ -99,9 +99,9 @@ const createOnDemand = (
     partitions: command.partitions,
     configs: Object.fromEntries(command.configs)
   })
-  return Effect.matchEffect(Effect.andThen(audit, log.submit(command)), {
+  return Effect.matchEffect(Effect.andThen(audit, submitCreation(log, command, chosen)), {
     onFailure: () => Effect.succeed(errorCodes.LEADER_NOT_AVAILABLE),
-    onSuccess: ({ result }): Effect.Effect<TopicState | number> => {
+    onSuccess: (result): Effect.Effect<TopicState | number> => {
       if (result === "full") return refuseAsFull()
       if (result === "collides") return Effect.succeed(errorCodes.INVALID_TOPIC_EXCEPTION)
       return Effect.succeed(log.state.topicByName(name) ?? errorCodes.LEADER_NOT_AVAILABLE)

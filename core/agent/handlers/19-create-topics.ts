@@ -35,7 +35,8 @@ import { topicResource } from "#core/security/acl.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { withDefaultPlacement } from "#core/config/placement-config.ts"
+import { missingRestrictions, restrictionsText } from "#core/model/restrictions.ts"
+import { type NewTopicConfigs, newTopicConfigsOf, submitCreation } from "../topics/new-topic.ts"
 import { topicChangeProblem } from "../topics/placement-check.ts"
 import { type NameRefusal } from "../topics/name-guard.ts"
 import { type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
@@ -88,22 +89,22 @@ const countProblem = ({ numPartitions, replicationFactor }: RequestedTopic): Out
   return undefined
 }
 
-const configProblem = (services: AgentServices, { configs }: RequestedTopic): Outcome | undefined => {
-  const nulls = configs.filter(({ value }) => value === null).map(({ name }) => name)
-  const requested = configMapOf(services, configs)
+const configProblem = (services: AgentServices, topic: RequestedTopic): Outcome | undefined => {
+  const nulls = topic.configs.filter(({ value }) => value === null).map(({ name }) => name)
+  const { kept, configs: requested } = configsOf(services, topic)
   const problem =
     nulls.length > 0
       ? `Null value not supported for topic configs: ${nulls.join(",")}`
       : (topicChangeProblem(services, { before: new Map(), after: requested }) ?? sizeProblem(requested))
-  return problem === undefined ? undefined : refusal(errorCodes.INVALID_CONFIG, problem)
+  if (problem === undefined) return undefined
+  const isInherited = missingRestrictions(kept, requested).size < kept.size
+  const hint = `. The name keeps ${restrictionsText(kept)} from a deleted topic, unless the request sets another value`
+  return refusal(errorCodes.INVALID_CONFIG, isInherited ? problem + hint : problem)
 }
 
 /** If a config is listed twice, the last value wins, as in Kafka. */
-const configMapOf = (services: AgentServices, configs: RequestedTopic["configs"]): ReadonlyMap<string, string> =>
-  withDefaultPlacement(
-    new Map(configs.map(({ name, value }) => [name, value ?? ""])),
-    dynamicConfigsOf(services).cluster
-  )
+const configsOf = ({ log }: AgentServices, topic: RequestedTopic): NewTopicConfigs =>
+  newTopicConfigsOf(log.state, topic.name, new Map(topic.configs.map(({ name, value }) => [name, value ?? ""])))
 
 const nameProblem = (name: string, access: Access): Outcome | undefined => {
   if (name === CLUSTER_METADATA) {
@@ -195,12 +196,13 @@ const create = Effect.fnUntraced(function* (
   // Kafka checks first whether the name exists.
   const [taken, problem] = [takenProblem(services, name), contentProblem(services, requested)]
   if (problem !== undefined) return refused(name, taken ?? problem)
+  const chosen = configsOf(services, requested)
   const command: CreateTopic = {
     kind: "create-topic",
     topicId: topicIdOf(services.entropy.uuid(), replicasOf(services, context.listener, requested)),
     name,
     partitions: partitionsOf(services, requested),
-    configs: [...configMapOf(services, requested.configs)]
+    configs: [...chosen.configs]
   }
   const { topicId, partitions, configs } = command
   const unavailable = taken ?? outcomeOf(yield* services.checkName(name, validateOnly ? "validation" : "explicit"))
@@ -211,7 +213,7 @@ const create = Effect.fnUntraced(function* (
   if (validateOnly) return { ...created(services, command), topicId: UUID_ZERO }
   const assignment = new Map(assignments.map(({ partitionIndex, brokerIds }) => [partitionIndex, brokerIds]))
   const declared = yield* declareReplicas(services, topicId, 0, assignment)
-  return declared.errorCode === errorCodes.NONE ? yield* submit(services, command) : refused(name, declared)
+  return declared.errorCode === errorCodes.NONE ? yield* submit(services, command, chosen) : refused(name, declared)
 })
 
 /** A topic of the source counts as existing, so that applications which create their topics at every start continue. */
@@ -224,11 +226,11 @@ const REGION_EVACUATED = refusal(
   "meridian.placement names a region that has just been evacuated: choose another placement, or restore the region"
 )
 
-const submit = (services: AgentServices, command: CreateTopic): Effect.Effect<TopicResult> => {
+const submit = (services: AgentServices, command: CreateTopic, chosen: NewTopicConfigs): Effect.Effect<TopicResult> => {
   const { name } = command
-  return Effect.match(services.log.submit(command), {
+  return Effect.match(submitCreation(services.log, command, chosen), {
     onFailure: (error) => refused(name, outcomeOfCommand(error, "the topic may or may not have been created")),
-    onSuccess: ({ result }) => {
+    onSuccess: (result) => {
       if (result === "created") return created(services, command)
       if (result === "full") return refused(name, FULL)
       if (result === "evacuated") return refused(name, REGION_EVACUATED)

@@ -31,6 +31,9 @@ import { TOPIC_DENIED } from "../security/access-checks.ts"
 
 type TopicResult = ResponseInput<typeof DeleteTopics>["responses"][number]
 
+const NAMES_FULL =
+  "the cluster cannot keep the pin or the inline opt-out of another deleted topic: release names that no producer uses with `meridian topic release`"
+
 const topicResult = (
   { name, topicId }: TopicReference,
   errorCode: number,
@@ -130,7 +133,8 @@ const remove = (
     onSuccess: ({ result }) => {
       if (result === "unknown") return missing(reference, "confirmed")
       if (result === "deleted") return topicResult({ name, topicId }, errorCodes.NONE)
-      return topicResult(reference, errorCodes.POLICY_VIOLATION, inSnapshotText(services.log.state, topic))
+      const why = result === "full" ? NAMES_FULL : inSnapshotText(services.log.state, topic)
+      return topicResult(reference, errorCodes.POLICY_VIOLATION, why)
     }
   })
 }

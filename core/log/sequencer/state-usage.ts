@@ -31,7 +31,7 @@ export const trackStateLimits = Effect.fnUntraced(function* (state: MutableLogSt
   })
   yield* trackLimit("config_bytes", () => state.size.configBytes / stateLimits().configBytes)
   yield* trackLimit("config_resources", () => state.configs.count / limits.configResourcesMax)
-  yield* trackLimit("reserved_names", () => state.configs.reservationCount / logLimits.mirrorReservedNamesMax)
+  yield* trackLimit("reserved_names", () => state.configs.reservationCount / limits.reservedNamesMax)
   for (const table of SECURITY_TABLES) {
     yield* trackLimit(table, () => {
       const { rows, bytes } = state.security[table]

@@ -61,6 +61,7 @@ export class BaseOverlay {
   formatLevel: number
   /** The number of resources, other than topics and reservations, that have configs. */
   configuredCount: number
+  reservationCount: number
   /** The size of the state with all growth that `takeRoom` has granted. A purge frees room only for later entries. */
   size: StateSize
   /** The topics by id. An undefined value marks a topic that was deleted in this overlay. */
@@ -84,6 +85,7 @@ export class BaseOverlay {
     this.indexedSeq = state.indexedSeq
     this.formatLevel = state.formatLevel
     this.configuredCount = state.configs.count
+    this.reservationCount = state.configs.reservationCount
     this.size = state.size
   }
 
@@ -222,8 +224,9 @@ export class BaseOverlay {
   }
 
   configure(resource: ConfigResource, configs: Configs): void {
-    if (resource.type !== "topic" && !isReservationResource(resource)) {
-      this.configuredCount += Math.sign(configs.length) - Math.sign(this.configsOf(resource).length)
+    if (resource.type !== "topic") {
+      const count = isReservationResource(resource) ? "reservationCount" : "configuredCount"
+      this[count] += Math.sign(configs.length) - Math.sign(this.configsOf(resource).length)
     }
     this.configured.set(keyOfResource(resource), configs)
   }

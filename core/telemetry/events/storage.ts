@@ -132,7 +132,9 @@ export const STORAGE_EVENTS = {
     "the mirror omitted a forwarded write that reached the source after a rollback"
   ),
   "mirror.hold_expired": warning("a promotion or rollback did not end in time: this agent ends its hold on writes"),
-  "mirror.creation_refused": info("a topic was not created automatically, because a mirror's source may own its name"),
+  "mirror.creation_refused": info(
+    "a topic was not created automatically, because a mirror's source may own its name, or the name is pinned to a region that cannot be used"
+  ),
   "mirror.rolled_back": info("promoted topics are mirror topics again, and their source owns them"),
   "mirror.feed_stopped": warning("the reverse feed of a partition has stopped, so its topic cannot be rolled back"),
   "mirror.feed_resumed": info("the reverse feed of a partition has resumed"),

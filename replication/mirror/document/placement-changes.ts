@@ -93,7 +93,7 @@ const awaitedCopiesOf = (state: LogState, document: MirrorDocument, { topics }: 
   const hasConsent = (sourceTopic: string): boolean =>
     stored !== undefined && isIncluded(stored.topics, sourceTopic) && placementIn(stored) === placementIn(document)
   const deleted = vacancies
-    .flatMap((each) => (each.kind === "free" ? [] : [each.sourceTopic ?? each.name]))
+    .flatMap((each) => each.sourceTopic ?? each.name ?? [])
     .filter((sourceTopic) => isIncluded(document.topics, sourceTopic) && !hasConsent(sourceTopic))
   return [...new Set([...topics.map(({ sourceTopic }) => sourceTopic), ...deleted])]
     .filter((sourceTopic) => !copied.has(sourceTopic) && !promoted.has(sourceTopic))

@@ -12,7 +12,7 @@ import { type MirrorDocument } from "../document/mirror-document.ts"
 
 /** The lookup returns no placement if the default applies, and several if deleted mirrors have left conflicting pins. */
 export const makePlacementLookup = (state: LogState, mirror: string, vacancies: ReadonlyArray<Vacancy>) => {
-  const deleted = vacancies.flatMap((each) => (each.kind === "free" || each.placement === undefined ? [] : [each]))
+  const deleted = vacancies.filter(({ placement }) => placement !== undefined)
   const own = deleted.filter((each) => each.kind === "reserved" && each.mirror === mirror)
   const bySource = new Map(own.map(({ sourceTopic }, index) => [sourceTopic, index]))
   // The reservation of an unconfirmed topic may have no source topic.
@@ -28,9 +28,8 @@ export const makePlacementLookup = (state: LogState, mirror: string, vacancies: 
     const ofName = inheritedPlacementOf(state, name)
     if (last !== undefined) return [pinIn(last) ?? ofName ?? last]
     const pins = retired.get(sourceTopic)?.map(({ placement }) => placement) ?? [ofName]
-    const vacancy = vacancyOf(state, name)
     // The name's pin counts too, unless it is known to belong to another source topic.
-    if (vacancy.kind !== "free" && (vacancy.sourceTopic ?? sourceTopic) === sourceTopic) pins.push(pinIn(ofName))
+    if ((vacancyOf(state, name).sourceTopic ?? sourceTopic) === sourceTopic) pins.push(pinIn(ofName))
     return [...new Set(pins)].filter((each) => each !== undefined)
   }
 }

@@ -5,7 +5,7 @@
  * If a mirror would copy a topic to the name, the guard queries the source. If the source has that topic, the guard
  * reserves the name. The sequencer then enforces the reservation, and the mirror's controller creates the topic at once.
  * A reservation that the source no longer justifies is ended by an explicit creation, and never by an automatic one.
- * The same applies to a retired name.
+ * The same applies to a retired name, and to a name that keeps a pin to a region that this cluster cannot use.
  */
 import { Effect, Layer, RcMap } from "effect"
 import { type Creation, NameGuard, type NameRefusal } from "#core/agent/topics/name-guard.ts"
@@ -15,13 +15,15 @@ import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
 import {
+  buildUnreserve,
   buildVacancyChange,
   inheritedPlacementOf,
   reservationOf,
+  restrictionsOfName,
   vacancyOf
 } from "#core/log/features/ownership/reserved-names.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { FREE } from "#core/model/ownership.ts"
+import { type PlacementCheck, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -39,13 +41,14 @@ import { reservedNamesProblem } from "./retired-names.ts"
 interface Guard {
   readonly log: CommitLog["Service"]
   readonly lookUp: SourceLookup
+  readonly checkPlacement: PlacementCheck
 }
 
-export const layer = (settings: Settings) =>
+export const layer = (settings: Settings, checkPlacement: PlacementCheck) =>
   Layer.effect(
     NameGuard,
     Effect.gen(function* () {
-      const guard = { log: yield* CommitLog, lookUp: yield* makeSourceLookup(settings) }
+      const guard = { log: yield* CommitLog, lookUp: yield* makeSourceLookup(settings), checkPlacement }
       const limiter = new LogLimiter({ pauseMs: mirrorLimits.mirrorNameLogMs, keysMax: mirrorLimits.mirrorNamesLogged })
       return Effect.fnUntraced(function* (name: string, creation: Creation) {
         const refusal = yield* Effect.catch(checkName(guard, name, creation), (error) =>
@@ -71,19 +74,20 @@ const checkName = Effect.fnUntraced(function* (guard: Guard, name: string, creat
   const reservation = reservationOf(log.state, name)
   if (reservation !== undefined && creation === "automatic") return reserved(name, reservation.mirror)
   // The command is built before the source is queried, so that it cannot end a later reservation.
-  const release = buildVacancyChange(log.state, name, FREE)
+  const release = reservation && buildUnreserve(log.state, reservation)
   for (const claim of claimsOn(log.state, name)) {
     const isUnfinished = claim.isUnfinished || reservation !== undefined
     const refusal = yield* checkClaim(guard, { ...claim, isUnfinished }, name, creation)
     if (refusal !== undefined) return refusal
   }
-  if (creation === "automatic" && vacancyOf(log.state, name).kind === "retired") return retired(name)
+  if (creation === "automatic")
+    return vacancyOf(log.state, name).kind === "retired" ? retired(name) : unusablePin(guard, name)
   if (reservation === undefined) return undefined
   // A name that merely collides with the reserved one says nothing about the source's topic.
   if (reservation.name !== name) return reserved(reservation.name, reservation.mirror)
   const pinProblem = awaitedPinProblem(log.state, name)
   if (pinProblem !== undefined) return { owner: "source", message: pinProblem }
-  if (creation === "explicit") yield* log.submit(release)
+  if (creation === "explicit") yield* log.submit(release!)
   return undefined
 })
 
@@ -117,7 +121,8 @@ const checkClaim = Effect.fnUntraced(function* (
     log.state.topicByName(name) === undefined
   ) {
     const isDue = isStillClaimed(name, claim)
-    yield* submitWhile(log, isDue, buildVacancyChange(log.state, name, { kind: "reserved", name, mirror }))
+    const reservation = { ...vacancyOf(log.state, name), kind: "reserved", name, mirror } as const
+    yield* submitWhile(log, isDue, buildVacancyChange(log.state, name, reservation))
   }
   return { owner: "source", message: `the source of mirror ${mirror} owns ${name}, and the mirror creates that topic` }
 })
@@ -131,6 +136,14 @@ const retired = (name: string): NameRefusal => ({
   owner: "source",
   message: `${name} belongs to the source of a deleted mirror: move its clients to that cluster, or create the topic explicitly`
 })
+
+const unusablePin = ({ log, checkPlacement }: Guard, name: string): NameRefusal | undefined => {
+  const placement = placementOf(restrictionsOfName(log.state, name))
+  const problem = checkPlacement(placement)
+  if (problem === undefined) return undefined
+  const fix = `create the topic with another placement, or run \`meridian topic release ${name}\``
+  return { owner: "unknown", message: `${name} keeps the placement ${placementText(placement)} (${problem}): ${fix}` }
+}
 
 const hidden = (name: string, mirror: string): NameRefusal => ({
   owner: "source",

@@ -14,8 +14,8 @@ import {
   vacancyOf
 } from "#core/log/features/ownership/reserved-names.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
+import { limits } from "#core/model/limits.ts"
 import { asRetired } from "#core/model/ownership.ts"
-import { logLimits } from "#core/log/limits.ts"
 import { mirrorLimits } from "../limits.ts"
 import { namesText } from "../mirrored-topic.ts"
 
@@ -41,12 +41,12 @@ export const retiredNamesProblem = (state: LogState, mirror: string): string | u
 /** Each mirror topic can leave a reservation, so a mirror takes no further name while there are too many. */
 export const reservedNamesProblem = (state: LogState, name: string): string | undefined => {
   const count = state.configs.reservationCount
-  const excess = count - logLimits.mirrorReservedNamesMax
-  if (excess <= 0 || vacancyOf(state, name).kind !== "free") return undefined
+  const excess = count - limits.reservedNamesMax
+  if (excess <= 0 || vacancyOf(state, name).name !== undefined) return undefined
   const reservations = Iterator.from(state.configs.values()).filter(({ resource }) => isReservationResource(resource))
   const oldest = Array.from(reservations.take(mirrorLimits.mirrorNamesShown), ({ configs }) => configs.get("name")!)
-  return `the cluster protects ${count} names of deleted mirror topics, which is ${excess} too many for a new one: ${releaseAdvice(oldest, count)}`
+  return `the cluster protects ${count} names of deleted topics, which is ${excess} too many for a new one: ${releaseAdvice(oldest, count)}`
 }
 
 const releaseAdvice = (names: ReadonlyArray<string>, total?: number): string =>
-  `release names that no producer uses by creating and deleting their topics. The oldest are ${namesText(names, total)}`
+  `release names that no producer uses with \`meridian topic release\`. The oldest are ${namesText(names, total)}`

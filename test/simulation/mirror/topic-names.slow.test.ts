@@ -92,7 +92,7 @@ describe("a name that the source owns", () => {
   })
 
   it("counts towards a limit, above which a mirror copies no new name until others are released", () => {
-    onTestFinished(changeLimits({ mirrorReservedNamesMax: 0 }))
+    onTestFinished(changeLimits({ reservedNamesMax: 0 }))
     const { m } = setUp({ settings })
     m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
     m.source.topics.delete("orders")

@@ -32,10 +32,19 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "deleted-name-forgotten",
     doc: "the deletion of a mirror topic reserves nothing, so the next topic gets the default placement",
-    edits: [{ file: "core/log/features/topics/topic-rules.ts", find: "vacateName(context, topic)", replace: "" }],
+    edits: [{ file: "core/log/features/topics/topic-rules.ts", find: "vacateName(context, topic)", replace: "true" }],
     scenario: "swarm",
     features: ["local", "changed-default", "restart"],
     firstSeed: 26003,
     caughtBy: ["resident"]
+  },
+  {
+    name: "ordinary-name-unrestricted",
+    doc: "the name of a deleted ordinary topic keeps neither its pin nor its opt-out from inline writes",
+    edits: [{ file: "core/model/ownership.ts", find: "return asFree(deleted)", replace: "return FREE" }],
+    scenario: "swarm",
+    features: ["local", "auto-create", "recreated-topic"],
+    firstSeed: 1,
+    caughtBy: ["resident", "placed"]
   }
 ]

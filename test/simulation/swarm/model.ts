@@ -13,6 +13,7 @@ import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { endsWithRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { reservationResource } from "#core/log/features/ownership/reserved-names.ts"
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
@@ -75,12 +76,16 @@ export class Model {
     creations: new Set<{ readonly topic: string; readonly untilMs: number; wasWithoutMirror: boolean }>(),
     /** The topics of `mirror promote --without-source`. */
     forcedPromotions: new Set<string>(),
+    /** The names for which `meridian topic release` was run. */
+    releases: new Set<string>(),
     logStarts: Array<Place & { readonly offset: number }>(),
     /** An entry without a topic comes from the mirror file. */
     placements: Array<{ readonly topic?: string; readonly placement: string }>()
   }
   readonly #swarm: Swarm
   readonly #pins = new Map<string, Pin>()
+  /** The names whose last topic had opted out of inline writes, since format level 7. */
+  readonly #optOuts = new Set<string>()
   readonly #mirrorTopicIds = new Set<string>()
   /** The first entry in which a mirror has copied or reserved each name. */
   readonly #claimedSeqs = new Map<string, number>()
@@ -239,6 +244,7 @@ export class Model {
   rewind(seq: number): void {
     this.rows.length = this.#appendedAtMs.length = this.configuredSeq = seq
     this.timeline = new Timeline((key) => this.bodies.get(key)!, this.rows)
+    this.#optOuts.clear()
     for (const pin of this.#pins.values()) pin.isLifted ||= pin.seq > seq
     for (const [name, claimedSeq] of this.#claimedSeqs) if (claimedSeq > seq) this.#claimedSeqs.delete(name)
     for (const topic of this.state.topics()) this.#configured(topic)
@@ -277,14 +283,21 @@ export class Model {
       case "topic-created":
         if (!this.names.has(effect.topicId)) this.names.set(effect.topicId, effect.name)
         if (this.#isIndependent(effect.name)) this.#independentTopicIds.add(effect.topicId)
+        this.#created(effect.name, new Map(effect.configs))
         return this.#configured(this.state.topicById(effect.topicId))
       case "configured":
-        if (isReservationResource(effect.resource)) this.#claim(new Map(effect.configs).get("name"))
+        for (const name of this.requested.releases) {
+          if (effect.configs.length > 0 || effect.resource.name !== reservationResource(name).name) continue
+          this.#liftPin(name)
+          this.#optOuts.delete(name)
+        }
+        if (isReservationResource(effect.resource) && !new Map(effect.configs).has("free"))
+          this.#claim(new Map(effect.configs).get("name"))
         return this.#configured(this.state.topicById(effect.resource.name))
       case "topic-deleted":
         if (!this.requested.deletedTopicIds.has(effect.topicId)) return
         for (const { record } of this.stored(effect)) record.excuses.add("topic deleted")
-        return this.#liftPin(this.names.get(effect.topicId)!)
+        return this.#deleted(this.names.get(effect.topicId)!)
       case "topic-restored":
         for (const { record } of this.stored(effect)) record.excuses.delete("topic deleted")
         return this.#configured(this.state.topicById(effect.topicId))
@@ -318,6 +331,8 @@ export class Model {
     if (this.#mirrorTopicIds.has(topicId)) this.owners.set(name, configs.has(MIRROR_CONFIG) ? "source" : "meridian")
     const [placement, region] = [placementText(placementOf(configs)), pinnedRegionOf(configs)]
     if (placement === "async") this.everAsync.add(name)
+    if (configs.get("meridian.inline") === "false" && this.state.formatLevel >= 7) this.#optOuts.add(name)
+    else this.#optOuts.delete(name)
     // The buckets do not show a recovery whether an unpinned topic became `async`.
     const meant = placement === "quorum" && endsWithRecovery(this.state) ? [placement, "async"] : [placement]
     const isRequested = this.requested.placements.some(
@@ -327,6 +342,22 @@ export class Model {
     if (isRequested && this.#pins.get(name)?.region !== region) this.#liftPin(name)
     if (region === undefined || this.#pins.get(name)?.isLifted === false) return
     this.#pins.set(name, { region, seq, wasEmpty: this.recordsOf(name).length === 0, isLifted: false })
+  }
+
+  /** The name keeps its pin. The deleted records get a pin of their own, because an undelete can take them to another name. */
+  #deleted(name: string): void {
+    const pin = this.#pins.get(name)
+    if (pin !== undefined && this.state.formatLevel >= 7) this.#pins.set(name, { ...pin })
+    if (pin !== undefined) pin.isLifted = true
+  }
+
+  /** Operators recreate a topic with the configs of the plan, which may name a placement. */
+  #created(name: string, configs: ReadonlyMap<string, string>): void {
+    if (this.#optOuts.has(name) && !configs.has("meridian.inline"))
+      this.violate("placed", "a topic has lost its name's opt-out from inline writes", name, { seq: this.state.seq })
+    const planned = this.#swarm.plan.topics.find((topic) => topic.name === name)?.configs?.["meridian.placement"]
+    const isNamed = planned !== undefined && planned === configs.get("meridian.placement")
+    if (isNamed && this.#pins.get(name)?.region !== pinnedRegionOf(configs)) this.#liftPin(name)
   }
 
   #isIndependent(name: string): boolean {

@@ -16,7 +16,7 @@ import { startApplicationsOf } from "./applications.ts"
 import { type Action, applyFile, MIRROR_ACTIONS } from "./mirror-actions.ts"
 import { drawPlacementConfigs } from "./plan.ts"
 import { type Feature } from "./registry.ts"
-import { deleteTopic, send } from "./requests.ts"
+import { deleteTopic, releaseName, send } from "./requests.ts"
 import { runScrub } from "./scrub.ts"
 import { manageUser } from "./security.ts"
 import { type Swarm, type SwarmUser } from "./swarm.ts"
@@ -133,7 +133,13 @@ const ACTIONS: Partial<Record<Feature, Action>> = {
     if ((yield* setDefaultPlacement(user, placement)) && placement !== plan.defaultPlacement)
       coverage.observe("changed-default")
   }),
-  "recreated-topic": (user, topic) => Effect.andThen(deleteTopic(user, topic, "on purpose"), createTopics(user)),
+  "recreated-topic": Effect.fnUntraced(function* (user, topic) {
+    yield* deleteTopic(user, topic, "on purpose")
+    if (user.random.chance(0.3)) yield* releaseName(user, topic)
+    // Producers may create the topic automatically meanwhile.
+    yield* Effect.sleep(user.random.pick([0, 500]))
+    yield* createTopics(user)
+  }),
   undelete: Effect.fnUntraced(function* (user, topic) {
     const { model } = user.swarm
     const id = model.state.topicByName(topic)?.topicId

@@ -139,6 +139,7 @@ export const COMMANDS = {
   "users import": "users",
   "topic create": "new-topic",
   "topic describe": "move",
+  "topic release": "recreated-topic",
   drill: REAL_PROCESS,
   "segment inspect": NO_CLUSTER,
   "topology check": NO_CLUSTER,

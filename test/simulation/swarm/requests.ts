@@ -205,6 +205,11 @@ export const insist = Effect.fnUntraced(function* <A>(step: Effect.Effect<A | un
   }
 })
 
+export const releaseName = (user: SwarmUser, name: string): Effect.Effect<unknown> => {
+  user.swarm.model.requested.releases.add(name)
+  return send(user, "topic release", { pattern: name, isDryRun: false })
+}
+
 export const deleteTopic = Effect.fnUntraced(function* (
   { name, world, client, swarm: { model } }: SwarmUser,
   topic: string,

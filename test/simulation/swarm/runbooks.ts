@@ -17,7 +17,7 @@ import { type Side } from "../migration/partition-pair.ts"
 import { type Command, runRecovery } from "../workload/recoverer.ts"
 import { applyFile } from "./mirror-actions.ts"
 import { setDefaultPlacement, setPlacement } from "./operator.ts"
-import { insist, send, sendMirror } from "./requests.ts"
+import { insist, releaseName, send, sendMirror } from "./requests.ts"
 import { type Swarm, type SwarmUser } from "./swarm.ts"
 
 export interface Backup {
@@ -256,7 +256,7 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
   yield* restoreRegions(user)
   if (plan.defaultPlacement !== undefined) yield* insist(setDefaultPlacement(user, "quorum"))
   // The next copy of a deleted mirror topic would inherit its pin.
-  const inherited = vacanciesOf(model.state).map((each) => (each.kind === "free" ? undefined : each.placement))
+  const inherited = vacanciesOf(model.state).map((each) => each.placement)
   if ([user.swarm.mirrorSettings[PLACEMENT_CONFIG], ...inherited].includes(`local:${region}`))
     user.swarm.mirrorSettings = QUORUM
   if (model.hasMirror) yield* applyFile(user)
@@ -265,6 +265,9 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
   const unpinAll = Effect.gen(function* () {
     for (const { name, configs } of model.state.topics()) {
       if (pinnedRegionOf(configs) === region) yield* setPlacement(user, name, QUORUM)
+    }
+    for (const { kind, name, placement } of vacanciesOf(model.state)) {
+      if (kind === "free" && placement === `local:${region}`) yield* releaseName(user, name!)
     }
   })
   // An evacuation that the lost region has submitted can still take effect, and the command then asks for a restore.

@@ -1,20 +1,20 @@
 /**
- * Stores the ownership of names that have no topic (core/model/ownership.ts) [pure]. A reservation is the configs of the
- * reserved broker `reserved/NAME`. It also covers the names that differ only in "." and "_", as a topic does. A retired
- * name has the same resource, without a mirror.
+ * Stores the owners and restrictions of names that have no topic (core/model/ownership.ts) [pure]. They are the configs
+ * of the reserved broker `reserved/NAME`, which also covers the names that differ only in "." and "_", as a topic does.
+ * A reservation applies only while its mirror exists. Without a mirror, it counts as a retired name. A free name is stored
+ * only if it keeps a restriction, and has the config `free`.
  *
- * Older agents preserve reservations but never remove them. A reservation therefore applies only while its mirror
- * exists and the name has no topic. Without its mirror, it counts as a retired name.
- *
- * Invariant: the entry that deletes a topic which the source may own also reserves its name, and the entry that gives
- * the name a topic ends the reservation. No command can therefore find the name free in between.
+ * Invariant: the entry that deletes a topic also stores its name's owner and restrictions, and the entry that gives the
+ * name a topic removes them. No command can therefore find the name free or unrestricted in between.
  */
 import {
   admits,
   afterDeletion,
+  asFree,
   asRetired,
   FREE,
   type Reservation,
+  restrictionsOf,
   type RetiredName,
   type TopicOwnership,
   type Vacancy
@@ -29,7 +29,10 @@ import {
 import { type Configure } from "../configs/format.ts"
 import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
-import { placementOf, placementText } from "#core/model/topic-placement.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { limits } from "#core/model/limits.ts"
+import { restrictionsIn } from "#core/model/restrictions.ts"
+import { INLINE_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type DecideContext } from "../feature.ts"
 
@@ -37,6 +40,9 @@ import { type DecideContext } from "../feature.ts"
 interface ConfigReader {
   readonly configsOf: (resource: ConfigResource) => Iterable<Configs[number]>
 }
+
+/** Free names are stored, and every name keeps an opt-out. An older agent would take a free name for a retired one. */
+const KEPT_RESTRICTIONS_FORMAT = { level: 7 }
 
 export const MIRROR_PREFIX = "mirror/"
 
@@ -49,18 +55,20 @@ export const reservationResource = (name: string): ConfigResource => ({
 })
 
 const vacancyIn = (state: ConfigReader, resource: ConfigResource): Vacancy => {
-  const { name, mirror, placement, sourceTopic } = Object.fromEntries(state.configsOf(resource))
+  const { name, mirror, placement, sourceTopic, inline, free } = Object.fromEntries(state.configsOf(resource))
   if (name === undefined) return FREE
+  if (free !== undefined) return asFree({ name, placement, inline })
   const applies = mirror !== undefined && [...state.configsOf(mirrorResource(mirror))].length > 0
   return applies
-    ? { kind: "reserved", name, mirror, placement, sourceTopic }
-    : asRetired({ name, sourceTopic, placement })
+    ? { kind: "reserved", name, mirror, placement, sourceTopic, inline }
+    : asRetired({ name, sourceTopic, placement, inline })
 }
 
 /** Returns the configs sorted by key. */
 const encodeVacancy = (vacancy: Vacancy): Configs => {
-  const fields: Partial<Omit<Reservation, "kind">> = vacancy.kind === "free" ? {} : vacancy
-  return (["mirror", "name", "placement", "sourceTopic"] as const).flatMap((key) =>
+  if (vacancy.name === undefined) return []
+  const fields = { mirror: undefined, ...vacancy, free: vacancy.kind === "free" ? "true" : undefined }
+  return (["free", "inline", "mirror", "name", "placement", "sourceTopic"] as const).flatMap((key) =>
     fields[key] === undefined ? [] : [[key, fields[key]] as const]
   )
 }
@@ -76,6 +84,10 @@ export const buildVacancyChange = (state: Pick<BaseView, "configsOf">, name: str
   }
 }
 
+/** Builds the command that ends a reservation, and keeps the name's restrictions. */
+export const buildUnreserve = (state: BaseView, reservation: Reservation): Configure =>
+  buildVacancyChange(state, reservation.name, hasFeature(state, KEPT_RESTRICTIONS_FORMAT) ? asFree(reservation) : FREE)
+
 export const vacancyOf = (state: ConfigReader, name: string): Vacancy => vacancyIn(state, reservationResource(name))
 
 export const reservationOf = (state: ConfigReader, name: string): Reservation | undefined => {
@@ -84,14 +96,16 @@ export const reservationOf = (state: ConfigReader, name: string): Reservation | 
 }
 
 /** Returns the placement that the next mirror topic of this name inherits. */
-export const inheritedPlacementOf = (state: ConfigReader, name: string): string | undefined => {
-  const vacancy = vacancyOf(state, name)
-  return vacancy.kind === "free" ? undefined : vacancy.placement
-}
+export const inheritedPlacementOf = (state: ConfigReader, name: string): string | undefined =>
+  vacancyOf(state, name).placement
+
+/** Returns the configs that any topic under this name gets, unless its creation sets them. */
+export const restrictionsOfName = (state: ConfigReader, name: string): ReadonlyMap<string, string> =>
+  restrictionsOf(vacancyOf(state, name))
 
 type ConfigLister = Pick<BaseView, "configured" | "configsOf">
 
-/** Returns the reservations and the retired names, oldest first. */
+/** Returns all stored names, oldest first. */
 export const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
   state
     .configured("broker")
@@ -123,14 +137,24 @@ export const takeName = (context: DecideContext, name: string, first: TopicOwner
   return true
 }
 
-/** The topic must be deleted next. Its reservation replaces it, so the limit on config resources does not apply. */
+/**
+ * Returns false if there is no room for the name's restrictions. Otherwise the caller must delete the topic in this entry.
+ * The name of a mirror topic always has room, because mirrors create no topics while the table is full.
+ */
 export const vacateName = (
   context: DecideContext,
   { topicId, name }: { readonly topicId: Uuid; readonly name: string }
-): void => {
+): boolean => {
   const { overlay } = context
-  const placement = placementText(placementOf(new Map(overlay.configsOf({ type: "topic", name: topicId }))))
-  store(context, name, afterDeletion(overlay.ownershipOf(topicId), { name, placement }))
+  const configs = overlay.configMapOf({ type: "topic", name: topicId })
+  const isKept = hasFeature(overlay, KEPT_RESTRICTIONS_FORMAT)
+  const inline = isKept ? restrictionsIn(configs).get(INLINE_CONFIG) : undefined
+  const placement = placementText(placementOf(configs))
+  const vacancy = afterDeletion(overlay.ownershipOf(topicId), { name, placement, inline })
+  const isOrdinary = vacancy.kind === "free" && vacancy.name !== undefined
+  if (isOrdinary && isKept && overlay.reservationCount >= limits.reservedNamesMax) return false
+  store(context, name, isOrdinary && !isKept ? FREE : vacancy)
+  return true
 }
 
 const store = ({ overlay, emit }: DecideContext, name: string, vacancy: Vacancy): void => {

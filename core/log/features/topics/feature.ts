@@ -85,7 +85,7 @@ const startResultField = record({
   logStartOffset: numberOrNone("log start offset")
 })
 
-/** A reservation has three topic names, a mirror's name and a placement (features/ownership/reserved-names.ts). */
+/** A reservation has three topic names, a mirror's name and the restrictions (features/ownership/reserved-names.ts). */
 const RESERVATION_BYTES_MAX = 1_536
 /** The maximum size of a `log-start-moved` effect: the kind, the topic id in the dictionary, and four numbers. */
 const LOG_START_BYTES_MAX = 1 + 16 + 4 * VARINT_BYTES_MAX
@@ -177,14 +177,15 @@ export const TOPICS: LogFeature<{
         assertNamed(command)
         assertPartitions(command.partitions)
       },
-      // A second effect may end the reservation of the name.
-      bytesMax: ({ name, configs }) => 2 * (EFFECT_BYTES_MAX + stringBytesMax(name)) + configsBytesMax(configs),
+      // A second effect may end the reservation of the name, whose restrictions the topic then inherits.
+      bytesMax: ({ name, configs }) =>
+        2 * (EFFECT_BYTES_MAX + stringBytesMax(name)) + configsBytesMax(configs) + RESERVATION_BYTES_MAX,
       decide: createTopic
     },
     "delete-topic": {
       number: 3,
       fields: record({ topicId: topicIdField, mayBeDone }),
-      result: verdict("deleted", "unknown", "in-snapshot"),
+      result: verdict("deleted", "unknown", "in-snapshot", "full"),
       check: assertTopicId,
       bytesMax: () => EFFECT_BYTES_MAX + RESERVATION_BYTES_MAX,
       decide: deleteTopic

@@ -16,10 +16,11 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { decodeOwnership, withOwnership } from "#core/model/mirror-config.ts"
 import { LOCAL } from "#core/model/ownership.ts"
+import { missingRestrictions } from "#core/model/restrictions.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type TopicEffect, type TopicRestored } from "./format.ts"
-import { takeName, vacateName } from "../ownership/reserved-names.ts"
+import { restrictionsOfName, takeName, vacateName } from "../ownership/reserved-names.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 
 export interface CreateTopic {
@@ -53,8 +54,8 @@ export interface DeleteTopic {
   readonly mayBeDone: boolean
 }
 
-/** `in-snapshot` means that the topic is not deleted, because a snapshot includes it. */
-export type DeleteTopicResult = Verdict<"deleted" | "unknown" | "in-snapshot">
+/** The topic stays if a snapshot includes it (`in-snapshot`), or if its name cannot keep its restrictions (`full`). */
+export type DeleteTopicResult = Verdict<"deleted" | "unknown" | "in-snapshot" | "full">
 
 /** Restores a deleted topic that has not been purged yet (state/kept-topic.ts). Requires format level 4. */
 export interface RestoreTopic {
@@ -63,7 +64,10 @@ export interface RestoreTopic {
   readonly name: string
 }
 
-/** `exists` means that the name is taken. `full` means that there is no room for the groups' committed offsets. */
+/**
+ * `exists` means that the name is taken, or keeps a restriction that the topic lacks. `full` means that there is no room
+ * for the groups' committed offsets.
+ */
 export type RestoreTopicResult = Verdict<"restored" | "unknown" | "exists" | "full">
 
 /**
@@ -120,12 +124,12 @@ export interface DeleteRecordsResult {
 type Context = DecideContext<TopicEffect>
 
 /**
- * Creates a topic. If the topic id has been used before, the result is `exists`, unless this is a retry of the same
- * command.
+ * Creates a topic, with those restrictions of its name that the command does not override. If the topic id has been used
+ * before, the result is `exists`, unless this is a retry of the same command.
  */
 export const createTopic = (context: Context, command: CreateTopic): CreateTopicResult => {
   const { overlay, emit, databaseMs } = context
-  const { topicId, name, partitions, configs } = command
+  const { topicId, name, partitions } = command
   const live = overlay.topic(topicId)
   if (live !== undefined) return { result: live.name === name ? "created" : "exists", topicId }
   if (overlay.isTopicIdUsed(topicId)) return { result: "exists", topicId }
@@ -133,12 +137,13 @@ export const createTopic = (context: Context, command: CreateTopic): CreateTopic
   if (named !== undefined) return { result: "exists", topicId: named.topicId }
   const colliding = overlay.topicColliding(name)
   if (colliding !== undefined) return { result: "collides", topicId: colliding.topicId }
+  const configs = [...new Map([...restrictionsOfName(overlay, name), ...command.configs])]
   if (isEvacuated(context, pinnedRegionOf(new Map(configs)))) return { result: "evacuated", topicId }
   // Consumer groups create `__consumer_offsets` on first use.
   const limits = isInternalTopic(name) ? NO_LIMITS : context.stateLimits
   if (!overlay.takeRoom(limits, sizeOfTopic(partitions, configs))) return { result: "full", topicId }
   if (!takeName(context, name, decodeOwnership(new Map(configs)))) return { result: "exists", topicId }
-  overlay.createTopic(command)
+  overlay.createTopic({ ...command, configs })
   emit({ kind: "topic-created", topicId, name, partitions, configs, createdAtMs: databaseMs })
   return { result: "created", topicId }
 }
@@ -178,7 +183,7 @@ export const deleteTopic = (context: Context, { topicId, mayBeDone }: DeleteTopi
   const topic = overlay.topic(topicId)
   if (topic === undefined) return { result: mayBeDone && overlay.isTopicDeleted(topicId) ? "deleted" : "unknown" }
   if (overlay.snapshots.includes(topicId)) return { result: "in-snapshot" }
-  vacateName(context, topic)
+  if (!vacateName(context, topic)) return { result: "full" }
   keepTopic(context, topicId)
   overlay.deleteTopic(topic)
   emit({ kind: "topic-deleted", topicId })
@@ -206,6 +211,7 @@ export const restoreTopic = (context: Context, { topicId, name }: RestoreTopic):
   if (kept === undefined || databaseMs >= kept.untilMs) return { result: "unknown" }
   if (isEvacuated(context, pinnedRegionOf(kept.topic.configs))) return { result: "unknown" }
   if (overlay.topicColliding(name) !== undefined) return { result: "exists" }
+  if (missingRestrictions(restrictionsOfName(overlay, name), kept.topic.configs).size > 0) return { result: "exists" }
   if (!hasRoomForKeptOffsets(context, kept.committedOffsets)) return { result: "full" }
   // Below level 5, applying `topic-restored` aborts these transactions without markers.
   const abandoned = hasFeature(overlay, "transactions") ? mirroredTransactionsOf(kept) : []

@@ -1,5 +1,6 @@
 /**
- * Goal: no order of commands lets an ordinary topic take the name of a deleted topic that the source may own.
+ * Goal: no order of commands lets an ordinary topic take the name of a deleted topic that the source may own, or end a
+ * restriction of a deleted topic without naming it.
  * Method: the sequencer's rules decide the commands on a log state in memory.
  */
 import { assert, describe, it, onTestFinished } from "vitest"
@@ -17,9 +18,9 @@ const resultsOf = (state, ...commands) => settle(state, commands).map(({ result 
 const setMirror = (state, configs) =>
   applyEffects(state, [{ kind: "configured", resource: mirrorResource("old"), configs }])
 
-const stateWith = (configs) => {
+const stateWith = (configs, level = 5) => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 5 }, creation(2, configs)])
+  settle(state, [{ kind: "raise-format", level }, creation(2, configs)])
   setMirror(state, [["document", "{}"]])
   return state
 }
@@ -56,6 +57,59 @@ it("names without a topic leave room for other configs", () => {
   })
   assert.deepEqual(resultsOf(state, DELETION, first), ["deleted", "configured"])
   assert.deepEqual(resultsOf(state, second, creation(3, [MIRRORED]), third), ["configured", "created", "full"])
+})
+
+describe("the name of a deleted restricted topic", () => {
+  const OPTED_OUT = ["meridian.inline", "false"]
+  const configsOf = (state, name = "a.b") => [...state.topicByName(name).configs].toSorted()
+
+  it.each([
+    ["in the entry of the deletion", () => []],
+    ["after the purge", (state) => [{ kind: "purge-topic", topicId, ...state.keptTopics.get(topicId) }]]
+  ])("passes its restrictions to the next topic %s", (_, between) => {
+    const state = stateWith([OPTED_OUT, PINNED, ["retention.ms", "1"]], 7)
+    if (between.length > 0) assert.deepEqual(resultsOf(state, DELETION), ["deleted"])
+    const results = resultsOf(state, ...(between.length > 0 ? between(state) : [DELETION]), creation(3, [], "a_b"))
+    assert.deepEqual(results, [between.length > 0 ? "purged" : "deleted", "created"])
+    assert.deepEqual(configsOf(state, "a_b"), [OPTED_OUT, PINNED])
+    assert.strictEqual(state.configs.reservationCount, 0)
+  })
+
+  it("loses only the restriction that the creation names", () => {
+    const [state, quorum] = [stateWith([OPTED_OUT, PINNED], 7), ["meridian.placement", "quorum"]]
+    settle(state, [DELETION, creation(3, [quorum])])
+    assert.deepEqual(configsOf(state), [OPTED_OUT, quorum])
+  })
+
+  it("keeps them after its mirror is deleted", () => {
+    const state = stateWith([OPTED_OUT, MIRRORED, PINNED], 7)
+    settle(state, [DELETION])
+    setMirror(state, [])
+    settle(state, [creation(3)])
+    assert.deepEqual(configsOf(state), [OPTED_OUT, PINNED])
+  })
+
+  it("is not given to an undeleted topic that lacks them", () => {
+    const [state, other] = [stateWith([PINNED], 7), creation(3, [], "other")]
+    settle(state, [other, DELETION, { ...DELETION, topicId: other.topicId }])
+    const undeletes = [other.topicId, topicId].map((id) => ({ kind: "restore-topic", topicId: id, name: "a.b" }))
+    assert.deepEqual(resultsOf(state, ...undeletes), ["exists", "restored"])
+  })
+
+  it("is not forgotten at the limit, which refuses the deletion instead", () => {
+    onTestFinished(changeLimits({ reservedNamesMax: 1 }))
+    const [state, others] = [stateWith([PINNED], 7), [creation(3, [OPTED_OUT], "b"), creation(4, [], "c")]]
+    settle(state, others)
+    const deletions = others.map((each) => ({ ...DELETION, topicId: each.topicId }))
+    assert.deepEqual(resultsOf(state, DELETION, ...deletions), ["deleted", "full", "deleted"])
+    assert.deepEqual(resultsOf(state, creation(5), deletions[0]), ["created", "deleted"])
+  })
+
+  it("is not stored while older agents may run", () => {
+    const state = stateWith([OPTED_OUT, PINNED], 6)
+    settle(state, [DELETION])
+    assert.strictEqual(state.configs.reservationCount, 0)
+  })
 })
 
 it("frees the name of a deleted ordinary topic", () => {
