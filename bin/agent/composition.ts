@@ -55,6 +55,7 @@ import * as GarbageCollector from "#replication/garbage-collection/collector.ts"
 import * as WriteForwarding from "#replication/mirror/forward/forwarding.ts"
 import * as Mirrors from "#replication/mirror/mirrors.ts"
 import * as NameGuard from "#replication/mirror/ownership/name-guard.ts"
+import * as MirrorUpgradeCheck from "#replication/mirror/upgrade-check.ts"
 import * as Quorum from "#replication/quorum/quorum.ts"
 import * as WriteCheck from "#replication/quorum/write-check.ts"
 import { refuseOlderDatabase } from "#replication/recovery/older-database.ts"
@@ -149,6 +150,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(LeaderPolicy.layer(parts)),
     andThen(followedLog(parts)),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
+    andThen(MirrorUpgradeCheck.layer(settings, parts.checkPlacement)),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(DatabaseSecret.layer),
     andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),

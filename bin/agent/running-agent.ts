@@ -25,6 +25,7 @@ import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
+import { type MirrorsWouldStop } from "#replication/mirror/upgrade-check.ts"
 import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
 import { openBuckets } from "../stores/buckets.ts"
@@ -246,7 +247,14 @@ const READY_LOG_MS = 5_000
 
 const explain = (
   plan: AgentPlan,
-  error: CommandFailed | MetadataError | NameTaken | AgentGroupTooEarly | CommitLogError | ListenError
+  error:
+    | CommandFailed
+    | MetadataError
+    | NameTaken
+    | AgentGroupTooEarly
+    | MirrorsWouldStop
+    | CommitLogError
+    | ListenError
 ): CommandFailed => {
   switch (error._tag) {
     case "CommandFailed":
@@ -254,6 +262,7 @@ const explain = (
     case "ListenError":
       return explainListenError(plan, error)
     case "NameTaken":
+    case "MirrorsWouldStop":
       return invalid(error.message)
     case "AgentGroupTooEarly":
       return failed(error.message)

@@ -71,17 +71,30 @@ export const REWRITE_SETTINGS = {
 export const MIRROR_SETTINGS = {
   mirrorSecrets: text({
     name: "mirror.allowed.secrets",
-    isShared: true,
-    defaultValue: "env:MIRROR_*,file:/run/secrets/mirror*",
+    defaultValue: "",
     problemOf: (written) => {
-      const wrong = listItems(written).find((pattern) => !/^(env:.|file:\/)/.test(pattern))
+      const wrong = listItems(written).find((entry) => !/^(env:.|file:\/)/.test(entry))
       return wrong === undefined
         ? undefined
-        : `has ${JSON.stringify(wrong)}: write patterns such as env:MIRROR_* or file:/run/secrets/*, separated by commas`
+        : `has ${JSON.stringify(wrong)}: write entries such as env:MIRROR_*@kafka-1:9092+kafka-2:9092, separated by commas`
     },
     doc:
-      "Patterns of the environment variables and files that a mirror document may refer to. Agents send these " +
-      "secrets to the address in the document."
+      "The environment variables and files that a mirror file may refer to, each with the addresses to which agents may " +
+      "send it, such as `file:/run/secrets/mirror*@kafka-1:9092+kafka-2:9092`. An entry without addresses allows nothing."
+  }),
+  mirrorOpenAccess: text({
+    name: "mirror.open.access",
+    isShared: true,
+    defaultValue: "",
+    problemOf: (written) => {
+      const wrong = listItems(written).find((entry) => !/^[^:]+:(read|write)$/.test(entry))
+      return wrong === undefined
+        ? undefined
+        : `has ${JSON.stringify(wrong)}: write MIRROR:read or MIRROR:write, separated by commas`
+    },
+    doc:
+      "The mirrors that may copy a protected source although this cluster does not enforce ACLs. With `MIRROR:read`, " +
+      "all clients can read the copies. With `MIRROR:write`, they can also write to the source."
   })
 } as const
 

@@ -33,6 +33,8 @@
  *     replication/mirror/mirrored-topic.ts            the region's agents copy a mirror topic, and feed it back
  *     replication/mirror/pinned-reads.ts              a mirror's other reads fail with `foreignReadProblem`
  *     replication/mirror/ownership/inherited-placement.ts   a new copy of a deleted mirror topic inherits its pin
+ *     replication/mirror/sync/source-restrictions.ts   a copy gets the pin of its source, or no records
+ *     core/log/features/ownership/reserved-names.ts   the name of a deleted topic keeps its pin
  *     replication/recovery/recovered-topics.ts        a recovery pins the topics that it finds in a local set
  */
 

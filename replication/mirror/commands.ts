@@ -73,6 +73,7 @@ import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
 import { isInProgress, promote } from "./promotion/promotion.ts"
 import { checkSourceChange } from "./document/source-change.ts"
+import { findAccessProblem, settingProblemsOf } from "./source/source-access.ts"
 import { brokersOfOneCluster } from "./source/source-identity.ts"
 import { storeDocument } from "./document/store-document.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topic-patterns.ts"
@@ -102,7 +103,7 @@ export const mirrorHandlers = Effect.gen(function* () {
     observations: (args) => Effect.sync(() => cluster.forecaster.observe(args)),
     topics: serve(topics),
     pause: serve(pausing("paused")),
-    resume: serve(pausing("running")),
+    resume: serve(resume),
     promote: serve(promoteWithForecast),
     rollback: serve(rollBackTopics),
     "end-feed": serve(endingFeeds({ isDryRun: false })),
@@ -158,6 +159,8 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
     renamedPinProblem(log.state, document) ??
     retiredNamesProblem(log.state, document.name)
   if (problem !== undefined) return yield* invalid(problem)
+  const unset = settingProblemsOf(document, cluster.access)
+  if (unset.length > 0) return yield* invalid(unset.join("\n"))
   // A failure to open a client for the source is reported as `invalid`, so that the command does not try another agent.
   // Success on another agent would not help, because every agent must be able to open the client.
   const mirror = yield* Effect.mapError(cluster.open(document, "preview", brokersOfOneCluster()), asInvalid)
@@ -213,6 +216,16 @@ const pausing = (state: "paused" | "running"): Act<"pause"> =>
     })
     return summaryOf(cluster, { document, isPaused })
   })
+
+/** A source that cannot be queried now does not prevent it. The controller pauses the mirror again if necessary. */
+const resume: Act<"resume"> = Effect.fnUntraced(function* (cluster, args) {
+  const { document } = yield* findMirror(cluster, args)
+  const problem = yield* Effect.flatMap(cluster.open(document, "resume"), findAccessProblem).pipe(
+    Effect.timeout(mirrorLimits.mirrorNameLookupMs),
+    Effect.orElseSucceed(() => undefined)
+  )
+  return yield* problem === undefined ? pausing("running")(cluster, args) : invalid(problem)
+})
 
 const promoteWithForecast: Act<"promote"> = Effect.fnUntraced(function* (cluster, args) {
   const promotion = yield* promoteTopics(cluster, args)

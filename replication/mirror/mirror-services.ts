@@ -1,6 +1,7 @@
 /** The services of an agent that mirrors use. */
 import { type Clock } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
+import { type Settings } from "#core/config/settings.ts"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
 import { type RunReader } from "#core/fetch/run-reader.ts"
@@ -27,6 +28,7 @@ export interface MirrorServices {
   readonly entropy: Entropy["Service"]
   readonly clock: Clock.Clock
   readonly checkPlacement: PlacementCheck
+  readonly access: Pick<Settings, "aclMode" | "allowsWithoutAcl" | "mirrorOpenAccess" | "mirrorSecrets">
 }
 
 /** A mirror together with a Kafka client for its source. */

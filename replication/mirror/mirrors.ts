@@ -88,7 +88,8 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     runs: yield* RunReader,
     entropy: yield* Entropy,
     clock: yield* Clock.Clock,
-    checkPlacement
+    checkPlacement,
+    access: settings
   }
   const connector = yield* Connector
   const forwarding = yield* Forwarding

@@ -8,6 +8,7 @@
  * resource names, and an administrator pastes the commands into a shell. So every word is quoted, and no command is
  * printed for a name that has a special meaning in an ACL, such as the wildcard.
  */
+import { shellWord } from "#core/model/text/user-text.ts"
 import { Effect } from "effect"
 import { AclsCommand } from "#core/agent/security/denials-request.ts"
 import { type AgentDenials, type ReportedDenial } from "#core/authorization/denial-report.ts"
@@ -143,9 +144,6 @@ const resourceFlags = ({ resourceType, resourceName }: Resource): ReadonlyArray<
  * truncated name with an ellipsis.
  */
 const isExact = (word: string): boolean => word !== "" && word === word.trim() && !/\p{C}|…$/u.test(word)
-
-const shellWord = (word: string): string =>
-  /^[\w.,:/@-][\w.,:/@=-]*$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 
 /** Returns the groups sorted by key. */
 const grouped = (

@@ -49,6 +49,7 @@ import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { protectShareStarts } from "#replication/recovery/share-starts.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
 import { adoptRestoreGuards } from "#replication/scrub/restore-guard.ts"
+import { shellWord } from "#core/model/text/user-text.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainLog, openLog, readOn, SHARD } from "../shared/offline-log.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
@@ -265,7 +266,7 @@ const commandText = (
 ): string =>
   [
     `meridian metadata ${command}`,
-    ...(config === undefined ? [] : [`--config ${config}`]),
+    ...(config === undefined ? [] : [`--config ${shellWord(config)}`]),
     ...topicName.map((value) => `--topic-name ${value}`),
     ...(searchAgain === true ? ["--search-again"] : []),
     ...(withoutArchive === true ? ["--without-archive"] : []),

@@ -1,4 +1,5 @@
 /** Formats the summary that a playground prints when it is ready: its addresses, and commands to try [pure]. */
+import { shellWord } from "#core/model/text/user-text.ts"
 import { EMULATED_GET_MS, EMULATED_PUT_MS } from "#backends/emulation/delayed-bucket.ts"
 import { wanOf } from "#backends/emulation/wan.ts"
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-protocol.ts"
@@ -40,7 +41,7 @@ export const summaryText = ({ agents, address, topology, dir, readySeconds }: Su
     hasOwnToken(topology) ? `  its password (any user)  cat ${dir}/${PLAYGROUND_TOKEN_FILE}\n` : "",
     protocols.some(hasTls) ? `  clients trust            ${dir}/${PLAYGROUND_TLS.ca}\n` : "",
     protocols.some(hasSasl)
-      ? `  create a user            npx meridian users set NAME --config ${dir}/topology.yaml\n`
+      ? `  create a user            npx meridian users set NAME --config ${shellWord(`${dir}/topology.yaml`)}\n`
       : ""
   ].join("")
   const isOpen = anonymousListener(topology) !== undefined

@@ -8,6 +8,8 @@ import {
 } from "#core/config/broker-config.ts"
 import { CONFIG_TYPE_IDS, type ConfigDefinition, type ConfigType, shownValue } from "#core/config/config-definition.ts"
 import { GROUP_CONFIGS, groupSynonyms } from "#core/config/group-config.ts"
+import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
+import { INLINE_CONFIG, isInlineValue } from "#core/model/topic-placement.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "#core/config/topic-config.ts"
 
@@ -38,11 +40,20 @@ export const describeTopicConfigs = (
   dynamic: DynamicConfigs,
   names: ReadonlyArray<string> | null
 ): ReadonlyArray<ConfigDescription> =>
-  named([...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS.filter(({ name }) => configs.has(name))], names).map((config) => {
+  named([...TOPIC_CONFIGS, ...reportedOwnConfigs(configs, dynamic)], names).map((config) => {
     const { name, brokerName } = config
     const byDefault = brokerName === undefined ? [] : brokerSynonyms(brokerName, dynamic)
     return describe(config, withOwn({ name, source: "topic" }, configs, byDefault), config.defaultValue)
   })
+
+/**
+ * A cluster's opt-out from inline writes appears as each topic's default, so that a mirror finds it without a permission
+ * on the cluster. Tools do not copy defaults to Kafka.
+ */
+const reportedOwnConfigs = (configs: ReadonlyMap<string, string>, { cluster }: DynamicConfigs) => {
+  const hasOptedOut = !isInlineValue(cluster.get(AUTO_INLINE_CONFIG) ?? "true")
+  return MERIDIAN_TOPIC_CONFIGS.filter(({ name }) => configs.has(name) || (hasOptedOut && name === INLINE_CONFIG))
+}
 
 export const describeGroupConfigs = (
   configs: ReadonlyMap<string, string>,

@@ -19,7 +19,7 @@ export const isOwnedHere =
   (state) =>
     isMirrored(state.topicById(topicId)) ? undefined : [{ type: "topic", name: topicId }]
 
-/** Like `mirrorProblem`, for a change of configs. A mirror never copies the `meridian.*` configs from its source. */
+/** Like `mirrorProblem`, for a change of configs. The mirror file sets the `meridian.*` configs. */
 export const mirrorConfigProblem = (
   topic: Pick<TopicState, "name" | "configs"> | undefined,
   { before, after }: Record<"before" | "after", TopicState["configs"]>

@@ -24,16 +24,17 @@ export type TopicConfigs = ReadonlyMap<string, ReadonlyArray<TopicConfig> | Clus
 const TOPIC = 2
 const SOURCE_TOPIC = 1
 
-/** Fetches the configs of all these topics in one request. */
+/** Fetches the configs of all these topics in one request. `configurationKeys` selects some configs. */
 export const topicConfigs = (
   cluster: Cluster,
   topics: ReadonlyArray<string>,
-  timeoutMs: number
+  timeoutMs: number,
+  configurationKeys: ReadonlyArray<string> | null = null
 ): Effect.Effect<TopicConfigs, ClusterError> => {
   const operation = "DescribeConfigs"
   const items = topics.length
   const body = {
-    resources: topics.map((resourceName) => ({ resourceType: TOPIC, resourceName, configurationKeys: null }))
+    resources: topics.map((resourceName) => ({ resourceType: TOPIC, resourceName, configurationKeys }))
   }
   return retrying(cluster, { operation, timeoutMs }, ({ from }) =>
     Effect.catchIf(cluster.request(from, { api: DescribeConfigs, body, items }), isUnsupportedVersion, () =>

@@ -40,27 +40,27 @@ export interface ResourceConfig {
 
 export class ResourceConfigs {
   private readonly byKey = new Map<string, ResourceConfig>()
-  private reservations = 0
+  /** The resources other than reservations, which can be ten times as many and would slow every listing down. */
+  private readonly listed = new Map<string, ConfigResource>()
   /** The estimated memory of all resources, other than reservations. */
   bytes = 0
 
   get reservationCount(): number {
-    return this.reservations
+    return this.byKey.size - this.listed.size
   }
 
   /** The number of resources, other than reservations. */
   get count(): number {
-    return this.byKey.size - this.reservations
+    return this.listed.size
   }
 
   get(resource: ConfigResource): ReadonlyMap<string, string> | undefined {
     return this.byKey.get(keyOfResource(resource))?.configs
   }
 
+  /** Omits the reservations. */
   ofType(type: ConfigResource["type"]): ReadonlyArray<ConfigResource> {
-    const ofType: Array<ConfigResource> = []
-    for (const { resource } of this.byKey.values()) if (resource.type === type) ofType.push(resource)
-    return ofType
+    return [...this.listed.values()].filter((resource) => resource.type === type)
   }
 
   /** Returns the resources in creation order. */
@@ -71,14 +71,18 @@ export class ResourceConfigs {
   /** Replaces all configs from a checkpoint. */
   replaceWith(all: Iterable<ResourceConfig>): void {
     this.byKey.clear()
-    this.reservations = this.bytes = 0
+    this.listed.clear()
+    this.bytes = 0
     for (const { resource, configs } of all) this.set(resource, configs)
   }
 
   set(resource: ConfigResource, configs: ReadonlyMap<string, string>): void {
     const key = keyOfResource(resource)
-    if (isReservationResource(resource)) this.reservations += Math.sign(configs.size) - Number(this.byKey.has(key))
-    else this.bytes += configBytesOf(configs, resource.name) - configBytesOf(this.get(resource) ?? [], resource.name)
+    if (!isReservationResource(resource)) {
+      this.bytes += configBytesOf(configs, resource.name) - configBytesOf(this.get(resource) ?? [], resource.name)
+      if (configs.size === 0) this.listed.delete(key)
+      else this.listed.set(key, resource)
+    }
     if (configs.size === 0) this.byKey.delete(key)
     else this.byKey.set(key, { resource, configs })
   }

@@ -135,6 +135,7 @@ export const STORAGE_EVENTS = {
   "mirror.creation_refused": info(
     "a topic was not created automatically, because a mirror's source may own its name, or the name is pinned to a region that cannot be used"
   ),
+  "mirror.paused_for_access": warning("a mirror was paused, because it would open its protected source to all clients"),
   "mirror.rolled_back": info("promoted topics are mirror topics again, and their source owns them"),
   "mirror.feed_stopped": warning("the reverse feed of a partition has stopped, so its topic cannot be rolled back"),
   "mirror.feed_resumed": info("the reverse feed of a partition has resumed"),

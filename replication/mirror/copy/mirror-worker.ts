@@ -27,6 +27,7 @@ import { type MirrorReport } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { RestrictionWatch } from "../sync/source-restrictions.ts"
 import { DirectLoads } from "../throughput/direct-loads.ts"
 import { MissedNotes } from "./missed-notes.ts"
 import {
@@ -104,6 +105,7 @@ export const makeWorker = Effect.fnUntraced(function* (
     limit: yield* makeByteLimit(mirror, (effect) => bytesCopiedByOthers(worker, effect)),
     missed: new MissedNotes(log, document.name),
     loads: new DirectLoads(log.state),
+    restrictions: new RestrictionWatch(mirror),
     bytesCopied: 0,
     assignedBy: ""
   }
@@ -112,8 +114,11 @@ export const makeWorker = Effect.fnUntraced(function* (
   const probes = Effect.forever(
     Effect.flatMap(Effect.sleep(mirrorLimits.mirrorWorkCheckMs), () => probeEnds(worker, followers.values()))
   )
+  const refreshes = Effect.forever(
+    Effect.delay(Effect.ignore(worker.restrictions.refresh), mirrorLimits.mirrorSourceCheckMs)
+  )
   return {
-    run: Effect.raceAllFirst([reader.ended, checks, probes, confirmStartsForever(worker)]),
+    run: Effect.raceAllFirst([reader.ended, checks, probes, refreshes, confirmStartsForever(worker)]),
     report: () => ({
       partitions: Array.from(followers.values(), (follower) => reportOf(worker, follower)),
       bytesCopied: worker.bytesCopied,

@@ -61,6 +61,7 @@ import {
   markOfLast
 } from "../source/source-history.ts"
 import { updateLinks } from "../ownership/topic-changes.ts"
+import { type RestrictionWatch } from "../sync/source-restrictions.ts"
 import { compareRange } from "../verify/verify.ts"
 
 /** The state that all followers of one mirror share on an agent. */
@@ -69,6 +70,7 @@ export interface Following extends OpenMirror {
   readonly limit: ByteLimit
   readonly missed: MissedNotes
   readonly loads: DirectLoads
+  readonly restrictions: RestrictionWatch
   bytesCopied: number
 }
 
@@ -219,6 +221,7 @@ export const handleFetched = Effect.fnUntraced(function* (
     epoch === follower.checkedEpoch &&
     (follower.lastBatch === undefined || (yield* isStillAtSource(following, state, follower.lastBatch)))
   if (!isContinuous) yield* checkHistory(following, follower)
+  yield* following.restrictions.admit(state.topic, !isContinuous)
   follower.checkedEpoch = epoch
   follower.lastBatch = lacksSourceId(state.topic) ? markOfLast(fetched.batches) : undefined
   if (!isTransactional(state.topic) && hasTransactions(fetched.batches)) {

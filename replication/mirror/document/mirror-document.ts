@@ -167,7 +167,7 @@ const followProblems = ({ followSettings = {} }: MirrorDocument): ReadonlyArray<
 export const pinnedSettings = ({ settings = {} }: Pick<MirrorDocument, "settings">): ReadonlyArray<[string, string]> =>
   Object.entries(settings).map(([name, value]) => [name, String(value)])
 
-const addressTexts = (bootstrap: MirrorDocument["source"]["bootstrap"]): ReadonlyArray<string> =>
+export const addressTexts = (bootstrap: MirrorDocument["source"]["bootstrap"]): ReadonlyArray<string> =>
   (typeof bootstrap === "string" ? bootstrap.split(",") : bootstrap).map((address) => address.trim())
 
 export const bootstrapOf = ({ source }: MirrorDocument): ReadonlyArray<Address> =>

@@ -23,6 +23,7 @@ import { type TopicPlan } from "../sync/topic-plan.ts"
 import { isTransactional, namesText, placesOf } from "../mirrored-topic.ts"
 import { storedDocumentOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "../offsets/forecast.ts"
+import { findAccessProblem } from "../source/source-access.ts"
 import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
 import { type PlannedTopic, surveyTopics } from "../sync/topic-sync.ts"
@@ -82,6 +83,7 @@ export const buildPreview = Effect.fnUntraced(function* (
   )
   const found = acls === undefined ? undefined : yield* surveyAcls(mirror, newTopics)
   const feed = yield* previewFeed(mirror, planned)
+  const exposure = yield* findAccessProblem(mirror)
   const groupIds = listed.all
   const names = all.map(({ name }) => name)
   const chosen = new Set(planned.map(({ source }) => source.name))
@@ -111,6 +113,7 @@ export const buildPreview = Effect.fnUntraced(function* (
     skipped: [...skipped, ...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
     troubles: sampled._tag === "Failure" ? [`not all topics can be read now: ${sampled.failure.message}`] : [],
     problems: [
+      ...(exposure === undefined ? [] : [{ path: "source", message: exposure }]),
       ...nothingToCopy(mirror, planned),
       ...feed.problems,
       ...(yield* checkSourceWrites(mirror, copied)),

@@ -59,10 +59,11 @@ export const findAbsentTopics = (
 /** Returns undefined if the source does not support DescribeConfigs. */
 export const readSourceConfigs = (
   cluster: Cluster,
-  topics: ReadonlyArray<string>
+  topics: ReadonlyArray<string>,
+  names?: ReadonlyArray<string>
 ): Effect.Effect<TopicConfigs | undefined, ClusterError> =>
   Effect.forEach(chunksOf(topics, mirrorLimits.mirrorTopicsPerRequest), (some) =>
-    topicConfigs(cluster, some, mirrorLimits.mirrorQueryMs)
+    topicConfigs(cluster, some, mirrorLimits.mirrorQueryMs, names)
   ).pipe(
     Effect.map((found) => {
       const lacking = unavailable("DescribeConfigs", "the response lacks the topic")

@@ -12,6 +12,7 @@ import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { readTopicIds } from "#core/client/topic-ids.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { linkOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { shellWord } from "#core/model/text/user-text.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError, requireDone } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
@@ -45,7 +46,7 @@ export const sourceTopicIdsOf = (state: LogState, mirror: string): ReadonlyMap<s
 export const identityProblem = (state: LogState, mirror: string, reported: ReportedIds): string | undefined => {
   const [expected, found] = [sourceClusterIdOf(state, mirror), clusterIdOf(reported)]
   if (found === expected) return undefined
-  const fix = `correct the address, or, if that cluster is the source now, run \`meridian mirror apply --replace-source=${found} FILE\``
+  const fix = `correct the address, or, if that cluster is the source now, run \`meridian mirror apply --replace-source=${shellWord(found)} FILE\``
   if (expected !== undefined) {
     return `the address leads to cluster ${found}, but the source of mirror ${mirror} is cluster ${expected}: ${fix}`
   }

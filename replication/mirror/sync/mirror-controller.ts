@@ -29,7 +29,9 @@ import { type CommitOrder } from "../offsets/commit-order.ts"
 import { feedGroups } from "../offsets/group-feed.ts"
 import { reconcileHomes, undoDelayedCommits } from "../offsets/group-homes.ts"
 import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
-import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { mirrorConfigs, mirrorResource, topicsOfMirror } from "../mirrors-in-log.ts"
+import { changeConfigsWhile, isRunning } from "../precondition.ts"
+import { findAccessProblem } from "../source/source-access.ts"
 import { shortenNames } from "../ownership/local-topics.ts"
 import { GroupActivity, observeWayBack } from "../plan/observations.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
@@ -93,6 +95,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     { name: "following topics", everyMs: mirrorSourceCheckMs, isUrgent: reservesName, round: followTopics },
     { name: "following groups", everyMs: mirrorSourceCheckMs, round: followGroups },
     { name: "following ACLs", everyMs: mirrorSourceCheckMs, round: followAcls },
+    { name: "checking access", everyMs: mirrorSourceCheckMs, round: pauseIfExposed },
     { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
     { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
     { name: "watching stale writes", everyMs: mirrorSourceCheckMs, round: watchStaleWrites },
@@ -236,6 +239,18 @@ const storeOffsetMaps: Task["round"] = (controller) =>
   Effect.as(pageOffsetMaps(controller, controller.document.name), {})
 
 const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
+
+/** `apply` has checked the access, but the source may have got an authorizer, or this cluster may have lost its own. */
+const pauseIfExposed: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const { log, document, entropy } = controller
+  const why = yield* findAccessProblem(controller)
+  if (why === undefined) return {}
+  yield* logEvent("mirror.paused_for_access", { mirror: document.name, why })
+  yield* changeConfigsWhile(log, isRunning(document), mirrorResource(document.name), (current) =>
+    mirrorConfigs(document, entropy.uuid(), current)
+  )
+  return { problems: [why] }
+})
 
 const watchStaleWrites: Task["round"] = (controller) => Effect.as(clearStaleNotes(controller), {})
 

@@ -16,16 +16,12 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import {
-  INLINE_CONFIG,
-  isClusterSpecific,
-  isInlineValue,
-  pinnedRegionOf,
-  PLACEMENT_CONFIG
-} from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, isClusterSpecific, isInlineValue, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { restrictionsIn } from "#core/model/restrictions.ts"
 import { type MirrorDocument, pinnedSettings } from "../document/mirror-document.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
+import { requiredRestrictions } from "./source-restrictions.ts"
 import { type SourceTopic } from "../source/source-cluster.ts"
 
 export type TopicPlan =
@@ -106,12 +102,11 @@ interface FollowedSettings {
  * default. Otherwise a topic that the source retains for a year would lose all but one week of its records when it is
  * promoted.
  *
- * The source's `meridian.*` configs are never followed, because they refer to the regions and the database of the
- * source.
+ * Of the source's `meridian.*` configs, only the restrictions are followed (source-restrictions.ts).
  *
  * `defaults` holds the cluster-wide dynamic broker configs of this cluster. `existing` holds the configs of the mirror
- * topic, or those that it inherits from a deleted one. The topic keeps its placement and its opt-out from inline
- * writes, unless the document sets those configs.
+ * topic, or those that it inherits from a deleted one. The topic keeps its restrictions, and its placement if the source
+ * has no pin, unless the document sets those configs.
  */
 export const followedSettings = (
   mirror: Pick<MirrorDocument, "settings" | "followSettings">,
@@ -119,17 +114,18 @@ export const followedSettings = (
   defaults: ReadonlyMap<string, string>,
   existing?: ReadonlyMap<string, string>
 ): FollowedSettings => {
+  const restrictions = new Map([...requiredRestrictions(mirror, configs), ...restrictionsIn(existing ?? new Map())])
   const placement = (existing ?? withDefaultPlacement(new Map(), defaults)).get(PLACEMENT_CONFIG)
   const settings = new Map(pinnedSettings(mirror))
-  if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) {
-    settings.set(PLACEMENT_CONFIG, placement)
-    // The topic may have been pinned between a promotion and a rollback, and a pinned topic cannot be inline.
-    const isPinned = existing !== undefined && pinnedRegionOf(existing) !== undefined
-    if (isPinned && isInlineValue(settings.get(INLINE_CONFIG))) settings.delete(INLINE_CONFIG)
-  }
-  const inline = existing?.get(INLINE_CONFIG)
-  if (inline !== undefined && !isInlineValue(inline) && !settings.has(INLINE_CONFIG))
-    settings.set(INLINE_CONFIG, inline)
+  // The document does not know of this pin, and a pinned topic cannot be inline.
+  if (
+    restrictions.has(PLACEMENT_CONFIG) &&
+    !settings.has(PLACEMENT_CONFIG) &&
+    isInlineValue(settings.get(INLINE_CONFIG))
+  )
+    settings.delete(INLINE_CONFIG)
+  for (const [name, value] of restrictions) if (!settings.has(name)) settings.set(name, value)
+  if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) settings.set(PLACEMENT_CONFIG, placement)
   const skipped: Array<string> = []
   for (const { name, value, from } of configs) {
     if (value === null || settings.has(name)) continue

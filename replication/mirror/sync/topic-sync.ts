@@ -7,6 +7,7 @@ import { NO_ROOM_FOR_TOPICS } from "#core/log/state/state-size.ts"
 import { Effect } from "effect"
 import { auditConfigs } from "#core/agent/topics/alter-configs.ts"
 import { type ClusterError } from "#core/client/cluster.ts"
+import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
@@ -17,20 +18,22 @@ import {
   reservationOf,
   reservationResource,
   vacanciesOf,
-  vacanciesOfTopic
+  vacanciesOfTopic,
+  vacancyOf
 } from "#core/log/features/ownership/reserved-names.ts"
 import { mirrorNameOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
-import { isClusterSpecific, pinIn, PLACEMENT_CONFIG, placementOf } from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, isClusterSpecific, pinIn, PLACEMENT_CONFIG, placementOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { newLink, type Reservation } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError, requireDone } from "../mirror-error.ts"
 import { type TopicProblem } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { followedSettings, planTopic, sameNameText, type TopicPlan } from "./topic-plan.ts"
+import { requiredRestrictions, RESTRICTION_CONFIGS, unfollowedPinProblem } from "./source-restrictions.ts"
+import { followedSettings, planTopic, sameNameText, type TopicFacts, type TopicPlan } from "./topic-plan.ts"
 import { divergedOf, divergedText, goneText, isSealed, placesOf, sourceNameOf } from "../mirrored-topic.ts"
 import { mirrorTopicsBySource } from "../mirrors-in-log.ts"
 import { awaitedPinProblem } from "../ownership/awaited-pins.ts"
@@ -75,7 +78,8 @@ export interface Survey {
 export const surveyTopics = Effect.fnUntraced(function* ({
   document,
   source,
-  log: { state }
+  log: { state },
+  checkPlacement
 }: OpenMirror): Effect.fn.Return<Survey, ClusterError | MirrorError> {
   const all = yield* listSourceTopics(source)
   // A cluster must not mirror itself. Each mirror topic would appear at the source, and be renamed and copied again.
@@ -86,11 +90,15 @@ export const surveyTopics = Effect.fnUntraced(function* ({
   const chosen = all.filter(
     ({ name, isInternal }) => mirrorTopics.has(name) || (!isInternal && isIncluded(document.topics, name))
   )
-  const names = document.followSettings?.include?.length === 0 ? [] : chosen.map(({ name }) => name)
-  const described = yield* readSourceConfigs(source, names)
+  // A mirror that follows no configs still follows the restrictions, if it may read them.
+  const isOptional = document.followSettings?.include?.length === 0
+  const names = chosen.map(({ name }) => name)
+  const described = yield* readSourceConfigs(source, names, isOptional ? RESTRICTION_CONFIGS : undefined)
   const defaults = state.configsOf(ALL_BROKERS)
   const promoted = promotedOf(state, document.name)
-  const placementsOf = makePlacementLookup(state, document.name, vacanciesOf(state))
+  const vacancies = vacanciesOf(state)
+  const placementsOf = makePlacementLookup(state, document.name, vacancies)
+  const optedOut = new Set(vacancies.flatMap(({ inline, sourceTopic }) => (inline && sourceTopic) ?? []))
   const claimed = new Map<string, string>()
   const planned = chosen.map((topic): PlannedTopic => {
     const name =
@@ -99,15 +107,20 @@ export const surveyTopics = Effect.fnUntraced(function* ({
       renamed(document.topics.rename, topic.name)
     const rival = claimed.get(name)
     if (rival !== undefined) return { source: topic, name, plan: { kind: "refuse", why: sameNameText(name, rival) } }
-    const configs = described?.get(topic.name) ?? []
+    const found = described?.get(topic.name) ?? []
+    const configs = isOptional && "_tag" in found && found.reason === "Refused" ? [] : found
     const [existing, reservation] = [state.topicByCollisionKey(collisionKey(name)), reservationOf(state, name)]
     const placement = existing ? existing.configs.get(PLACEMENT_CONFIG) : inheritedPlacementOf(state, name)
     const inherited = existing ? [] : placementsOf(topic.name, name)
+    const hasOptedOut = optedOut.has(topic.name) || vacancyOf(state, name).inline !== undefined
     const previous = existing?.configs ?? inheritedConfigs(inherited[0])
+    const settingsOf = (followed: ReadonlyArray<TopicConfig>): TopicFacts["settings"] =>
+      unfollowedPinProblem(requiredRestrictions(document, followed), previous ?? new Map(), checkPlacement) ??
+      followedSettings(document, !existing && hasOptedOut ? [...followed, OPT_OUT] : followed, defaults, previous)
     const plan = planTopic(document.name, {
       source: topic,
       name,
-      settings: "_tag" in configs ? undescribedText(configs) : followedSettings(document, configs, defaults, previous),
+      settings: "_tag" in configs ? undescribedText(configs) : settingsOf(configs),
       topic: existing,
       reservedFor: rivalMirrorOf(state, document.name, reservation),
       pinProblem:
@@ -120,10 +133,18 @@ export const surveyTopics = Effect.fnUntraced(function* ({
   })
   const there = new Set(all.map(({ name }) => name))
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
-  return { all, planned, orphans, skipped: described === undefined ? [NO_SETTINGS] : skippedSettings(planned) }
+  return {
+    all,
+    planned,
+    orphans,
+    skipped: described === undefined && !isOptional ? [NO_SETTINGS] : skippedSettings(planned)
+  }
 })
 
-/** The placement is the only setting of a mirror topic that comes neither from the document nor from the source. */
+/** A new topic follows the opt-out of a deleted one as if the source had it. */
+const OPT_OUT: TopicConfig = { name: INLINE_CONFIG, value: "false", from: "topic" }
+
+/** An inherited `quorum` overrides this cluster's default. */
 const inheritedConfigs = (placement: string | undefined): Configs | undefined =>
   placement === undefined ? undefined : new Map(placement === "quorum" ? [] : [[PLACEMENT_CONFIG, placement]])
 
@@ -139,13 +160,13 @@ const OWN_CLUSTER =
 const NO_SETTINGS = "topic settings, because the source does not support DescribeConfigs: specify them under `settings`"
 
 const undescribedText = ({ message }: ClusterError): string =>
-  `its settings are not known (${message}): grant the mirror's user the DescribeConfigs permission, or write \`followSettings: { include: [] }\``
+  `its settings are not known (${message}): grant the mirror's user the DescribeConfigs permission, or write \`followSettings: { include: [] }\`, which gives up a pin or an inline opt-out that the topic may have`
 
 const skippedSettings = (planned: ReadonlyArray<PlannedTopic>): ReadonlyArray<string> => {
   const names = new Set(planned.flatMap(({ plan }) => ("skipped" in plan ? plan.skipped : [])))
   return Array.from(Map.groupBy([...names].toSorted(), isClusterSpecific), ([isSpecific, some]) =>
     isSpecific
-      ? `${some.join(", ")}, because such settings refer to the source's regions and database: specify them under \`settings\`, or a topic that is pinned at the source gets this cluster's default placement`
+      ? `${some.join(", ")}, because such settings refer to the source's regions and database: specify them under \`settings\``
       : `settings that this cluster does not accept: ${some.join(", ")}`
   )
 }

@@ -17,8 +17,7 @@ const send = (m: ScriptedMirror, command: string) =>
   JSON.parse(String(m.request(ClusterCommand, 0, { command, arguments: '{"action":"status"}' }).result))
 
 /** Returns each distinct pair of the cluster's state and the topic's state, in the order of their appearance. */
-const watch = (m: ScriptedMirror, seconds: number) => {
-  const seen: Array<string> = []
+const watch = (m: ScriptedMirror, seconds: number, seen: Array<string> = []) => {
   for (let second = 0; second < seconds; second++) {
     m.pass(1_000)
     const { state, topics } = m.run(m.agent.status.cluster)
@@ -49,8 +48,10 @@ describe("the status of forwarded topics", () => {
     ["has recreated the topic", (m) => m.source.topics.delete("orders") && m.topic("orders")]
   ])("is not healthy or writable while the source %s", (_, fail) => {
     const { m } = setUp()
+    // A recreated topic can be noticed within the first second.
+    const before = watch(m, 1)
     fail(m)
-    assert.deepEqual(watch(m, 50).slice(-2), [FINE, BLOCKED])
+    assert.deepEqual(watch(m, 50, before).slice(-2), [FINE, BLOCKED])
     assert.notEqual(m.produce("orders").error, "NONE")
     const text = statusText(send(m, "status"))
     assert.include(text, "writable, except 1 topic of mirror old")

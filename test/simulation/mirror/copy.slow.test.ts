@@ -59,7 +59,7 @@ describe("a mirror", () => {
     }
     assert.throws(
       () => m.apply({ source: { bootstrap: m.source.bootstrap, security } }),
-      /username: mirrors may not read/
+      /username: mirrors may not send/
     )
     m.apply()
     m.untilCopied()

@@ -5,7 +5,6 @@
 import { Effect } from "effect"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { reservationOf } from "#core/log/features/ownership/reserved-names.ts"
-import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
@@ -17,7 +16,7 @@ import { changeLimits } from "../../support/limits.ts"
 import { holdBack } from "./delayed-commands.ts"
 import { PINNED, settings, restart, recover } from "./name-steps.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
-import { autoCreate, create, remove, undelete } from "./topic-requests.ts"
+import { autoCreate, create, release, remove, undelete } from "./topic-requests.ts"
 import { AT_ONCE, setUp, setUpPromoted } from "./two-way-mirror.ts"
 
 const stopSource = (m: ScriptedMirror) => m.source.brokers.map(({ name }) => m.source.kill(name, "vanish"))
@@ -88,7 +87,7 @@ describe("a name that the source owns", () => {
     const { m } = setUp({ settings })
     assert.strictEqual(m.command((send) => deleteMirror(send, "old", { deleteTopics: true })).exitCode, 0)
     assert.deepEqual([autoCreate(m, "orders"), create(m, "orders")], ["LEADER_NOT_AVAILABLE", "NONE"])
-    assert.isEmpty(m.state.configured("broker").filter(isReservationResource))
+    assert.strictEqual(m.state.configs.reservationCount, 0)
   })
 
   it("counts towards a limit, above which a mirror copies no new name until others are released", () => {
@@ -98,11 +97,11 @@ describe("a name that the source owns", () => {
     m.source.topics.delete("orders")
     m.topic("refunds")
     m.apply()
-    m.untilStatus(/names of deleted mirror topics/)
+    m.untilStatus(/names of deleted topics/)
     autoCreate(m, "refunds")
     m.pass(10_000)
     assert.isUndefined(m.endOf("refunds"))
-    assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
+    assert.strictEqual(release(m, "orders").matched, 1)
     m.until("the new topic is copied", () => m.endOf("refunds") === 0)
   })
 
@@ -114,7 +113,7 @@ describe("a name that the source owns", () => {
     m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
     for (const name of ["orders", "refunds"]) assert.strictEqual(autoCreate(m, name), "LEADER_NOT_AVAILABLE")
     assert.throws(() => m.apply(), /2 topic names of deleted mirrors.*orders/)
-    assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
+    assert.strictEqual(release(m, "orders").matched, 1)
     assert.isDefined(m.apply().applied)
   })
 

@@ -21,3 +21,8 @@ export const undelete = (m: ScriptedMirror, topic: string, as: string) =>
   JSON.stringify(
     m.request(ClusterCommand, 0, { command: "storage", arguments: JSON.stringify({ action: "undelete", topic, as }) })
   )
+
+export const release = (m: ScriptedMirror, pattern: string, isDryRun = false) => {
+  const body = { command: "topic", arguments: JSON.stringify({ action: "release", pattern, isDryRun }) }
+  return JSON.parse(Buffer.from(m.request(ClusterCommand, 0, body).result).toString())
+}

@@ -3,14 +3,14 @@
  * Method: a client sends Kafka's requests to simulated agents.
  */
 import { assert, it } from "vitest"
-import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { newTopicConfigsOf, submitCreation } from "#core/agent/topics/new-topic.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
 import { createTopicOf } from "../../unit/log/log-builders.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { ScriptedMirror } from "../mirror/scripted-mirror.ts"
-import { autoCreate, create, remove, undelete } from "../mirror/topic-requests.ts"
+import { autoCreate, create, release, remove, undelete } from "../mirror/topic-requests.ts"
 
 const RESTRICTED = { "meridian.inline": "false", "meridian.placement": `local:${REGIONS[2]}` }
 
@@ -39,11 +39,6 @@ const alter = (m, resourceType, resourceName, values) => {
   m.run(m.agent.log.barrier)
 }
 
-const release = (m, pattern, isDryRun) => {
-  const body = { command: "topic", arguments: JSON.stringify({ action: "release", pattern, isDryRun }) }
-  return JSON.parse(Buffer.from(m.request(ClusterCommand, 0, body).result).toString())
-}
-
 it("AlterConfigs keeps the restrictions that it omits, on a topic and on the cluster", () => {
   const m = start({ ...RESTRICTED, "segment.ms": "60000" })
   alter(m, 2, "patients", { "retention.ms": "1000" })
@@ -52,6 +47,16 @@ it("AlterConfigs keeps the restrictions that it omits, on a topic and on the clu
   alter(m, 4, "", defaults)
   alter(m, 4, "", { "log.retention.ms": "1000" })
   assert.deepEqual(Object.fromEntries(m.state.configsOf(ALL_BROKERS)), { ...defaults, "log.retention.ms": "1000" })
+})
+
+it("topics report the cluster's opt-out as a default, which a mirror can read and tools do not copy", () => {
+  const m = start({})
+  const resources = [{ resourceType: 2, resourceName: "patients", configurationKeys: ["meridian.inline"] }]
+  const body = { resources, includeSynonyms: false, includeDocumentation: false }
+  const describe = () => m.request(DescribeConfigs, 4, body).results[0].configs
+  assert.isEmpty(describe())
+  alter(m, 4, "", { "meridian.inline.auto.enable": "false" })
+  assert.include(describe()[0], { value: "false", configSource: 5 })
 })
 
 it("every creation inherits the restrictions whatever the default is, until the name is released", () => {

@@ -49,10 +49,15 @@ const migrationTest = (title: string, { startSource, pauseMsMax, recordIntervalM
   deadlineMs: 900_000,
   run: async (context) => {
     const applications = await installApplications(context.dir, recordIntervalMs)
-    const [source, cluster] = await Promise.all([
-      startSource(context),
-      context.startCluster({ settings: SOON_READY, env: { MIRROR_PASSWORD: MIRROR.password } })
-    ])
+    const source = await startSource(context)
+    const cluster = await context.startCluster({
+      settings: {
+        ...SOON_READY,
+        "mirror.allowed.secrets": `env:MIRROR_PASSWORD@${source.bootstrap.replaceAll(",", "+")}`,
+        "mirror.open.access": "old:write"
+      },
+      env: { MIRROR_PASSWORD: MIRROR.password }
+    })
     context.onFailure(async () => (await askMirror(cluster, "status", "old", "--partitions", "--groups")).split("\n"))
     const operator = new Operator(context, cluster, applications)
     const kafka = { name: "Kafka", bootstrap: source.bootstrap, login: APPLICATIONS } as const

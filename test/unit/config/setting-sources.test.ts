@@ -17,7 +17,9 @@ const otherValue = (setting: Setting): unknown => {
   if (setting.type === "boolean") return !setting.defaultValue
   if (setting.type === "choice") return setting.words.find((word) => word !== setting.defaultValue)
   if (setting.type === "list") return setting.defaultValue.toReversed()
-  return ["RULE:^CN=(.*)$/$1/", "User:a;User:b", "file:/keys"].find((text) => setting.problemOf?.(text) === undefined)
+  return ["RULE:^CN=(.*)$/$1/", "User:a;User:b", "file:/keys", "old:read"].find(
+    (text) => setting.problemOf?.(text) === undefined
+  )
 }
 
 describe("the places of a setting", () => {

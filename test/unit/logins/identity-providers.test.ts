@@ -102,7 +102,8 @@ describe("a mirror", () => {
   const securityOf = (fields: object) => {
     const document = documentOf(fields)
     if (!isMirrorDocument(document)) return assert.fail(JSON.stringify(document))
-    return resolveCredentials(document, { allowed: "file:*", resolve: sourceSecurity })
+    const provider = URL.parse(document.source.security?.tokenUrl ?? "")?.host
+    return resolveCredentials(document, { allowed: `file:*@kafka:9092+${provider}`, resolve: sourceSecurity })
   }
   const clientOf = (tokenUrl: string) => ({
     tokenUrl,

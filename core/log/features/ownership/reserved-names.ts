@@ -103,14 +103,13 @@ export const inheritedPlacementOf = (state: ConfigReader, name: string): string 
 export const restrictionsOfName = (state: ConfigReader, name: string): ReadonlyMap<string, string> =>
   restrictionsOf(vacancyOf(state, name))
 
-type ConfigLister = Pick<BaseView, "configured" | "configsOf">
+type ConfigLister = Pick<BaseView, "configs" | "configsOf">
 
 /** Returns all stored names, oldest first. */
 export const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
-  state
-    .configured("broker")
-    .filter(isReservationResource)
-    .map((resource) => vacancyIn(state, resource))
+  [...state.configs.values()].flatMap(({ resource }) =>
+    isReservationResource(resource) ? vacancyIn(state, resource) : []
+  )
 
 /** Works like `vacanciesOf`, but decodes only the vacancies of one source topic, or of its mirror topic's name. */
 export const vacanciesOfTopic = (state: BaseView, sourceTopic: string, name: string): ReadonlyArray<Vacancy> => {

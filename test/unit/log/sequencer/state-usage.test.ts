@@ -74,7 +74,7 @@ it.effect("the log state reports the usage of its limits", () =>
       groupOffsetsMax: 4,
       groupsMax: 10,
       segmentsRemembered: 100,
-      mirrorReservedNamesMax: 5,
+      reservedNamesMax: 5,
       securityTableBytesMax: 10
     })
     const state = stateWithTopic()

@@ -1,8 +1,7 @@
 /** Tests how a mirror is planned: name patterns, document validation, topic configs, and the action for each topic. */
 import { assert, describe, it } from "vitest"
 import { MIRROR_CONFIG, MIRROR_SOURCE_ID_CONFIG } from "#core/model/mirror-config.ts"
-import { defaultSettings } from "#core/config/settings.ts"
-import { forbiddenSecret } from "#replication/mirror/source/mirror-source.ts"
+import { forbiddenSecret } from "#replication/mirror/source/allowed-secrets.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
 import { securityProblems } from "#replication/mirror/document/mirror-security.ts"
 import { followedSettings, planTopic } from "#replication/mirror/sync/topic-plan.ts"
@@ -129,18 +128,34 @@ describe("the validation of a source's security settings", () => {
 })
 
 describe("the secrets of a document", () => {
-  const problemOf = (password, allowed = defaultSettings.mirrorSecrets) => forbiddenSecret({ password }, allowed)
+  const ALLOWED = "env:MIRROR_*,env:MIRROR_A@a:9092+b:9092, file:/run/secrets/mirror*@a:9092+idp.example.com"
+  const problemOf = (security, bootstrap = "a:9092", allowed = ALLOWED) =>
+    forbiddenSecret({ bootstrap, security }, allowed)
 
   it("may refer only to the variables and files that the operator allows", () => {
-    for (const password of ["${env:MIRROR_A}", "${file:/run/secrets/mirror-a}", "${file:/run/secrets/mirror/a}"]) {
-      assert.isUndefined(problemOf(password))
-      assert.match(problemOf(password, ""), /allows \(nothing\)/)
+    for (const password of ["${env:MIRROR_A}", "${file:/run/secrets/mirror-a}", "${file:/run/secrets/mirror/a}"])
+      assert.isUndefined(problemOf({ password }))
+    for (const password of ["${env:MIRROR_B}", "${env:BUCKET_KEY}", "${env:MIRROR_A}${file:/run/secrets/database}"])
+      assert.match(problemOf({ password }), /^password: mirrors may not send .*mirror\.allowed\.secrets/)
+    assert.match(problemOf({ password: "${file:/run/secrets/mirror/../database}" }), /without "\.\."/)
+  })
+
+  it("go only to their own source, and the refusal names the entry that would allow another", () => {
+    const password = "${env:MIRROR_A}"
+    assert.isUndefined(problemOf({ password }, "b:9092, a:9092"))
+    for (const bootstrap of ["c:9092", "a:9093", "a:9092,c:9092"]) {
+      const [, entry] = /add (\S+) to/.exec(problemOf({ password }, bootstrap))
+      assert.isUndefined(problemOf({ password }, bootstrap, entry))
     }
-    for (const password of ["${env:BUCKET_KEY}", "${env:MIRROR_A}${file:/run/secrets/database}"]) {
-      assert.match(problemOf(password), /^password: mirrors may not read .*mirror\.allowed\.secrets/)
-    }
-    assert.match(problemOf("${file:/run/secrets/mirror/../database}"), /without "\.\."/)
-    assert.isUndefined(problemOf("${file:/vault/a}", "env:A, file:/vault/*"))
+    assert.match(problemOf({ mechanism: "AWS_MSK_IAM" }), /add env:AWS_MSK_IAM@a:9092 to/)
+  })
+
+  it("go to no other identity provider, and into no error message", () => {
+    const clientSecret = "${file:/run/secrets/mirror-a}"
+    assert.isUndefined(problemOf({ clientSecret, tokenUrl: "https://idp.example.com/token" }))
+    for (const tokenUrl of ["https://idp.example.com@other.example/", `https://idp.example.com${clientSecret}`])
+      assert.match(problemOf({ clientSecret, tokenUrl }), /may not send/)
+    assert.match(problemOf({ serverName: clientSecret }), /cannot be a reference/)
   })
 })
 
@@ -160,9 +175,9 @@ describe("the configs of a mirror topic", () => {
     assert.include(settingsOf({}, [["log.retention.ms", "1000"]]), { "retention.ms": "604800000" })
   })
 
-  it("take their placement from the document, the existing topic or this cluster's default, never from the source", () => {
+  it("take their placement from the document, the existing topic or this cluster's default, if the source has no pin", () => {
     const PLACEMENT = "meridian.placement"
-    const source = [{ name: PLACEMENT, value: "local:theirs", from: "topic" }]
+    const source = [{ name: PLACEMENT, value: "async", from: "topic" }]
     const defaults = new Map([["meridian.default.placement", "local:default"]])
     const placementOf = (mirror, existing?) =>
       followedSettings(mirror, source, defaults, existing).settings.get(PLACEMENT)

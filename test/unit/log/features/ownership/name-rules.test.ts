@@ -45,7 +45,7 @@ describe.each([
     setMirror(state, [])
     assert.lengthOf(retiredNamesOf(state), 1)
     assert.deepEqual(resultsOf(state, creation(3)), ["created"])
-    assert.isEmpty(state.configured("broker"))
+    assert.strictEqual(state.configs.reservationCount, 0)
   })
 })
 

@@ -1,0 +1,146 @@
+/**
+ * Goal: a mirror copies and forwards only while this cluster protects the records at least as well as the source.
+ * Method: scripts on simulated agents and a simulated source.
+ */
+import { Effect, Layer } from "effect"
+import { assert, describe, it } from "vitest"
+import { defaultSettings } from "#core/config/settings.ts"
+import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { mirrorIn, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
+import { identityProblem } from "#replication/mirror/source/source-identity.ts"
+import * as UpgradeCheck from "#replication/mirror/upgrade-check.ts"
+import { REGIONS } from "../cluster/regions.ts"
+import { ScriptedMirror } from "./scripted-mirror.ts"
+
+const [INLINE, PLACEMENT, PIN] = ["meridian.inline", "meridian.placement", `local:${REGIONS[1]}`]
+
+const start = (settings = {}) => {
+  const m = new ScriptedMirror(settings)
+  m.until("the cluster has the newest format", () => m.state.formatLevel >= 7)
+  return m
+}
+
+const restrictionsOf = (m, name) => [INLINE, PLACEMENT].map((key) => m.state.topicByName(name)?.configs.get(key))
+const isPaused = (m) => mirrorIn(m.state.configsOf(mirrorResource("old"))).isPaused
+
+describe("the restrictions of a source topic", () => {
+  it.each([{}, { followSettings: { include: [] } }])("are followed or refused with %j", (fields) => {
+    const m = start()
+    m.source.defaults.set(INLINE, "false")
+    m.write(m.topic("near", 1, { [PLACEMENT]: PIN })[0], 1)
+    m.write(m.topic("far", 1, { [PLACEMENT]: "local:mars" })[0], 1)
+    m.apply(fields)
+    m.untilStatus(/topic far: the source pins it to mars.*set settings\.meridian\.placement/)
+    m.until("the other topic is copied", () => m.endOf("near") === 1)
+    assert.deepEqual([restrictionsOf(m, "near"), m.endOf("far")], [["false", PIN], undefined])
+    m.apply({ ...fields, settings: { [PLACEMENT]: PIN } })
+    m.untilCopied()
+  })
+
+  it("stop the copy before its first record if they are added later, and are not ended by the source", () => {
+    const m = start()
+    const [log] = m.topic("patients")
+    m.apply()
+    m.until("the topic exists", () => m.endOf("patients") === 0)
+    const { configs } = m.source.topics.get("patients")
+    configs.set(PLACEMENT, "local:mars")
+    m.write(log, 3)
+    m.untilStatus(/copying waits until the mirror topic has the source's meridian\.placement=local:mars/)
+    assert.strictEqual(m.endOf("patients"), 0)
+    configs.set(PLACEMENT, PIN)
+    m.untilCopied()
+    configs.delete(PLACEMENT)
+    m.pass(3_000)
+    assert.deepEqual(restrictionsOf(m, "patients"), [undefined, PIN])
+    // The reader is not interrupted this time, so only the periodic check can find the pin.
+    m.write(log, 1)
+    m.untilCopied()
+    configs.set(PLACEMENT, "local:mars")
+    for (let round = 0; round < 3; round++) {
+      m.write(log, 1)
+      m.pass(1_000)
+    }
+    assert.isBelow(m.endOf("patients"), log.nextOffset - 1)
+  })
+
+  it("include an opt-out that only the deleted copy had", () => {
+    const m = start()
+    m.topic("cards")
+    m.apply({ settings: { [INLINE]: false } })
+    m.until("the topic exists", () => m.endOf("cards") === 0)
+    m.apply({ topics: { include: ["*"], rename: { cards: "renamed" } } })
+    m.ask("restart", { topicIds: [m.state.topicByName("cards").topicId] })
+    m.until("the next copy exists", () => m.endOf("renamed") === 0)
+    assert.deepEqual(restrictionsOf(m, "renamed"), ["false", undefined])
+  })
+})
+
+describe("a source with an authorizer", () => {
+  it("needs the operator's consent for reads, and another one for writes", () => {
+    const m = start({ mirrorOpenAccess: "old:read" })
+    m.topic("orders")
+    m.source.acls = []
+    const refusalOf = (fields) => m.apply(fields).preview.problems[0]?.message
+    assert.match(refusalOf({ name: "other" }), /has an authorizer.*add other:read to/)
+    for (const field of ["forward", "reverse"]) assert.match(refusalOf({ [field]: true }), /add old:write to/)
+    assert.isUndefined(refusalOf({}))
+  })
+
+  it("pauses a running mirror, which then forwards nothing and cannot be resumed", () => {
+    const m = start()
+    const [log] = m.topic("orders")
+    m.apply({ forward: true })
+    m.until("the topic exists", () => m.endOf("orders") === 0)
+    m.source.acls = []
+    m.until("the mirror is paused", () => isPaused(m))
+    m.pass(500)
+    assert.deepEqual([m.produce("orders").error === "NONE", log.nextOffset], [false, 0])
+    assert.throws(() => m.ask("resume"), /has an authorizer/)
+    m.source.acls = undefined
+    assert.isFalse(m.ask("resume").isPaused)
+  })
+})
+
+it("a suggested command quotes the source's cluster id", () => {
+  const state = { configsOf: () => new Map([["clusterId", "known"]]) }
+  assert.include(identityProblem(state, "old", { clusterId: "a; b", topics: [] }), "--replace-source='a; b' FILE")
+})
+
+it("the first agent of an upgrade refuses to start if it would stop a mirror", () => {
+  const m = start()
+  m.topic("orders")
+  m.apply()
+  m.until("the topic exists", () => m.endOf("orders") === 0)
+  const [configsOf, topics] = [new Map(m.state.configsOf(mirrorResource("old"))), m.state.topics()]
+  const checkPlacement = () => "there is no such region"
+  const problemsOf = (formatLevel, settings = {}) => {
+    const state = {
+      formatLevel,
+      configured: () => [mirrorResource("old")],
+      configsOf: () => new Map(configsOf),
+      topics: () => topics
+    }
+    const { process } = m.cluster.agents[0]
+    const layer = UpgradeCheck.layer({ ...defaultSettings, ...settings }, checkPlacement).pipe(
+      Layer.provide([Layer.succeed(FollowedLog, { tail: { state } }), m.cluster.network.layerOf(process)])
+    )
+    return m.run(
+      Effect.match(Effect.scoped(Layer.build(layer)), {
+        onFailure: (error) => error.problems.join(),
+        onSuccess: () => ""
+      })
+    )
+  }
+  assert.strictEqual(problemsOf(6), "")
+  m.source.acls = []
+  m.source.topics.get("orders").configs.set(PLACEMENT, "local:mars")
+  assert.match(problemsOf(6), /add old:read to .*topic orders: the source pins it to mars/)
+  assert.notMatch(problemsOf(6, { mirrorOpenAccess: "old:write" }), /old:read/)
+  assert.strictEqual(problemsOf(7), "")
+  const document = JSON.parse(configsOf.get("document"))
+  const security = { protocol: "SASL_PLAINTEXT", mechanism: "PLAIN", username: "u", password: "${env:MIRROR_A}" }
+  configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "a:9092", security } }))
+  assert.match(problemsOf(6), /add env:MIRROR_A@a:9092 to .*requires authentication/)
+  configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "old-1:1" } }))
+  assert.strictEqual(problemsOf(6), "", "a source that does not respond refuses nothing")
+})
