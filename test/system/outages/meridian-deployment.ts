@@ -31,7 +31,7 @@ const DEADLINE_MS = 180_000
 const HTTP_DEADLINE_MS = 10_000
 const POLL_MS = 500
 const READY_POLL_MS = 100
-/** docs/reference/versions.md recommends this pause between two agents. */
+/** The pause between two agents, so that the pauses of their clients do not add up. */
 const UPGRADE_PAUSE_MS = 5_000
 /** This long after the start of a round, the groups have read its records. */
 const ROUND_READ_MS = 700
