@@ -43,7 +43,8 @@ const statusWith = (
     offsets: {
       size: own.length,
       forEach: (visit) => own.forEach((each) => visit(...each)),
-      get: (...place) => own.flatMap(([topic, at, offset]) => (`${[topic, at]}` === `${place}` ? { offset } : []))[0]
+      get: (...place) =>
+        own.flatMap(([topic, at, offset]) => (topic === place[0] && at === place[1] ? { offset } : []))[0]
     }
   }))
   const state = {
