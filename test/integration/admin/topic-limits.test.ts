@@ -20,7 +20,7 @@ it.live("topics and partitions are created only up to the limits of the request 
     const client = yield* connected(agents[1]!.port)
     const describe = async (topics) =>
       (await client.request(Metadata, 12, { topics, allowAutoTopicCreation: true })).topics
-    const named = [..."abcdefg"].map((name) => ({ name, topicId: UUID_ZERO }))
+    const named = "abcdefg".split("").map((name) => ({ name, topicId: UUID_ZERO }))
     const counts = async () => {
       const codes = (await describe(named)).map(({ errorCode }) => errorCode)
       return [NONE, LEADER_NOT_AVAILABLE, POLICY_VIOLATION].map((code) => codes.filter((each) => each === code).length)

@@ -19,7 +19,7 @@ const batchOf = (valueBytes: number, codec = CODEC_GZIP, baseOffset = 0): Buffer
 /** Returns the result, and the number of jobs that went to a worker thread. */
 const counted = <A, E>(effect: Effect.Effect<A, E>) => {
   let jobs = 0
-  const workers: Workers = { ...inlineWorkers, run: (job, input) => (jobs++, inlineWorkers.run(job, input)) }
+  const workers: Workers = { start: inlineWorkers.start, run: (job, input) => (jobs++, inlineWorkers.run(job, input)) }
   return Effect.map(Effect.provideService(effect, Workers, workers), (result) => [result, jobs])
 }
 
