@@ -50,6 +50,12 @@ it("reports a rollback that switches ACLs off, and audits `users set --config`",
     /audit.alter_credentials.*principal=Database:.*app/.test(meridian.output().stderr)
   )
 
+  writeFileSync(config, `${OPEN}  acl.mode: enforce\n`)
+  await until("the agent rejects ACLs without the token", () =>
+    /topology\.rejected.*acl.mode is enforce/.test(meridian.output().stderr)
+  )
+  assert.strictEqual((await fetch(url)).status, 401)
+
   writeFileSync(config, OPEN)
   await until("the status reports the ACLs", async () =>
     (await status()).problems?.some(({ text }) => text.startsWith("acl.mode: the cluster has ACLs"))
