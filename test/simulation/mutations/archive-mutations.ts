@@ -66,6 +66,7 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     scenario: "swarm",
     features: ["database-loss"],
     suits: ({ faults, knobs }) => faults.length === 0 && knobs.recentRowBytesMax !== 500,
+    firstSeed: 149,
     caughtBy: ["archived"]
   },
   {
