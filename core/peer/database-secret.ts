@@ -53,6 +53,7 @@ export const layer: Layer.Layer<never, CommitLogError, FollowedLog> = Layer.effe
     // Other tasks report that the database is unavailable.
     yield* startBackgroundTask({ work: Effect.ignore(refresh), pauseMs: peerLimits.secretCheckMs, pausesFirst: true })
     const databaseSecret = { current: () => secret, isRequired: () => hasFeature(tail.state, SECRET_FORMAT) }
-    return { ...(yield* PeerSecurity), databaseSecret }
+    const { mode, secrets, tls } = yield* PeerSecurity
+    return { mode, secrets, tls, databaseSecret }
   })
 )
