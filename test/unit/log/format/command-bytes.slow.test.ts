@@ -258,7 +258,7 @@ describe("damaged commands and results", () => {
     assert.match(refusalOf(sealed(...deletion, 2)).message, /flags 2 are unknown/)
     const answerOf = (...bytes: ReadonlyArray<number>) =>
       errorOf(() => decodeResult({ kind: "delete-topic", topicId: TOPIC, mayBeDone: true }, sealed(...bytes))).message
-    assert.match(answerOf(1, 3, 3), /^command result: result 3 is unknown to this release/)
+    assert.match(answerOf(1, 3, 4), /^command result: result 4 is unknown to this release/)
     assert.match(answerOf(1, 4, 0, 0), /^command result: kind 4 is not the result of delete-topic/)
     assert.match(answerOf(1, 3, 0, 0), /1 bytes are left over/)
   })
