@@ -44,7 +44,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/model/ownership.ts", find: "return asFree(deleted)", replace: "return FREE" }],
     scenario: "swarm",
     features: ["local", "auto-create", "recreated-topic"],
-    firstSeed: 1,
+    firstSeed: 557,
     caughtBy: ["resident", "placed"]
   }
 ]
