@@ -203,7 +203,12 @@ const cut = (tables: Tables, { shard, after }: { readonly shard: number; readonl
 const trim = (tables: Tables, { shard, through }: { readonly shard: number; readonly through: number }): number => {
   const rows = rowsOf(tables, shard)
   const due = rows.slice(0, Math.min(indexOf(rows, through + 1), rows.length - 1)).filter(({ isKept }) => !isKept)
-  const deleted = new Set(due.slice(0, portLimits.logRowsPerTrim))
+  const deleted = new Set<LogRow>()
+  let bytes = 0
+  for (const row of due.slice(0, portLimits.logRowsPerTrim)) {
+    if (bytes < portLimits.logBytesPerTrim) deleted.add(row)
+    bytes += row.entry.length
+  }
   tables.commitLog.set(
     shard,
     rows.filter((row) => !deleted.has(row))

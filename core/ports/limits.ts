@@ -16,8 +16,12 @@ export const portLimits = {
   logRowsAhead: 16,
   /** The most rows in one read of the log. */
   logRowsPerRead: 500,
-  /** The most rows that one call deletes from the start of the log. */
+  /**
+   * The most rows and bytes that one call deletes from the start of the log. PostgreSQL writes the pages of deleted rows
+   * to its WAL again, and later commits wait until a standby has them.
+   */
   logRowsPerTrim: 1_000,
+  logBytesPerTrim: 4 * MiB,
   /** The largest checkpoint chunk, and the most chunks in one checkpoint. */
   checkpointChunkBytesMax: 1 * MiB,
   checkpointChunksMax: 1_024,

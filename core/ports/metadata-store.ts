@@ -357,9 +357,9 @@ export interface MetadataCalls {
   /** Reads the database's clock, in milliseconds since 1970. */
   readonly now: Effect.Effect<number, MetadataError>
   /**
-   * Deletes the oldest rows with seq <= through, at most portLimits.logRowsPerTrim, and returns how many it deleted. It
-   * is idempotent. It never deletes rows with `isKept`, or the newest row of a shard, because the tail must stay
-   * readable.
+   * Deletes the oldest rows with seq <= through, and returns how many it deleted, which is 0 only if none is left. It
+   * stops at portLimits.logRowsPerTrim rows, or at the row that reaches portLimits.logBytesPerTrim. It is idempotent. It
+   * never deletes rows with `isKept`, or the newest row of a shard, because the tail must stay readable.
    */
   readonly trim: (options: { readonly shard: number; readonly through: number }) => Effect.Effect<number, MetadataError>
   /**

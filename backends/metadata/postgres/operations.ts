@@ -94,15 +94,24 @@ const logOperations = ({ servers }: PostgresDatabase, guard: AppendGuard) =>
       const { count } = await run(logStatements.cut, shard, after, portLimits.logRowsPerTrim)
       return count
     },
-    trim: async (run, { shard, through }) => {
-      const newest = await tail(run, shard)
-      const trimThrough = Math.min(through, newest.seq - 1)
-      if (trimThrough < 1) return 0
-      const { rows } = await run(logStatements.trimmable, shard, trimThrough, portLimits.logRowsPerTrim)
-      const last = rows[0]?.["last"]
-      return typeof last === "number" ? (await run(logStatements.trim, shard, last)).count : 0
-    }
+    trim: makeTrim()
   }) satisfies Partial<Operations>
+
+/** CockroachDB reads a row to get its size, so each call examines only twice as many rows as the last one deleted. */
+const makeTrim = (): Operations["trim"] => {
+  let deleted = 0
+  return async (run, { shard, through }) => {
+    const { logRowsPerTrim, logBytesPerTrim } = portLimits
+    const trimThrough = Math.min(through, (await tail(run, shard)).seq - 1)
+    if (trimThrough < 1) return 0
+    const rowsMax = Math.min(logRowsPerTrim, deleted === 0 ? Infinity : 2 * deleted + TRIM_ROWS_MARGIN)
+    const last = (await run(logStatements.trimmable, shard, trimThrough, rowsMax, logBytesPerTrim)).rows[0]?.["last"]
+    deleted = typeof last === "number" ? (await run(logStatements.trim, shard, last)).count : 0
+    return deleted
+  }
+}
+
+const TRIM_ROWS_MARGIN = 16
 
 const append = async (run: Run, row: NewRow, guard: AppendGuard): Promise<"appended" | "taken"> => {
   const { shard, seq, epoch, nonce, prevNonce, isKept, entry } = row

@@ -129,14 +129,13 @@ export const logStatements = {
   },
   /** Each statement runs in its own transaction, so `now()` is the time at which the statement started. */
   now: read("now", `SELECT (extract(epoch FROM now()) * 1000)::INT8 AS "nowMs"`),
-  /**
-   * Finds the highest seq that one `trim` deletes, so that `trim` deletes a limited number of rows and never the newest
-   * row.
-   */
+  /** Finds the highest seq that one `trim` deletes. It limits the rows to $3, and their bytes to $4. */
   trimmable: read(
     "trimmable",
-    `SELECT max(seq) AS last FROM (SELECT seq FROM commit_log
-       WHERE shard = $1::INT4 AND seq <= $2::INT8 AND NOT is_kept ORDER BY seq LIMIT $3::INT8) AS oldest`
+    `SELECT max(seq) AS last FROM (SELECT seq, size, sum(size) OVER (ORDER BY seq) AS bytes
+       FROM (SELECT seq, length(entry) AS size FROM commit_log
+         WHERE shard = $1::INT4 AND seq <= $2::INT8 AND NOT is_kept ORDER BY seq LIMIT $3::INT8) AS oldest) AS counted
+     WHERE bytes - size < $4::INT8`
   ),
   cut: write(
     "cut",

@@ -39,9 +39,11 @@ export const prepareHistory = (database: DatabaseSync) => {
     ),
     trim: statement(
       `DELETE FROM commit_log WHERE shard = ?1 AND seq IN (
-         SELECT seq FROM commit_log
-         WHERE shard = ?1 AND is_kept = 0 AND seq <= min(?2, (SELECT max(seq) - 1 FROM commit_log WHERE shard = ?1))
-         ORDER BY seq LIMIT ${portLimits.logRowsPerTrim})`
+         SELECT seq FROM (SELECT seq, sum(size) OVER (ORDER BY seq) - size AS bytes_before FROM (
+           SELECT seq, length(entry) AS size FROM commit_log
+           WHERE shard = ?1 AND is_kept = 0 AND seq <= min(?2, (SELECT max(seq) - 1 FROM commit_log WHERE shard = ?1))
+           ORDER BY seq LIMIT ${portLimits.logRowsPerTrim}))
+         WHERE bytes_before < ${portLimits.logBytesPerTrim})`
     ),
     writeCheckpointChunk: statement(
       "INSERT INTO checkpoints (shard, seq, chunk, chunk_count, body) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING"

@@ -8,7 +8,6 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
@@ -16,6 +15,12 @@ import { logLimits } from "#core/log/limits.ts"
 import { untrimmedRowsAt } from "#core/log/tail/row-chain.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Checkpointer } from "./checkpointer.ts"
+
+/**
+ * The pause after each call, as a share of its duration. A call lasts until a standby has its WAL, so a slow link or
+ * database slows the trims down, and the appends that waited behind one call complete before the next.
+ */
+const PAUSE_SHARE = 0.25
 
 interface LogTrimmerParts {
   readonly shard: number
@@ -54,7 +59,11 @@ export class LogTrimmer {
     const through = this.dueSeq
     if (through <= this.trimmedSeq) return
     yield* this.noteTrim(through)
-    while ((yield* store.trim({ shard, through })) >= portLimits.logRowsPerTrim);
+    for (;;) {
+      const startedAtMs = yield* monotonicMs
+      if ((yield* store.trim({ shard, through })) === 0) break
+      yield* Effect.sleep(PAUSE_SHARE * ((yield* monotonicMs) - startedAtMs))
+    }
     this.trimmedSeq = through
     yield* logEvent("log.trimmed", { shard, through })
   })

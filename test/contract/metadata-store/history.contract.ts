@@ -118,6 +118,15 @@ export const trimming = (make: Make): void => {
       })
     )
 
+    it.live("stops at the row that reaches 4 MiB", () =>
+      Effect.gen(function* () {
+        const store = yield* make
+        const entry = Buffer.alloc(2 ** 19)
+        for (const seq of upTo(1, 11)) yield* store.append(rowOf(seq, { entry }))
+        for (const count of [8, 2, 0]) assert.equal(yield* store.trim({ shard: 0, through: 10 }), count)
+      })
+    )
+
     it.live("deletes at most so many rows in one call, the oldest first", () =>
       Effect.gen(function* () {
         const store = yield* make

@@ -3,7 +3,7 @@
  * Method: a memory store that trims one row a second, in test time.
  */
 import { assert, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { advanceUntil } from "../../../support/until.ts"
@@ -28,17 +28,24 @@ it.effect.each(REASONS_TO_FLUSH)("a flush does not wait for a long trim when $re
     const neverTrims = sequencerWith(store, state, { keepRows: 1_000 }).indexFlusher
     while (state.seq < 2 * BACKLOG_ROWS) yield* Effect.andThen(appendEffects(store, state, []), neverTrims.runOnce)
 
-    let trims = 0
+    const startsMs: Array<number> = []
     const slow: Store = {
       ...store,
-      trim: (options) => Effect.suspend(() => (trims++, Effect.delay(store.trim(options), 1_000)))
+      trim: (options) =>
+        Effect.flatMap(
+          Clock.currentTimeMillis,
+          (nowMs) => (startsMs.push(nowMs), Effect.delay(store.trim(options), 1_000))
+        )
     }
     yield* Effect.forkChild(sequencerWith(slow, state, options).indexFlusher.run)
-    yield* advanceUntil("trimming starts", () => trims > 0, { withinMs: 1_000 })
+    yield* advanceUntil("trimming starts", () => startsMs.length > 0, { withinMs: 1_000 })
     yield* appendDecided(store, state, [commitOf(1, [runOf([batchOf()], { topicId: idOf("topic", 1) })])], NOW_MS)
     assert.strictEqual(state.residentRuns, 1)
     yield* advanceUntil("the run is flushed", () => state.residentRuns === 0, { withinMs: 5_000 })
-    yield* advanceUntil("trimming continues", () => trims > BACKLOG_ROWS, { withinMs: 2 * BACKLOG_ROWS * 1_000 })
+    yield* advanceUntil("trimming continues", () => startsMs.length > BACKLOG_ROWS, {
+      withinMs: 2 * BACKLOG_ROWS * 1_000
+    })
     assert.isAbove(yield* oldestTrimmable(store), BACKLOG_ROWS)
+    assert.strictEqual(startsMs[1]! - startsMs[0]!, 1_250, "the trimmer pauses between two calls")
   })
 )
