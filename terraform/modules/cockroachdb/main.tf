@@ -13,16 +13,18 @@ resource "cockroach_cluster" "this" {
     storage_gib      = var.size.storage_gib
   }
 
-  # After a restore, agents can commit the last 10 minutes again.
+  # Backups contain the inline records of the last 15 minutes, whatever their topics' retention.
   backup_config = {
     enabled           = true
-    frequency_minutes = 5
+    frequency_minutes = var.backup_minutes
+    retention_days    = var.backup_days
   }
 
-  # The version applies only to a new cluster. Otherwise a new default here would start a major upgrade, or attempt a downgrade.
+  # The version applies only to a new cluster. Otherwise a new default here would start a major upgrade, or attempt a downgrade. The same
+  # holds for the retention, because CockroachDB Cloud accepts only one change of it.
   lifecycle {
     prevent_destroy = true
-    ignore_changes  = [name, cockroach_version]
+    ignore_changes  = [name, cockroach_version, backup_config.retention_days]
   }
 }
 

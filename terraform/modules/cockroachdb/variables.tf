@@ -19,3 +19,17 @@ variable "cockroach_version" {
   default     = "v26.2"
   nullable    = false
 }
+
+variable "backup_minutes" {
+  description = "The time between two backups."
+  type        = number
+  default     = 1440
+  nullable    = false
+}
+
+variable "backup_days" {
+  description = "How long a new cluster keeps its backups. An existing cluster keeps its value: change it in the CockroachDB Cloud console."
+  type        = number
+  default     = 2
+  nullable    = false
+}

@@ -269,12 +269,14 @@ variable "quorum_writes" {
 # --- database --------------------------------------------------------------------------------------------------------
 
 variable "cockroachdb" {
-  description = "The CockroachDB Cloud cluster, which is created unless `postgres` or `existing_database_url` is set. `version` applies only to a new cluster, and defaults to [the pinned version](../cockroachdb)."
+  description = "The CockroachDB Cloud cluster, which is created unless `postgres` or `existing_database_url` is set. `version` applies only to a new cluster, and defaults to [the pinned version](../cockroachdb). `backup_minutes` is the time between [backups](../../../docs/deployment.md#backups), and `backup_days` their retention in a new cluster."
   type = object({
     nodes_per_region = optional(number, 3)
     vcpus            = optional(number, 4)
     storage_gib      = optional(number, 75)
     version          = optional(string)
+    backup_minutes   = optional(number)
+    backup_days      = optional(number, 2)
   })
   default  = {}
   nullable = false
@@ -287,6 +289,11 @@ variable "cockroachdb" {
   validation {
     condition     = var.cockroachdb.version == null || can(regex("^v\\d+\\.\\d+$", var.cockroachdb.version))
     error_message = "cockroachdb.version must be a major version, such as v26.2."
+  }
+
+  validation {
+    condition     = contains([5, 10, 15, 30, 60, 240, 1440], coalesce(var.cockroachdb.backup_minutes, 5)) && contains([2, 7, 30, 90, 365], var.cockroachdb.backup_days)
+    error_message = "cockroachdb.backup_minutes must be 5, 10, 15, 30, 60, 240 or 1440, and backup_days 2, 7, 30, 90 or 365."
   }
 }
 

@@ -28,7 +28,11 @@ const resources: Record<string, Attributes> = {
     delete_protection: ["either", "bool"],
     regions: ["required", "list", { name: required, node_count: ["either", "number"], internal_dns: computed }],
     dedicated: ["optional", "single", { num_virtual_cpus: ["either", "number"], storage_gib: ["either", "number"] }],
-    backup_config: ["either", "single", { enabled: ["either", "bool"], frequency_minutes: ["either", "number"] }]
+    backup_config: [
+      "either",
+      "single",
+      { enabled: ["either", "bool"], frequency_minutes: ["either", "number"], retention_days: ["either", "number"] }
+    ]
   },
   cockroach_database: { ...ofCluster, name: required },
   cockroach_sql_user: { ...ofCluster, name: required, password: ["optional", "string"] },

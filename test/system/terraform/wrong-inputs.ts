@@ -124,6 +124,7 @@ const refused: ReadonlyArray<readonly [string, object]> = [
   ["less than the 3 buckets: otherwise the loss of one stops all writes", { quorum_writes: 3 }],
   ["a majority of the 4 buckets", { ...others({ google }), quorum_writes: 2 }],
   ["nodes_per_region must be at least 3", { cockroachdb: { nodes_per_region: 1 } }],
+  ["cockroachdb.backup_minutes must be", { cockroachdb: { backup_days: 3 } }],
   ["cockroachdb.version must be a major version", { cockroachdb: { version: "26.2.1" } }],
   ["Set only one of them", { ...database, postgres: {} }],
   ["postgres needs three regions to survive the loss of one", { ...zonal, postgres: {} }],

@@ -15,6 +15,11 @@ run "is_protected_in_every_region" {
   }
 
   assert {
+    condition     = cockroach_cluster.this.backup_config.frequency_minutes == 1440 && cockroach_cluster.this.backup_config.retention_days == 2
+    error_message = "Backups would keep more inline records than necessary."
+  }
+
+  assert {
     condition     = cockroach_cluster.this.regions[*].name == var.regions && alltrue([for region in cockroach_cluster.this.regions : region.node_count == 3])
     error_message = "The cluster does not have three nodes in each region, in the order given."
   }
@@ -32,6 +37,7 @@ run "a_cluster_is_created_with_an_earlier_version" {
 
   variables {
     cockroach_version = "v25.4"
+    backup_days       = 30
   }
 }
 
@@ -45,5 +51,10 @@ run "the_pinned_version_does_not_change_that_cluster" {
   assert {
     condition     = cockroach_cluster.this.cockroach_version == "v25.4"
     error_message = "An apply would start a major upgrade of an existing cluster."
+  }
+
+  assert {
+    condition     = cockroach_cluster.this.backup_config.retention_days == 30
+    error_message = "An apply would use up the only change of an existing cluster's retention."
   }
 }
