@@ -27,6 +27,8 @@ locals {
           ports      = local.ports
           paths      = local.paths
           etcd_flags = local.etcd_flags[region]
+
+          cluster_settings = { maximum_lag_on_failover = local.cluster_settings.maximum_lag_on_failover }
         }))
       },
     )

@@ -10,6 +10,9 @@ locals {
     loop_wait               = 2
     retry_timeout           = 5
 
+    # The quorum already protects every acknowledged commit. The default of 1 MiB would prevent any promotion after a burst of WAL.
+    maximum_lag_on_failover = 1099511627776
+
     # The primary keeps the WAL for an unavailable region for a week, or until the WAL takes a quarter of the disk.
     member_slots_ttl = 7 * 24 * 3600
 

@@ -79,8 +79,7 @@ export class PatroniCluster {
     await this.apply(this.#hosts)
     for (const host of this.#hosts) await this.launch(host)
     await this.untilReplicating()
-    if (settings === "default")
-      await until("Patroni accepts its default timing", () => this.#request("config", "PATCH", DEFAULT_SETTINGS))
+    if (settings === "default") await this.changeSettings(DEFAULT_SETTINGS)
   }
 
   /** Renders the nodes for these hosts. As in a deployment, no running machine changes. */
@@ -143,6 +142,12 @@ export class PatroniCluster {
       if (leader !== candidate) await this.#request("switchover", "POST", { leader, candidate })
       return leader === candidate
     })
+  }
+
+  /** Changes the settings that Patroni keeps in etcd, and returns all of them. Null removes a setting. */
+  async changeSettings(changes: object): Promise<Record<string, unknown>> {
+    const send = () => this.#request("config", "PATCH", changes)
+    return JSON.parse(await until("Patroni accepts its settings", send))
   }
 
   /** Sends a request to Patroni's REST API, with a node's certificate. Returns undefined if the request fails. */

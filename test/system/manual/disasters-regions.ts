@@ -52,7 +52,11 @@ export const disastersRegions: SystemTest = {
     await source.stop()
 
     await primary.kill("SIGQUIT")
-    assert.match(await shell(/`(psql .*?)`/.exec(page)![1]!.replace("STANDBY", "127.0.0.1")), /^ t$/m)
+    const [compare, promote] = Array.from(page.matchAll(/`(psql -h STANDBY .*?)`/g), ([, command]) =>
+      command!.replace("STANDBY", "127.0.0.1")
+    )
+    assert.match(await shell(compare), /^ +\d{8,}$/m)
+    assert.match(await shell(promote), /^ t$/m)
     await allReady(cluster.agents)
     await produce("11 20")
 

@@ -22,12 +22,12 @@ def load_tls(purpose: ssl.Purpose) -> ssl.SSLContext:
     return context
 
 
-def request(address: str, service: str, path: str, body: dict | None = None) -> dict | None:
-    """Sends a GET, or a POST if there is a body. Returns None if the request fails."""
+def request(address: str, service: str, path: str, body: dict | None = None, method: str = "POST") -> dict | None:
+    """Sends a GET, or `method` if there is a body. Returns None if the request fails."""
     tls = load_tls(ssl.Purpose.SERVER_AUTH)
     connection = http.client.HTTPSConnection(address, PORTS[service], timeout=TIMEOUT_SECONDS, context=tls)
     try:
-        connection.request(*(("GET", path) if body is None else ("POST", path, json.dumps(body))))
+        connection.request(*(("GET", path) if body is None else (method, path, json.dumps(body))))
         response = connection.getresponse()
         if response.status == 200:
             return json.load(response)

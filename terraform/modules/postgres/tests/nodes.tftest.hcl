@@ -25,6 +25,13 @@ variables {
   }
 }
 
+run "a_burst_of_wal_prevents_no_promotion" {
+  assert {
+    condition     = strcontains(module.config.start_scripts[var.founder], "\"maximum_lag_on_failover\": 1099511627776")
+    error_message = "Patroni would refuse to promote a standby that lags by more than 1 MiB."
+  }
+}
+
 run "user_data_is_small_and_has_no_secret" {
   assert {
     condition     = alltrue([for template in aws_launch_template.node : length(template.user_data) * 3 / 4 < 16384])
