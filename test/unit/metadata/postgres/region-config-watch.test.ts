@@ -34,7 +34,7 @@ const makeWatch = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"], 
     read: call(() => readDatabaseRegions(server.session().run)),
     configure: mayConfigure ? call(() => configure(server.session(), REGION_CONFIG, "if-due")) : undefined
   })
-  return { server, ...watch }
+  return { server, run: watch.run, survival: watch.survival, ensureGoal: watch.ensureGoal }
 })
 
 const startAgent = Effect.fnUntraced(function* (...options: Parameters<typeof makeWatch>) {
