@@ -210,7 +210,7 @@ const UPKEEP_SETTINGS = {
     doc:
       "Whether an agent watches the database's clock for 10 minutes after its start, before it deletes anything " +
       "for its age. Until then, retention.ms, delete.retention.ms and other expiry times have no effect on that agent. " +
-      "With false, as in the playground, an agent that starts while that clock is ahead deletes data too early."
+      "With false, as in the playground, the agent deletes at once what both that clock and its own show as expired."
   }),
   archiveEnabled: boolean({
     name: "archive.enable",

@@ -114,7 +114,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of agent {{ $labels.agent }} differs from the database's clock by {{ $value | humanizeDuration }}"
-          description: Object stores reject requests if the clock skew is large. Fix the time synchronization on the machine.
+          description: Expiry is delayed, and object stores reject requests if the skew is large. Fix the time synchronization of the wrong clock.
 
   - name: meridian-writes
     rules:
