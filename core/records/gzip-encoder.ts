@@ -16,7 +16,7 @@ const END_OF_BLOCK = 256
 
 /** Huffman codes are stored most significant bit first. */
 const reversed = (code: number, bits: number): number =>
-  parseInt([...code.toString(2).padStart(bits, "0")].toReversed().join(""), 2)
+  parseInt(code.toString(2).padStart(bits, "0").split("").toReversed().join(""), 2)
 
 const codesFrom = (first: number, length: number, bits: number): ReadonlyArray<{ code: number; bits: number }> =>
   Array.from({ length }, (_, index) => ({ code: reversed(first + index, bits), bits }))

@@ -247,12 +247,16 @@ describe("an orphan from just before a change of the sequencer", () => {
       Effect.provideService(test, ArchiveWaits, { forChanges: Effect.void, forEntries: Effect.succeed(isArchived) })
   )
 
-  it.effect("is deleted if the archive's timeline is unbroken", () => Effect.map(isKept(1, true), assert.isFalse))
-  it.effect("is kept if it precedes the timeline by the agent's clock", () =>
-    Effect.map(isKept(1, true, 3_600_000), assert.isTrue)
+  it.effect("is deleted if the archive's timeline is unbroken", () =>
+    Effect.map(isKept(1, true), (kept) => assert.isFalse(kept))
   )
-  it.effect("is kept after a recovery", () => Effect.map(isKept(2, true), assert.isTrue))
-  it.effect("is kept until the archive has accepted the log", () => Effect.map(isKept(1, false), assert.isTrue))
+  it.effect("is kept if it precedes the timeline by the agent's clock", () =>
+    Effect.map(isKept(1, true, 3_600_000), (kept) => assert.isTrue(kept))
+  )
+  it.effect("is kept after a recovery", () => Effect.map(isKept(2, true), (kept) => assert.isTrue(kept)))
+  it.effect("is kept until the archive has accepted the log", () =>
+    Effect.map(isKept(1, false), (kept) => assert.isTrue(kept))
+  )
 })
 
 describe("without the word of an operator", () => {
