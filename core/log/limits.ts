@@ -142,10 +142,12 @@ export const logLimits = {
   /** A sequencer that has been silent for this long may be replaced. */
   sequencerSilentMs: 1_000,
   /**
-   * That time doubles, up to the maximum, with each takeover in the last `takeoversRememberedMs` whose sequencer is still
-   * running.
+   * That time grows by the factor, up to the maximum, with each takeover in the last `takeoversRememberedMs` whose sequencer is still
+   * running. It counts as running until it has been missing from the agent list for `deposedUnlistedMs`.
    */
-  sequencerSilentMaxMs: 16_000,
+  sequencerSilentFactor: 4,
+  sequencerSilentMaxMs: 30_000,
+  deposedUnlistedMs: 10_000,
   takeoversRememberedMs: 300_000,
   /** A sequencer that has been silent for this long is pinged. */
   sequencerPingAfterMs: 500,

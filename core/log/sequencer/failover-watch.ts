@@ -131,7 +131,12 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
       formatLevel: FORMAT_LEVEL
     }),
     // The takeover that has just happened does not count.
-    settlingMs: () => Math.max(0, patienceOf(state) - logLimits.sequencerSilentMs),
+    settlingMs: () =>
+      Math.max(
+        0,
+        (patienceOf(state) + logLimits.sequencerSilentMs) / logLimits.sequencerSilentFactor -
+          logLimits.sequencerSilentMs
+      ),
     postponeMovesWhile: (isBusy) => state.quiet.register(isBusy),
     heartbeat: heartbeat(state),
     run: watch(state),
@@ -192,8 +197,8 @@ const watch = Effect.fnUntraced(function* (state: State) {
 const isDistant = ({ takeOverAtMs, patienceMs }: Suspicion, nowMs: number): boolean =>
   patienceMs > 0 && takeOverAtMs - nowMs > limits.sequencerPingTimeoutMs + logLimits.failoverCheckMs
 
-const patienceOf = ({ takeovers, peers, clock }: State): number =>
-  takeovers.patienceMs(peers.members(), monotonicMsOf(clock))
+const patienceOf = ({ takeovers, peers, clock }: State, exceptSession?: string): number =>
+  takeovers.patienceMs(peers.members(), monotonicMsOf(clock), exceptSession)
 
 const exitedSessionOf = ({ submitter: { routeFailure } }: State): string | undefined =>
   routeFailure?.reason === "Gone" ? routeFailure.session : undefined
@@ -227,6 +232,8 @@ const observe = (state: State): Observation => {
   // If no agent can make progress, each agent waits before it takes over, so that takeovers do not follow each other in
   // a tight loop.
   const isStuck = holder === "unlisted" || (holder === "there" && state.stuckEpoch === epoch)
+  // The earlier failures of a sequencer that cannot use the database are no sign of overload.
+  const failingSession = isStuck || holder === "gone" ? tail.state.holder?.session : undefined
   return {
     nowMs,
     epoch,
@@ -236,7 +243,7 @@ const observe = (state: State): Observation => {
     silentMs: nowMs - Math.max(heardAtMs, state.watchingSinceMs),
     patienceMs:
       (holder === "unlisted" ? logLimits.sequencerUnlistedMs : 0) +
-      Math.max(isStuck ? lost.takeOverAfterMs(session) : 0, hasExited(state) ? 0 : patienceOf(state))
+      Math.max(isStuck ? lost.takeOverAfterMs(session) : 0, hasExited(state) ? 0 : patienceOf(state, failingSession))
   }
 }
 

@@ -155,13 +155,13 @@ const TAKEOVERS_MAX = 64
  * Counts the recent takeovers that have replaced a sequencer which is still running.
  *
  * Agents that are short of CPU time look silent to each other, and each new sequencer adds to the load. Every such
- * takeover therefore doubles the silence that all agents tolerate. A sequencer that has died, or has handed over and
+ * takeover therefore multiplies the silence that all agents tolerate. A sequencer that has died, or has handed over and
  * stopped, leaves the agent list and then no longer counts.
  */
 export class RecentTakeovers {
   private readonly preference: RegionPreference
   private holder: { readonly is: EpochHolder; readonly sinceMs: number } | undefined
-  private deposed: ReadonlyArray<{ readonly session: string; readonly atMs: number }> = []
+  private deposed: ReadonlyArray<EpochHolder & { readonly atMs: number; listedMs: number }> = []
 
   constructor(preference: RegionPreference) {
     this.preference = preference
@@ -175,17 +175,33 @@ export class RecentTakeovers {
     const isPreferred = agentRankOf(this.preference, next, true) < agentRankOf(this.preference, before.is, true)
     const isHandover =
       isPreferred && nowMs - before.sinceMs >= logLimits.sequencerHomeAfterMs - logLimits.sequencerSilentMs
-    if (!isHandover) this.deposed = [...this.deposed, { session: before.is.session, atMs: nowMs }].slice(-TAKEOVERS_MAX)
+    if (!isHandover)
+      this.deposed = [...this.deposed, { ...before.is, atMs: nowMs, listedMs: nowMs }].slice(-TAKEOVERS_MAX)
   }
 
-  /** Returns how much longer than `sequencerSilentMs` a sequencer may be silent. */
-  patienceMs(members: ReadonlyArray<Pick<LogMember, "session">>, nowMs: number): number {
-    const { length } = this.deposed.filter(
-      ({ session, atMs }) =>
-        nowMs - atMs < logLimits.takeoversRememberedMs && members.some((member) => member.session === session)
+  /**
+   * Returns how much longer than `sequencerSilentMs` a sequencer may be silent. Takeovers from `exceptSession` do not
+   * count.
+   */
+  patienceMs(
+    members: ReadonlyArray<Pick<LogMember, "name" | "session">>,
+    nowMs: number,
+    exceptSession?: string
+  ): number {
+    const { sequencerSilentMs, sequencerSilentFactor, sequencerSilentMaxMs } = logLimits
+    let count = 0
+    for (const each of this.deposed) {
+      const session = members.find(({ name }) => name === each.name)?.session
+      if (session === each.session) each.listedMs = nowMs
+      // The membership of an overloaded agent lapses now and then.
+      const isRunning =
+        (session ?? each.session) === each.session && nowMs - each.listedMs < logLimits.deposedUnlistedMs
+      if (isRunning && each.session !== exceptSession && nowMs - each.atMs < logLimits.takeoversRememberedMs) count += 1
+    }
+    return Math.max(
+      0,
+      Math.min(sequencerSilentMs * sequencerSilentFactor ** count, sequencerSilentMaxMs) - sequencerSilentMs
     )
-    const backoff = { firstMs: logLimits.sequencerSilentMs, maxMs: logLimits.sequencerSilentMaxMs }
-    return Math.max(0, pauseAfter(length + 1, backoff) - logLimits.sequencerSilentMs)
   }
 }
 

@@ -143,8 +143,8 @@ describe("a frozen sequencer", () => {
       yield* inTime(home.log.barrier)
       yield* inTime(Effect.sleep(2_500))
       world.peers.setListed(home.name, true)
-      // The first takeover has doubled the tolerated silence.
-      yield* inTime(Effect.sleep(2_500 + logLimits.sequencerSilentMs))
+      // The first takeover has lengthened the tolerated silence.
+      yield* inTime(Effect.sleep(1_500 + logLimits.sequencerSilentFactor * logLimits.sequencerSilentMs))
       assert.equal(home.view.isActing(), takesOver)
       assert.equal(home.log.state.epoch, takesOver ? 3 : 2)
     })

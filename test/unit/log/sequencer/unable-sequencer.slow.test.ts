@@ -144,7 +144,9 @@ describe("a sequencer of an older version that the database rejects", () => {
       yield* inTime(Effect.sleep(logLimits.sequencerUnlistedMs))
       assert.strictEqual(agent.view.holder()?.name, older)
       world.peers.setListed(older, false)
-      yield* inTime(Effect.sleep(logLimits.sequencerUnlistedMs + 2_000))
+      // The older sequencer has replaced a running one, which lengthens the wait.
+      const silentMs = logLimits.sequencerSilentFactor * logLimits.sequencerSilentMs
+      yield* inTime(Effect.sleep(logLimits.sequencerUnlistedMs + silentMs + 1_000))
       assert.isTrue(agent.view.isActing())
       assert.isTrue(Exit.isSuccess(yield* inTime(commit(agent))))
       yield* inTime(Effect.sleep(5_000))
