@@ -5,6 +5,7 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { mirrorResource, reservationOf, retiredNamesOf } from "#core/log/features/ownership/reserved-names.ts"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { namesBeforeRenaming } from "#replication/mirror/document/topic-patterns.ts"
 import { changeLimits } from "../../../../support/limits.ts"
 import { applyEffects, createTopicOf, settle, stateWithTopic } from "../../log-builders.ts"
@@ -61,7 +62,7 @@ it("names without a topic leave room for other configs", () => {
 
 describe("the name of a deleted restricted topic", () => {
   const OPTED_OUT = ["meridian.inline", "false"]
-  const configsOf = (state, name = "a.b") => [...state.topicByName(name).configs].toSorted()
+  const configsOf = (state, name = "a.b") => sortedConfigs(state.topicByName(name).configs)
 
   it.each([
     ["in the entry of the deletion", () => []],
