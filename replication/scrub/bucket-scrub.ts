@@ -192,13 +192,20 @@ const readDeep = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<Defect>, ObjectStoreError> {
   const { deepRate, engine, set } = scrubber
   if (deepRate === undefined || isForeignSet(set.name, engine.region)) return []
+  // An agent's walk must get past a copy that can never be read, such as one on a bad sector. A command reports the error.
+  const inspect = (segment: ExpectedSegment): Effect.Effect<string | undefined, ObjectStoreError> =>
+    Effect.catch(withRetries(findDamage(scrubber, bucket, segment)), (error) =>
+      Effect.flatMap(scrubber.repairs === "recorded" ? scrubber.isOurs(bucket) : Effect.succeed(false), (isUp) =>
+        isUp ? Effect.succeed(`it cannot be read: ${error.message}`) : Effect.fail(error)
+      )
+    )
   const faults = yield* Effect.forEach(
     segments,
     (segment) =>
       withReserved(
         engine.memory,
         segment.segmentBytes,
-        Effect.andThen(paced(deepRate, segment.segmentBytes), withRetries(findDamage(scrubber, bucket, segment)))
+        Effect.andThen(paced(deepRate, segment.segmentBytes), inspect(segment))
       ),
     { concurrency: limits.repairsPerBucket }
   )

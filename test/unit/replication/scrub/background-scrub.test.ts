@@ -186,7 +186,7 @@ describe("latent damage", () => {
       Effect.zipWith(own!.get(key), valid!.get(key), (left, right) => !left.bytes.equals(right.bytes))
     const countDamaged = Effect.map(Effect.filter(keys, isDamaged), ({ length }) => length)
     const nextWalk = Effect.suspend(() => ((log.nowMs += INTERVAL_MS), pass(2 * scrubLimits.scrubScanMs)))
-    return { ...started, countDamaged, nextWalk }
+    return { ...started, keys, countDamaged, nextWalk }
   })
 
   it.effect("is repaired within the interval, one part in each walk, and only the bucket's region looks for it", () =>
@@ -212,6 +212,38 @@ describe("latent damage", () => {
       assert.isAbove(yield* countDamaged, 0)
       assert.isBelow(yield* countDamaged, 12)
       assert.isAbove(decodeWalk(yield* world.metadata.progress(walk)).fromMs, 0)
+    })
+  )
+
+  it.effect(
+    "is still found behind a copy that every GET fails on, as with a bad sector, and so are missing copies",
+    () =>
+      Effect.gen(function* () {
+        const { world, keys, countDamaged, nextWalk } = yield* damaged({ verifyIntervalMs: INTERVAL_MS })
+        const { inner, plan } = world.buckets[0]!
+        plan.add({ operation: "get", keyPrefix: keys[0], fault: { kind: "bucket-vanished" } })
+        const lost = keys.pop()!
+        yield* inner.deleteMany([lost])
+        yield* nextWalk
+        const rows = yield* world.metadata.missingCopies({ limit: 20 })
+        assert.deepEqual([yield* countDamaged, rows.map(({ objectKey }) => objectKey)], [1, [lost]])
+      })
+  )
+
+  it.effect("is not assumed while the whole bucket fails, and is found afterwards", () =>
+    Effect.gen(function* () {
+      let isDown = () => false
+      const isOurs = () => Effect.sync(() => !isDown())
+      const { world, status, pass, countDamaged, nextWalk } = yield* damaged({ verifyIntervalMs: INTERVAL_MS, isOurs })
+      const { objects } = status.counters.b1!
+      isDown = () => status.counters.b1!.objects > objects
+      const remove = world.buckets[0]!.plan.add({ operation: "get", fault: { kind: "bucket-vanished" } })
+      yield* nextWalk
+      assert.deepEqual([isDown(), status.counters.b1!.damaged], [true, 0])
+      isDown = () => false
+      remove()
+      yield* pass(4 * scrubLimits.scrubScanMs)
+      assert.strictEqual(yield* countDamaged, 0)
     })
   )
 
