@@ -11,6 +11,7 @@ import { Effect, FiberHandle, Layer, type Scope } from "effect"
 import * as Agent from "#core/agent/agent.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { checksAccess } from "#core/agent/security/cut-off.ts"
+import * as StatedAclMode from "#core/authorization/stated-mode.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
 import { GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
@@ -137,6 +138,7 @@ const layer = (
     andThen(FollowedLog.layer({ shard: SHARD })),
     andThen(Layer.effectDiscard(FollowedLog.FollowedLog.useSync(({ tail }) => bucketSets.follow(tail.state)))),
     andThen(Layer.provide(DeferredPacks.layer, Quorum.layer({ ...stores, bucketSets, settings }))),
+    andThen(StatedAclMode.layer(settings)),
     andThen(LoneDirectory.layer(membershipOptionsOf(parts))),
     andThen(RegionBlocks.layer({ shard: SHARD, cacheBytes: settings.cacheBytes, scope: "region" })),
     andThen(Layer.merge(unreachableLog, noCoordinator)),

@@ -9,6 +9,7 @@ import { Effect, Layer } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import * as Agent from "#core/agent/agent.ts"
 import * as CutOff from "#core/agent/security/cut-off.ts"
+import * as StatedAclMode from "#core/authorization/stated-mode.ts"
 import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
@@ -150,7 +151,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(LeaderPolicy.layer(parts)),
     andThen(followedLog(parts)),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
-    andThen(MirrorUpgradeCheck.layer(settings, parts.checkPlacement)),
+    andThen(Layer.provide(MirrorUpgradeCheck.layer(settings, parts.checkPlacement), StatedAclMode.layer(settings))),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(DatabaseSecret.layer),
     andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),

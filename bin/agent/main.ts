@@ -14,7 +14,6 @@ import { layer as loggerLayer } from "#core/telemetry/log.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
 import { agentPlace } from "#regions/topology/topology.ts"
-import { removedProtections } from "#regions/topology/warnings.ts"
 import { checkCredentials } from "../security/agent-credentials.ts"
 import { loadCertificate } from "../security/certificate-files.ts"
 import { type CommandFailed, failed, invalid } from "../process/command-failed.ts"
@@ -146,7 +145,7 @@ const keepRunning = Effect.fnUntraced(function* (
     const running = run(present, { name, writer, http, httpPort, changes, end, onReady })
     const outcome = yield* Effect.raceFirst(
       worked === undefined || isReady() ? running : Effect.raceFirst(running, notReadyInTime(isReady, http)),
-      Effect.tap(watch.changed(present.file), (file) => announceRestart(http, present.file, file))
+      Effect.tap(watch.changed(present.file), () => announceRestart(http))
     ).pipe(Effect.result)
     if (outcome._tag === "Success") plan = yield* planned(flags, outcome.success)
     else {
@@ -184,16 +183,11 @@ const readUsable = Effect.fnUntraced(function* (
 })
 
 /** Logs the restart before the agent stops. The HTTP port reports the restart until the agent is ready again. */
-const announceRestart = Effect.fnUntraced(function* (
-  http: HttpState,
-  before: TopologyFile,
-  after: TopologyFile
-): Effect.fn.Return<void> {
-  http.restarting()
-  yield* logEvent("topology.changed")
-  const removed = removedProtections(before.topology, after.topology)
-  if (removed.length > 0) yield* logEvent("topology.protections_removed", { removed })
-})
+const announceRestart = (http: HttpState): Effect.Effect<void> =>
+  Effect.andThen(
+    Effect.sync(() => http.restarting()),
+    logEvent("topology.changed")
+  )
 
 /** Checks the ports first, because the new topology may have changed them. */
 const runAgain: typeof runAgent = (plan, process) => Effect.andThen(requireFreePorts(plan), runAgent(plan, process))

@@ -13,6 +13,7 @@ import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import * as Tcp from "#backends/network/tcp.ts"
 import * as Agent from "#core/agent/agent.ts"
 import { makeFirstUser } from "#core/agent/security/first-user.ts"
+import { type AclModeMissing } from "#core/authorization/stated-mode.ts"
 import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { PeerSecurity } from "#core/peer/peer-security.ts"
@@ -252,6 +253,7 @@ const explain = (
     | MetadataError
     | NameTaken
     | AgentGroupTooEarly
+    | AclModeMissing
     | MirrorsWouldStop
     | CommitLogError
     | ListenError
@@ -262,6 +264,7 @@ const explain = (
     case "ListenError":
       return explainListenError(plan, error)
     case "NameTaken":
+    case "AclModeMissing":
     case "MirrorsWouldStop":
       return invalid(error.message)
     case "AgentGroupTooEarly":

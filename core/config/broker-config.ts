@@ -157,12 +157,6 @@ export const brokerConfigsProblem = (
   )
 }
 
-/** Replaces each secret with a placeholder. Meridian never uses these secrets, so it stores only that they were set. */
-export const withoutSecrets = (configs: ReadonlyMap<string, string>): ReadonlyMap<string, string> =>
-  new Map([...configs].map(([name, value]) => [name, isSecret(name) ? "[hidden]" : value]))
-
-const isSecret = (name: string): boolean => dynamicConfigByName.get(name)?.type === "password"
-
 const merged = memoized((cluster: ReadonlyMap<string, string>) =>
   memoized((broker: ReadonlyMap<string, string>) => new Map([...cluster, ...broker]))
 )

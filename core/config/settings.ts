@@ -397,14 +397,17 @@ export const SETTING_SECTIONS: Readonly<Record<string, Readonly<Record<string, S
 
 export type Settings = {
   readonly [Field in keyof typeof SETTINGS]: ValueOf<(typeof SETTINGS)[Field]>
+} & {
+  /** Present if `acl.mode` is stated, so that `off` is the user's choice. */
+  readonly hasAclMode?: true
 }
 
 /** All settings as a list, each with the name of its field. */
-export const settingsTable: ReadonlyArray<Setting & { readonly field: keyof Settings }> = (
-  Object.entries(SETTINGS) as Array<[keyof Settings, Setting]>
+export const settingsTable: ReadonlyArray<Setting & { readonly field: keyof typeof SETTINGS }> = (
+  Object.entries(SETTINGS) as Array<[keyof typeof SETTINGS, Setting]>
 ).map(([field, setting]) => ({ ...setting, field }))
 
-export const settingByName: ReadonlyMap<string, Setting & { readonly field: keyof Settings }> = new Map(
+export const settingByName: ReadonlyMap<string, Setting & { readonly field: keyof typeof SETTINGS }> = new Map(
   settingsTable.map((setting) => [setting.name, setting])
 )
 
@@ -443,7 +446,8 @@ export const parseSettings = (
   const explicit = values as Partial<Settings>
   const budgets = budgetsOf(explicit.memoryBytes ?? defaultSettings.memoryBytes, explicit)
   const cachePerZoneAuto = explicit.cachePerZone === undefined
-  const parsed = { ...defaultSettingsOf(bucketClass), ...budgets, cachePerZoneAuto, ...explicit }
+  const stated = explicit.aclMode === undefined ? {} : { hasAclMode: true as const }
+  const parsed = { ...defaultSettingsOf(bucketClass), ...budgets, cachePerZoneAuto, ...stated, ...explicit }
   const settings = hasOwnBudget ? parsed : { ...parsed, putBudgetPerSecond: budgetOfInterval(parsed, bucketClass) }
   if (problems.length === 0) problems.push(...relationProblems(settings), ...saslProblems(settings))
   return problems.length === 0 ? { ok: true, settings } : { ok: false, problems }

@@ -3,7 +3,9 @@
  *
  * If the agent could not start with the new file, it keeps its current topology and reports the reason.
  */
+import { settingByName } from "#core/config/settings.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { settingAdvice } from "./exposure.ts"
 import { agentPlace, type PlaceFlags, placeOfBucket, type Topology } from "./topology.ts"
 import { type MetadataLocation } from "./metadata.ts"
 
@@ -46,6 +48,7 @@ export const judge = ({ used, failed, place, hasWorked, lackedBy }: Known, found
     clusterProblem(used, found) ??
     placeProblem(found, place) ??
     lackedBy(found.topology) ??
+    omissionProblem(used.topology, found.topology) ??
     (hasWorked ? (memoryProblem(used) ?? databaseProblem(used, found) ?? movedBucketProblem(used, found)) : undefined)
   return problem === undefined ? { kind: "changed", file: found } : { kind: "refused", why: problem }
 }
@@ -63,6 +66,36 @@ const placeProblem = (found: TopologyFile, place: Known["place"]): string | unde
   }
   const known = agentPlace(found.topology, place)
   return "path" in known ? `${known.path}: ${known.message}; stop the agent, or put its zone back` : undefined
+}
+
+/** The settings whose default is the weakest value. */
+const PROTECTING_SETTINGS = [
+  "acl.mode",
+  "ssl.client.auth",
+  "sasl.enabled.mechanisms",
+  "sasl.oauthbearer.expected.audience",
+  "connections.max.reauth.ms"
+].map((name) => settingByName.get(name)!)
+
+const hasPlaintext = ({ security, listeners }: Topology): boolean =>
+  security.isPlaintextImplied === true || listeners.some(({ protocol }) => protocol === "PLAINTEXT")
+
+/** Refuses a file that ends a protection by omitting it, as an older file would. It lists all such omissions at once. */
+const omissionProblem = (before: Topology, after: Topology): string | undefined => {
+  const omitted = PROTECTING_SETTINGS.filter(
+    ({ name, field, defaultValue }) =>
+      String(before.settings[field]) !== String(defaultValue) && !after.settingSources.has(name)
+  ).map(({ name, defaultValue }) => `${name} (add \`${name}: ${JSON.stringify(defaultValue)}\` to the settings)`)
+  const [had, has] = [before.security, after.security]
+  if (has.isPlaintextImplied && !hasPlaintext(before))
+    omitted.push("the listeners' TLS or authentication (declare a listener with `protocol: PLAINTEXT`)")
+  if (had.httpToken !== undefined && has.httpToken === undefined && !after.settings.allowsAnonymousHttp)
+    omitted.push(`security.http.token (${settingAdvice("allow.anonymous.http", true)})`)
+  if (had.peers?.mode === "require" && has.peers === undefined)
+    omitted.push("security.peers (keep it with `mode: offer` first)")
+  return omitted.length === 0
+    ? undefined
+    : `the file omits protections that are in use. Put them back, or turn them off explicitly: ${omitted.join("; ")}`
 }
 
 /** A restart would lose the contents of in-memory buckets and databases. */

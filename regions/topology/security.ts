@@ -58,6 +58,8 @@ export interface TopologySecurity {
   readonly firstUser: FirstUser | undefined
   /** Whether any listener authenticates its clients. */
   readonly clientsLogIn: boolean
+  /** Present if a listener is plaintext only because the file omits the listener or its `protocol`. */
+  readonly isPlaintextImplied?: true
 }
 
 type Declaration = NonNullable<TopologyDocument["security"]>
@@ -79,7 +81,10 @@ export const checkedSecurity = (
     const message = `is missing, but ssl.client.auth is ${settings.sslClientAuth}: name the file with the CA certificates that sign client certificates`
     problems.push({ path: `${field}.ca`, message })
   }
+  const own = listeners.filter(({ guests }) => guests === undefined)
+  const isImplied = own.length === 0 || own.some(({ protocol }) => protocol === undefined)
   return {
+    ...(isImplied ? { isPlaintextImplied: true } : {}),
     tls,
     peers: security.peers && checkedPeers(security.peers, directory, problems),
     httpToken:

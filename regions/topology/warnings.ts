@@ -103,27 +103,11 @@ const warningOf = (set: TopologyBucketSet, { buckets, regions }: Topology): stri
   return `bucket set ${name}: the loss of one of its ${domains} ${failureDomain}s stops all writes: ${fix}`
 }
 
-type Secured = Pick<Topology, "security" | "settings">
-
-/** Warns of stored ACLs that are not enforced, for example after a rollback to an older topology file. */
-export const ignoredAcls = ({ settings }: Secured, storedAclCount: number): ReadonlyArray<string> =>
+/** Warns of stored ACLs that are not enforced. */
+export const ignoredAcls = ({ settings }: Pick<Topology, "settings">, storedAclCount: number): ReadonlyArray<string> =>
   settings.aclMode === "off" && storedAclCount > 0
     ? [
         "acl.mode: the cluster has ACLs, but an agent with acl.mode off ignores them and allows every request: " +
           "set acl.mode to enforce, or set it to shadow and delete the ACLs"
       ]
     : []
-
-const PROTECTIONS: Readonly<Record<string, (topology: Secured) => boolean>> = {
-  "client authentication": ({ security }) => security.clientsLogIn,
-  "allow.remote.anonymous.clients: false": ({ settings }) => !settings.allowsRemoteAnonymous,
-  "allow.anonymous.http: false": ({ settings }) => !settings.allowsAnonymousHttp,
-  "acl.mode: enforce": ({ settings }) => settings.aclMode === "enforce",
-  "security.tls": ({ security }) => security.tls !== undefined,
-  "security.http.token": ({ security }) => security.httpToken !== undefined,
-  "security.peers.mode: require": ({ security }) => security.peers?.mode === "require"
-}
-
-/** Lists the protections that a changed topology no longer has. */
-export const removedProtections = (before: Secured, after: Secured): ReadonlyArray<string> =>
-  Object.entries(PROTECTIONS).flatMap(([name, isOn]) => (isOn(before) && !isOn(after) ? [name] : []))

@@ -28,7 +28,7 @@ export interface MirrorServices {
   readonly entropy: Entropy["Service"]
   readonly clock: Clock.Clock
   readonly checkPlacement: PlacementCheck
-  readonly access: Pick<Settings, "aclMode" | "allowsWithoutAcl" | "mirrorOpenAccess" | "mirrorSecrets">
+  readonly access: Pick<Settings, "aclMode" | "hasAclMode" | "allowsWithoutAcl" | "mirrorOpenAccess" | "mirrorSecrets">
 }
 
 /** A mirror together with a Kafka client for its source. */

@@ -45,7 +45,7 @@ export interface FuzzAgent {
 }
 
 /** Valid requests cause these warnings. For example, share fetches without acknowledgements reach the delivery limit. */
-const OF_VALID_CHANGE = /^(config\.security_ignored|user\.other_credential_unchanged|share\.records_discarded)$/
+const OF_VALID_CHANGE = /^(user\.other_credential_unchanged|share\.records_discarded)$/
 
 const PLACE = { region: "here", zone: "here-a" }
 const BUCKET = "bucket"

@@ -6,9 +6,10 @@
  * exists.
  */
 import { Effect } from "effect"
-import { brokerConfigsProblem, dynamicConfigByName, withoutSecrets } from "#core/config/broker-config.ts"
+import { brokerConfigsProblem, dynamicConfigByName } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
+import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
@@ -21,7 +22,6 @@ import { type Certainty, confirmState, repeatedOf } from "#core/server/topic-loo
 import { type Access } from "#core/authorization/access.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { logEvent } from "#core/telemetry/log-events.ts"
 import { DEFAULT_PLACEMENT_CONFIG, lowersDurability, withDefaultPlacement } from "#core/config/placement-config.ts"
 import { isHeldForRollback, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
@@ -149,20 +149,17 @@ export const auditConfigs = Effect.fnUntraced(function* (
     const [from, to] = [before, after].map((configs) => placementText(placementOf(configs)))
     yield* auditChange("audit.lower_durability", actor, { topic: resourceName, from, to })
   }
-  const ignored = set.map(([name]) => name).filter((name) => dynamicConfigByName.get(name)?.isSecurity === true)
-  if (ignored.length === 0) return
-  yield* logEvent("config.security_ignored", {
-    configs: ignored,
-    fix: "set up listeners, TLS and authentication in the topology file"
-  })
 })
 
-const resourceOf = (services: AgentServices, { resourceType, resourceName }: Alteration): Resource | Outcome => {
+const resourceOf = (
+  services: AgentServices,
+  { resourceType, resourceName, values }: Alteration
+): Resource | Outcome => {
   switch (resourceType) {
     case RESOURCE_TYPES.topic:
       return topicOf(services, resourceName)
     case RESOURCE_TYPES.broker:
-      return brokerOf(services, resourceName)
+      return brokerOf(services, resourceName, new Set(values.map(({ name }) => name)))
     case RESOURCE_TYPES.group:
       return {
         type: "group",
@@ -210,7 +207,7 @@ const topicOf = (services: AgentServices, name: string): Resource => {
 }
 
 /** An agent can change its own configs and the cluster-wide ones. Clients send a broker's configs to that broker. */
-const brokerOf = (services: AgentServices, name: string): Resource | Outcome => {
+const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<string>): Resource | Outcome => {
   const { cluster, log } = services
   if (name !== "" && !/^[+-]?\d+$/.test(name)) {
     return refusal(errorCodes.INVALID_REQUEST, `Node id must be an integer, but it is: ${name}`)
@@ -229,7 +226,9 @@ const brokerOf = (services: AgentServices, name: string): Resource | Outcome => 
       const scope = name === "" ? "cluster" : "broker"
       const problem = brokerConfigsProblem(change.after, { scope, formatLevel: levelOfOldestAgent(log.state) })
       if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
-      return invalidConfig(placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? withoutSecrets(change.after)
+      const set = new Map([...change.after].filter(([config]) => named.has(config)))
+      const ignored = ignoredProtectionProblem(set, services.settings)
+      return invalidConfig(ignored ?? placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? change.after
     }
   }
 }

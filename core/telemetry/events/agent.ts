@@ -68,7 +68,6 @@ export const AGENT_EVENTS = {
   "topology.rolled_back": error(
     "the agent could not start with the changed topology and returns to the previous topology"
   ),
-  "topology.protections_removed": warning("the changed topology file removes security protections"),
   "topology.durability_reduced": warning(
     "the changed topology makes old records less durable: tiering stores them in fewer regions"
   ),

@@ -22,9 +22,6 @@ export const SECURITY_EVENTS = {
   "acl.everyone_denied": warning(
     "ACLs are enforced, but there are no ACLs and no super users: every client is denied access"
   ),
-  "config.security_ignored": warning(
-    "a client set security-related broker configs: they are stored but have no effect"
-  ),
   "certificate.renewed": info("the certificate was renewed: new connections use it"),
   "certificate.reloaded": info("the changed certificate files were loaded: new connections use them"),
   "certificate.problem": warning("a certificate needs attention"),

@@ -12,6 +12,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { aclKey, aclOfKey, decodeAcl } from "#core/security/acl-codes.ts"
 import { type Acl } from "#core/security/acl.ts"
 import { auditAcls } from "#core/authorization/change-audit.ts"
+import { lacksAclMode } from "#core/authorization/stated-mode.ts"
 import { aclChanges, translateAcl, withNamedTopics } from "./followed-acls.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
@@ -27,9 +28,14 @@ import { namesText } from "../mirrored-topic.ts"
  * yet.
  */
 export const surveyAcls = Effect.fnUntraced(function* (
-  { document, source, log: { state } }: OpenMirror,
+  { document, source, access, log: { state } }: OpenMirror,
   planned: ReadonlyArray<readonly [sourceTopic: string, topic: string]> = []
 ) {
+  if (lacksAclMode(access)) {
+    return yield* new MirrorError({
+      message: "the agents' setting acl.mode is not set: set it to enforce, shadow or off; or remove `acls`"
+    })
+  }
   const coded = yield* Effect.mapError(describeAcls(source, mirrorLimits.mirrorQueryMs), (error) => {
     if (error.reason !== "Refused") return error
     const fix =

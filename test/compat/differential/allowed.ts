@@ -107,6 +107,11 @@ const inWritten: ReadonlyArray<Allowed> = [
     reason: "the inline rates are numbers for the whole cluster, and Kafka accepts any name that it does not know"
   },
   {
+    where: /^IncrementalAlterConfigs v\d decided of one: sasl\.enabled\.mechanisms=GSSAPI\//,
+    reason:
+      "Kafka would disable the other mechanisms. Only the topology does that in Meridian, so it refuses the change"
+  },
+  {
     where: /^DescribeConfigs v\d twice the same\/results/,
     reason: "a resource that is named twice is described once, so that an answer stays in proportion to its question"
   },

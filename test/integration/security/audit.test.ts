@@ -156,9 +156,7 @@ it.live(
           yield* admin.request(IncrementalAlterConfigs, 1, request)
         }
       }
-      assert.deepInclude(logs.fieldsOf("config.security_ignored")[0], {
-        configs: ["sasl.jaas.config"]
-      })
+      assert.isEmpty(logs.fieldsOf("audit.alter_configs"))
 
       const app = { user: "app", password: "old" }
       const credentials = ["SCRAM-SHA-256", "SCRAM-SHA-512"].map((mechanism) => ({

@@ -1,5 +1,5 @@
 /**
- * Goal: a secured playground on loopback is healthy, and stops being healthy when an older topology file switches its ACLs off. A user
+ * Goal: a secured playground on loopback is healthy, and rejects an older topology file that omits its protections. A user
  * who is created through the database appears in the agent's audit log. Method: the real playground and command line.
  */
 import { readFileSync, statSync, writeFileSync } from "node:fs"
@@ -24,7 +24,7 @@ settings:
   format.upgrade.delay.ms: 1000
 `
 
-it("reports a rollback that switches ACLs off, and audits `users set --config`", async ({ onTestFinished }) => {
+it("switches ACLs off only explicitly, and audits `users set --config`", async ({ onTestFinished }) => {
   const dir = temporaryDirectory()
   const [config, passwordFile] = [join(dir, "topology.yaml"), join(dir, "password")]
   writeFileSync(config, `${OPEN}  acl.mode: enforce\n  super.users: User:ANONYMOUS\n`)
@@ -57,8 +57,13 @@ it("reports a rollback that switches ACLs off, and audits `users set --config`",
   assert.strictEqual((await fetch(url)).status, 401)
 
   writeFileSync(config, OPEN)
+  await until("the agent rejects the omissions", () =>
+    /topology\.rejected.*omits protections.*acl.mode.*security.http.token/.test(meridian.output().stderr)
+  )
+  assert.strictEqual((await fetch(url)).status, 401)
+
+  writeFileSync(config, `${OPEN}  acl.mode: off\n  allow.anonymous.http: true\n`)
   await until("the status reports the ACLs", async () =>
     (await status()).problems?.some(({ text }) => text.startsWith("acl.mode: the cluster has ACLs"))
   )
-  assert.match(meridian.output().stderr, /topology\.protections_removed.*client authentication.*acl.mode: enforce/)
 })

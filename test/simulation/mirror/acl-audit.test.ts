@@ -4,7 +4,7 @@ import { aclOf } from "../../samples/acls.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 it("audits the ACLs that a mirror imports from its source", () => {
-  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write" })
+  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write", hasAclMode: true })
   const trace = Object.assign(m.world.trace, { isOn: true })
   m.topic("orders")
   m.source.acls = [aclOf("Allow dev All Cluster kafka-cluster")]

@@ -7,7 +7,7 @@ import { beginAsking, holdBack } from "./delayed-commands.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 const withOrders = (fields = {}) => {
-  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write" })
+  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write", hasAclMode: true })
   const [orders] = m.topic("orders")
   m.write(orders, 10)
   m.source.acls = []

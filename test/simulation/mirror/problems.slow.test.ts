@@ -3,7 +3,7 @@ import { assert, it } from "vitest"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 it("names a deleted topic once, and does not blame rights for a source that is away", () => {
-  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write" })
+  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write", hasAclMode: true })
   m.source.acls = []
   m.write(m.topic("orders")[0]!, 1)
   m.apply({ acls: {} })

@@ -164,7 +164,7 @@ describe("a promotion", () => {
   })
 
   it("ends the following of its topics' ACLs, which came and went with the source's and left local ones alone", () => {
-    const m = new ScriptedMirror({ mirrorOpenAccess: "old:write" })
+    const m = new ScriptedMirror({ mirrorOpenAccess: "old:write", hasAclMode: true })
     const acl = (resourceName, operation) => {
       const who = { principal: "User:shop", host: "*", permissionType: "Allow" }
       return { resourceType: "Topic", resourceName, patternType: "Literal", operation, ...who }

@@ -9,8 +9,7 @@ import {
   brokerConfigs,
   brokerConfigsProblem,
   type DynamicConfigs,
-  dynamicConfigByName,
-  withoutSecrets
+  dynamicConfigByName
 } from "#core/config/broker-config.ts"
 import { INLINE_CLUSTER_CONFIGS } from "#core/config/inline-config.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
@@ -142,9 +141,8 @@ describe("what can be changed of a broker while it runs", () => {
     assert.isUndefined(problem("log.retention.ms", "5", "cluster", 1))
   })
 
-  it("keeps no secret, and shows none", () => {
-    const broker = withoutSecrets(new Map([["sasl.jaas.config", "password=hunter2"]]))
-    assert.notInclude([...broker.values()].join(), "hunter2")
+  it("shows no secret", () => {
+    const broker = new Map([["sasl.jaas.config", "[hidden]"]])
     const facts = { nodeId: 7, rack: "", advertisedListeners: "", replicationFactor: 1, settings: defaultSettings }
     const shown = describeBrokerConfigs(brokerConfigs(facts, { broker, cluster: new Map() }), ["sasl.jaas.config"])
     assert.deepInclude(shown[0], { value: null, isSensitive: true, configType: 9 })

@@ -118,7 +118,7 @@ describe("settings", () => {
       if (setting.type === "integer" && setting.unit === "bytes") assert.match(setting.name, /bytes|size$/)
     }
     const written = Object.fromEntries(settingsTable.map((setting) => [setting.name, setting.defaultValue]))
-    assert.deepStrictEqual(parseSettings(written), { ok: true, settings: defaultSettings })
+    assert.deepStrictEqual(parseSettings(written), { ok: true, settings: { ...defaultSettings, hasAclMode: true } })
   })
 })
 
