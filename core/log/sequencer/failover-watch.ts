@@ -16,7 +16,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Broadcaster } from "./broadcaster.ts"
 import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
-import { type LogPeers, type Pong } from "#core/log/log-peers.ts"
+import { type LogMember, type LogPeers, type Pong } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import {
@@ -62,6 +62,8 @@ interface State extends Parts {
   heardAtMs: number
   /** The time at which the entry that started the epoch was applied. */
   epochSinceMs: number
+  /** The latest sequencer that the agent list has shown. It is still pinged after it has left the list. */
+  holderMember: LogMember | undefined
   /** The epoch whose sequencer has reported that it is making no progress. */
   stuckEpoch: number | undefined
   /** The epoch for which this agent last logged that it is the sequencer. */
@@ -103,6 +105,7 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
     quiet: new QuietMoment(),
     heardAtMs: Number.NEGATIVE_INFINITY,
     epochSinceMs: nowMs,
+    holderMember: undefined,
     stuckEpoch: undefined,
     loggedEpoch: undefined,
     successorSession: undefined
@@ -172,6 +175,8 @@ const watch = Effect.fnUntraced(function* (state: State) {
   while (tail.ended === undefined) {
     yield* logChange(state)
     const nowMs = monotonicMsOf(clock)
+    state.holderMember =
+      peers.members().find(({ session }) => session === tail.state.holder?.session) ?? state.holderMember
     presence = presenceAfter(presence, peers.members(), nowMs)
     if (sequencer.isActing) {
       suspicion = undefined
@@ -271,8 +276,8 @@ const pingIfSilent = Effect.fnUntraced(function* (state: State, { silentMs }: Ob
   const { tail, peers, clock } = state
   const { holder, epoch } = tail.state
   if (holder === undefined || silentMs < logLimits.sequencerPingAfterMs) return
-  const member = peers.members().find(({ session }) => session === holder.session)
-  if (member === undefined) return
+  const member = state.holderMember
+  if (member?.session !== holder.session) return
   const pong = yield* peers.ping(member).pipe(
     Effect.timeoutOption(Math.min(limits.sequencerPingTimeoutMs, waitMs)),
     Effect.catch((error) => {

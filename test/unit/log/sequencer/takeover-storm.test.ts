@@ -28,6 +28,7 @@ describe("sequencers that stall for six seconds at a time", () => {
 
       const last = sequencerOf(agents)!
       world.peers.set(last.name, "silent")
+      world.peers.setListed(last.name, false)
       yield* inTime(Effect.sleep(1_500))
       world.peers.set(last.name, "gone")
       const exitedMs = yield* nowMs
