@@ -36,7 +36,7 @@ import { findSwitched } from "./forward/switched-producers.ts"
 import { readKeys } from "./verify/deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./sync/mirror-acls.ts"
-import { checkedMirrorDocument, isMirrorDocument } from "./document/mirror-document.ts"
+import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./document/mirror-document.ts"
 import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem } from "./document/mirror-placement.ts"
 import { type MirrorServices } from "./mirror-services.ts"
@@ -159,8 +159,7 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
     renamedPinProblem(log.state, document) ??
     retiredNamesProblem(log.state, document.name)
   if (problem !== undefined) return yield* invalid(problem)
-  const unset = settingProblemsOf(document, cluster.access)
-  if (unset.length > 0) return yield* invalid(unset.join("\n"))
+  yield* requireSettings(cluster, document)
   // A failure to open a client for the source is reported as `invalid`, so that the command does not try another agent.
   // Success on another agent would not help, because every agent must be able to open the client.
   const mirror = yield* Effect.mapError(cluster.open(document, "preview", brokersOfOneCluster()), asInvalid)
@@ -217,9 +216,15 @@ const pausing = (state: "paused" | "running"): Act<"pause"> =>
     return summaryOf(cluster, { document, isPaused })
   })
 
+const requireSettings = ({ access }: Cluster, document: MirrorDocument) => {
+  const unset = settingProblemsOf(document, access)
+  return unset.length === 0 ? Effect.void : Effect.fail(invalid(unset.join("\n")))
+}
+
 /** A source that cannot be queried now does not prevent it. The controller pauses the mirror again if necessary. */
 const resume: Act<"resume"> = Effect.fnUntraced(function* (cluster, args) {
   const { document } = yield* findMirror(cluster, args)
+  yield* requireSettings(cluster, document)
   const problem = yield* Effect.flatMap(cluster.open(document, "resume"), findAccessProblem).pipe(
     Effect.timeout(mirrorLimits.mirrorNameLookupMs),
     Effect.orElseSucceed(() => undefined)

@@ -26,6 +26,7 @@ import { type ForwardReport } from "../status/mirror-report.ts"
 import { clientKeyOf, openSource, resolveCredentials, SourceSecurity } from "../source/mirror-source.ts"
 import { divergedOf, divergedText } from "../mirrored-topic.ts"
 import { type Mirror, mirrorIn, mirrorResource, mirrorsOf, sourceClusterIdOf } from "../mirrors-in-log.ts"
+import { settingProblemsOf } from "../source/source-access.ts"
 import { brokersOfSource } from "../source/source-identity.ts"
 import { ForwardingLane } from "./lane.ts"
 import { Lease } from "./lease.ts"
@@ -162,6 +163,12 @@ const makeClientKeeper = Effect.fnUntraced(function* (
   }
 
   const keep = Effect.fnUntraced(function* (forwarder: Forwarder, document: MirrorDocument) {
+    // The controller pauses such a mirror too, but it may run on an agent with other settings.
+    const [unset] = settingProblemsOf(document, settings)
+    if (unset !== undefined) {
+      forwarder.loginFailure = notSent(`mirror ${document.name} may not log in to its source: ${unset}`)
+      return yield* close(forwarder)
+    }
     const login = yield* Effect.result(resolveCredentials(document, secrets))
     if (login._tag === "Failure") {
       forwarder.loginFailure = notSent(`mirror ${document.name} cannot log in to its source: ${login.failure.message}`)

@@ -24,6 +24,7 @@ import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { RepairStatus } from "#replication/repair/repairer.ts"
 import * as Composition from "../../../bin/agent/composition.ts"
 import { Mirrors } from "#replication/mirror/mirrors.ts"
+import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
 import { ControlPlane } from "../../../bin/agent/control-plane.ts"
 import { type Process } from "../engine/process.ts"
@@ -164,6 +165,8 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
         Layer.succeed(MetadataStore, parts.store),
         Layer.succeed(Entropy, parts.process.entropy),
         Layer.succeed(Workers, parts.workers),
+        // The simulated source admits everyone, whatever credentials a mirror has.
+        Layer.succeed(SourceSecurity, () => Effect.succeed({ protocol: "PLAINTEXT" })),
         gauges.layer,
         parts.network
       )

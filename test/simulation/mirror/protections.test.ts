@@ -9,13 +9,15 @@ import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { mirrorIn, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
 import { identityProblem } from "#replication/mirror/source/source-identity.ts"
 import * as UpgradeCheck from "#replication/mirror/upgrade-check.ts"
-import { REGIONS } from "../cluster/regions.ts"
+import { hostName, REGIONS } from "../cluster/regions.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 const [INLINE, PLACEMENT, PIN] = ["meridian.inline", "meridian.placement", `local:${REGIONS[1]}`]
 
-const start = (settings = {}) => {
-  const m = new ScriptedMirror(settings)
+const LOGIN = { protocol: "SASL_PLAINTEXT", mechanism: "PLAIN", username: "u", password: "${env:MIRROR_A}" }
+
+const start = (settings = {}, plan = {}) => {
+  const m = new ScriptedMirror(settings, plan)
   m.until("the cluster has the newest format", () => m.state.formatLevel >= 7)
   return m
 }
@@ -101,6 +103,28 @@ describe("a source with an authorizer", () => {
   })
 })
 
+it("an agent whose own settings lack the consent neither forwards as the mirror's user nor resumes the mirror", () => {
+  const allowed = { mirrorOpenAccess: "old:write", mirrorSecrets: "env:MIRROR_A@old-1:9092+old-2:9092" }
+  // The client's agent is never the controller, which would pause the mirror.
+  const m = start(allowed, { roles: new Map([[hostName(REGIONS[2], "agent", 1), ["serve"]]]) })
+  const restart = (host, settings) => {
+    Object.assign(m.cluster.settings, settings)
+    host.kill("reset")()
+    m.until("the agent has restarted", () => host.running !== undefined)
+  }
+  const [log] = m.topic("orders")
+  m.apply({ source: { bootstrap: m.source.bootstrap, security: LOGIN }, forward: true })
+  m.until("the topic exists", () => m.endOf("orders") === 0)
+  restart(m.cluster.agents[2], { mirrorOpenAccess: "" })
+  m.pass(1_000)
+  const { errorMessage } = m.produce("orders")
+  assert.deepEqual([log.nextOffset, isPaused(m)], [0, false])
+  assert.match(errorMessage, /add old:write to/)
+  m.ask("pause")
+  restart(m.cluster.agents[0], { mirrorSecrets: "" })
+  assert.throws(() => m.ask("resume"), /add env:MIRROR_A@.*add old:write to/s)
+})
+
 it("a suggested command quotes the source's cluster id", () => {
   const state = { configsOf: () => new Map([["clusterId", "known"]]) }
   assert.include(identityProblem(state, "old", { clusterId: "a; b", topics: [] }), "--replace-source='a; b' FILE")
@@ -138,8 +162,7 @@ it("the first agent of an upgrade refuses to start if it would stop a mirror", (
   assert.notMatch(problemsOf(6, { mirrorOpenAccess: "old:write" }), /old:read/)
   assert.strictEqual(problemsOf(7), "")
   const document = JSON.parse(configsOf.get("document"))
-  const security = { protocol: "SASL_PLAINTEXT", mechanism: "PLAIN", username: "u", password: "${env:MIRROR_A}" }
-  configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "a:9092", security } }))
+  configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "a:9092", security: LOGIN } }))
   assert.match(problemsOf(6), /add env:MIRROR_A@a:9092 to .*requires authentication/)
   configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "old-1:1" } }))
   assert.strictEqual(problemsOf(6), "", "a source that does not respond refuses nothing")
