@@ -17,7 +17,7 @@ const ANONYMOUS_HTTP = ACCESS_SETTINGS.allowsAnonymousHttp.name
 
 /** Explains how to apply a setting that agents of the last release reject in their topology file. */
 export const settingAdvice = (name: string, value: boolean): string =>
-  `add \`${name}: ${value}\` to the topology's settings (while agents of 0.4.0 use the file, pass --setting ${name}=${value} instead)`
+  `add \`${name}: ${value}\` to the topology's settings (while agents of 0.4.0 use the file, start the new agents with --setting ${name}=${value} instead)`
 
 /** Names a listener that accepts clients without authentication. Guest listeners have the protocols of the others. */
 export const anonymousListener = ({ listeners, settings }: Exposed): string | undefined => {
