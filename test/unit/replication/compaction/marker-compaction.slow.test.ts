@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import * as Memory from "#backends/metadata/memory.ts"
 import { SEED_BYTES } from "#core/compaction/key-map.ts"
 import { type AbortSearch, findAborted } from "#core/fetch/aborted-transactions.ts"
@@ -23,7 +24,7 @@ import { residentRunsOf } from "../../log/features/inline/inline-builders.ts"
 
 const HOUR_MS = 3_600_000
 
-const start = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>> = {}, formatLevel = 5) {
+const start = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>> = {}, formatLevel = FORMAT_LEVEL) {
   const eager = { "segment.ms": "1", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": String(HOUR_MS) }
   const store = yield* Memory.make
   const log = new TransactionalPartition({
