@@ -109,26 +109,29 @@ const groupsOf = (request: RequestOf<typeof OffsetFetch>, apiVersion: number): R
   return [{ groupId: request.groupId, memberId: null, memberEpoch: -1, topics }]
 }
 
+/** Kafka responds to every repetition of a partition. Meridian does so for this many in a request. */
+const REPEATS_MAX = 100
+
 /**
  * Removes repeated requests for all offsets of the same group, because each response can be a hundred thousand times as
- * long as the group name that requests it. It also removes repeated partitions, whose metadata can have 4 KB each.
+ * long as the group name that requests it. It also limits repeated partitions, whose metadata can have 4 KB each.
  */
 const distinct = (requested: ReadonlyArray<GroupRequest>): ReadonlyArray<GroupRequest> => {
   const requestedInFull = new Set<string>()
   const seen = new Map<string, Map<string, Set<number>>>()
+  let repeats = 0
   return requested.flatMap((group) => {
     const { groupId, topics } = group
     if (topics === null) return !requestedInFull.has(groupId) && requestedInFull.add(groupId) ? group : []
     const byTopic = seen.get(groupId) ?? seen.set(groupId, new Map()).get(groupId)!
-    const once = topics.map((topic) => {
+    const kept = topics.map((topic) => {
       const key = topic.name || topic.topicId
       const indexes = byTopic.get(key) ?? byTopic.set(key, new Set()).get(key)!
-      return {
-        ...topic,
-        partitionIndexes: topic.partitionIndexes.filter((index) => !indexes.has(index) && indexes.add(index))
-      }
+      const isKept = (index: number): boolean =>
+        indexes.has(index) ? ++repeats <= REPEATS_MAX : Boolean(indexes.add(index))
+      return { ...topic, partitionIndexes: topic.partitionIndexes.filter(isKept) }
     })
-    return { ...group, topics: once }
+    return { ...group, topics: kept }
   })
 }
 

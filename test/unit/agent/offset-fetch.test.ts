@@ -34,18 +34,18 @@ it.effect("offsets of many groups are answered in several turns, those of one gr
   })
 )
 
-it.effect("a partition that a request repeats is answered once", () =>
+it.effect("a response repeats partitions as Kafka does, but at most 100 times", () =>
   Effect.gen(function* () {
     const fetch = offsetFetch.make({
       log: { state: stateWithTopic(), barrier: Effect.void }
     } as unknown as AgentServices)
-    const topic = { name: "orders", partitionIndexes: [0, 1, 0] }
+    const topic = { name: "orders", partitionIndexes: [0, 1, ...Array(1_000).fill(0)] }
     const group = { groupId: "g", memberId: null, memberEpoch: -1, topics: [topic, topic] }
     const { groups } = yield* fetch({ groups: [group, group] } as never, { apiVersion: 8 } as RequestContext)
     const partitions = groups.flatMap(({ topics }) => topics.flatMap((each) => each.partitions))
     assert.deepStrictEqual(
       partitions.map(({ partitionIndex }) => partitionIndex),
-      [0, 1]
+      [0, 1, ...Array(100).fill(0)]
     )
   })
 )
