@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 45
     container:
       # .ci/run installs Debian packages, and some tests create network namespaces.
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

@@ -13,11 +13,9 @@ import { makeBaseTransport } from "./socket-transport.ts"
 const BEFORE_SINK = Buffer.allocUnsafeSlow(64 * 1024)
 
 /**
- * The buffer pool is shared memory, and Node does not promise that a socket can read into it. Node 26.15 throws an
- * exception that no caller can catch, which also rules out a probe. So only Node 24 is given shared memory. Other
- * versions read into `STAGING`, and the bytes are copied from there before any other code runs.
+ * Node cannot read from a socket into shared memory, such as the buffer pool. It reads into this buffer instead, and the
+ * bytes are copied from here before any other code runs.
  */
-const CAN_READ_INTO_SHARED = process.versions.node.startsWith("24.")
 const STAGING = Buffer.allocUnsafeSlow(256 * 1024)
 
 /**
@@ -28,23 +26,17 @@ const STAGING = Buffer.allocUnsafeSlow(256 * 1024)
  * it has been paused or destroyed. The buffer is therefore retained until Node has another one, or the socket has closed.
  */
 export class SinkReads {
-  readonly #canReadIntoShared: boolean
   #sink: ByteSink | undefined
   #onFirst: ((first: Buffer) => void) | undefined
   #peeked: Buffer | undefined
   #isStopped = false
   #bufferInUse: Buffer = BEFORE_SINK
 
-  constructor({ canReadIntoShared = CAN_READ_INTO_SHARED }: { readonly canReadIntoShared?: boolean } = {}) {
-    this.#canReadIntoShared = canReadIntoShared
-  }
-
   /** The value for the `onread` option of a Node socket. */
   readonly onread = {
     buffer: (): Buffer => {
       const target = this.#use(this.#sink?.nextBuffer() ?? BEFORE_SINK)
-      const isDirect = this.#canReadIntoShared || !(target.buffer instanceof SharedArrayBuffer)
-      return isDirect ? target : STAGING.subarray(0, target.length)
+      return target.buffer instanceof SharedArrayBuffer ? STAGING.subarray(0, target.length) : target
     },
     callback: (bytes: number, memory: Buffer): boolean => {
       if (memory === BEFORE_SINK) this.push(memory.subarray(0, bytes))

@@ -30,7 +30,7 @@ export const serveThread = (services: Readonly<Record<string, ThreadService<neve
   const port = parentPort
   bufferPool.bytesMax = 0
   if ((workerData as ThreadData).priority === "background") lowerPriority()
-  const outbox = new Outbox<FromThread>((messages, transfer) => port.postMessage(messages, transfer))
+  const outbox = new Outbox<FromThread>((messages, transfer) => port.postMessage(messages, [...transfer]))
   const handlers = new Map<number, ChannelHandler<never>>()
 
   const open = (id: number, service: string, body: unknown): void => {

@@ -113,7 +113,7 @@ const bundle = async (root, outdir, state) => {
     bundle: true,
     platform: "node",
     format: "esm",
-    target: "node24",
+    target: "node26",
     sourcemap: true,
     // A stack trace needs lines and names, not another copy of the sources.
     sourcesContent: false,

@@ -1,4 +1,4 @@
-export declare const TESTED_RANGES: ReadonlyArray<{ readonly oldest: string; readonly newest: string }>
+export declare const TESTED: { readonly oldest: string; readonly newest: string }
 export declare const isTested: (version: string) => boolean
 export declare const isTooOld: (version: string) => boolean
 export declare const TESTED_TEXT: string

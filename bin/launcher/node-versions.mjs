@@ -1,13 +1,10 @@
 /**
  * The versions of Node that may run Meridian. The launcher itself runs on Node 20 or later.
  *
- * Sockets and codecs depend on details of Node that have changed in minor releases, so each range also has an upper end.
- * To extend a range, change it here and run `npm run test:system -- "Node versions"`, which tests both ends of each.
+ * Sockets and codecs depend on details of Node that have changed in minor releases, so the range also has an upper end.
+ * To extend the range, change it here and run `npm run test:system -- "Node versions"`, which tests both ends.
  */
-export const TESTED_RANGES = [
-  { oldest: "24.21.0", newest: "24.24.0" },
-  { oldest: "26.10.0", newest: "26.15.1" }
-]
+export const TESTED = { oldest: "26.10.0", newest: "26.15.1" }
 
 const withoutPatch = (version) => version.split(".").slice(0, 2).join(".")
 
@@ -17,14 +14,11 @@ const isBefore = (version, other) => {
   return major < otherMajor || (major === otherMajor && minor < otherMinor)
 }
 
-export const isTested = (version) =>
-  TESTED_RANGES.some(({ oldest, newest }) => !isBefore(version, oldest) && !isBefore(newest, version))
+export const isTooOld = (version) => isBefore(version, TESTED.oldest)
 
-export const isTooOld = (version) => isBefore(version, TESTED_RANGES[0].oldest)
+export const isTested = (version) => !isTooOld(version) && !isBefore(TESTED.newest, version)
 
-export const TESTED_TEXT = TESTED_RANGES.map(
-  ({ oldest, newest }) => `${withoutPatch(oldest)} to ${withoutPatch(newest)}`
-).join(" or ")
+export const TESTED_TEXT = `${withoutPatch(TESTED.oldest)} to ${withoutPatch(TESTED.newest)}`
 
 /** The optional dependency that provides Node for each platform. */
 export const NODE_PACKAGES = {

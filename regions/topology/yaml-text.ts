@@ -1,6 +1,6 @@
 /** Parses YAML 1.2, or JSON, which is a subset of it [pure]. Error messages include the line and column. */
+import { Result } from "effect"
 import { Yaml } from "effect/encoding"
-import { causeText } from "#core/model/text/cause-text.ts"
 
 type YamlValue = { readonly value: unknown } | { readonly problem: string }
 
@@ -18,16 +18,14 @@ export const parseYaml = (text: string): YamlValue => {
   if (unquoted !== undefined) {
     return { problem: `line ${unquoted}: a reference between { and } needs quotes: write "\${env:NAME}"` }
   }
-  try {
-    return { value: Yaml.parse(text) }
-  } catch (error) {
-    const reason = causeText(error)
-    const what =
-      text.length > SEARCHED_LENGTH_MAX
-        ? reason
-        : `${placeOf(text, reason)}: ${reason.replace(/ at (line|flow offset) \d+$/, "")}`
-    return { problem: `this is neither YAML nor JSON: ${what}` }
-  }
+  const parsed = Yaml.parse(text)
+  if (Result.isSuccess(parsed)) return { value: parsed.success }
+  const reason = parsed.failure.message
+  const what =
+    text.length > SEARCHED_LENGTH_MAX
+      ? reason
+      : `${placeOf(text, reason)}: ${reason.replace(/ at (line|flow offset) \d+$/, "")}`
+  return { problem: `this is neither YAML nor JSON: ${what}` }
 }
 
 /** Returns the first line that has an unquoted reference between braces, which YAML may parse as something else. */
@@ -55,12 +53,8 @@ const COLUMNS_MAX = 200
  */
 const placeOf = (text: string, reason: string): string => {
   const fails = (length: number): boolean => {
-    try {
-      Yaml.parse(text.slice(0, length))
-      return false
-    } catch (error) {
-      return error instanceof Error && error.message === reason
-    }
+    const parsed = Yaml.parse(text.slice(0, length))
+    return Result.isFailure(parsed) && parsed.failure.message === reason
   }
   const lines = text.split("\n")
   const starts = [0]

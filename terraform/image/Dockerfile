@@ -1,7 +1,7 @@
 # Meridian's image contains Node, the libraries that Node needs, and the program. Build it from the repository's root (see README.md).
 
 # This stage runs on the builder's architecture and only copies the target's files, so it needs no emulation.
-FROM --platform=$BUILDPLATFORM docker.io/library/node:24-bookworm-slim AS build
+FROM --platform=$BUILDPLATFORM docker.io/library/node:26-bookworm-slim AS build
 ARG TARGETARCH
 WORKDIR /source
 COPY package.json package-lock.json ./

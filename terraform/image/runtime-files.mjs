@@ -30,7 +30,8 @@ const DEBIAN_FILES = {
   libc6: ["{,usr/}{lib,lib64,lib/*}/ld-linux-*", "{,usr/}lib/*/lib{c,dl,m,pthread,resolv,rt,util}.so.*"],
   "libgcc-s1": ["{,usr/}lib/*/libgcc_s.so.*"],
   "libstdc++6": ["usr/lib/*/libstdc++.so.*"],
-  // This package contains the license of the previous two.
+  libatomic1: ["usr/lib/*/libatomic.so.*"],
+  // This package contains the license of the previous three.
   "gcc-12-base": [],
   "ca-certificates": []
 }

@@ -1,8 +1,8 @@
 /**
  * Builds a released version of Meridian from this clone's history. The default is the first release, commit 61978b4.
  *
- * The sources come from `git archive`, and are bundled once into node_modules/.cache, where the bundle can resolve the
- * clone's native packages. The release therefore runs its own code with the current dependencies.
+ * The sources come from `git archive`, and are bundled once in node_modules/.cache. All releases use the dependencies of
+ * the last one, which are installed in their parent directory.
  */
 import { createHash } from "node:crypto"
 import {
@@ -33,7 +33,9 @@ export const FORMAT_5_COMMIT = "fab56b2037f11cfd32b355bf405015c855c162f7"
 export const FORMAT_6_COMMIT = "50214176420708df60995427e68545dedd8505d3"
 
 const cache = join(repository, "node_modules", ".cache")
+const releases = join(cache, `meridian-releases-${FORMAT_6_COMMIT.slice(0, 7)}`)
 const buildDeadlineMs = 120_000
+const installDeadlineMs = 600_000
 
 /** Returns the reason why the release cannot be built, or undefined if it can. */
 export async function releasedMeridianMissing(): Promise<string | undefined> {
@@ -55,11 +57,11 @@ export async function releasedMeridian(
 ): Promise<string> {
   const changes = Object.entries(limits)
   const hash = createHash("sha256").update(JSON.stringify(changes)).digest("hex").slice(0, 8)
-  const place = join(cache, `meridian-${commit.slice(0, 7)}${changes.length === 0 ? "" : `-${hash}`}`)
+  const place = join(releases, `${commit.slice(0, 7)}${changes.length === 0 ? "" : `-${hash}`}`)
   const bundle = join(place, "dist", "meridian.mjs")
   if (existsSync(bundle)) return bundle
-  mkdirSync(cache, { recursive: true })
-  const aside = mkdtempSync(join(cache, ".meridian-"))
+  await (installation ??= installDependencies())
+  const aside = mkdtempSync(join(releases, ".meridian-"))
   try {
     const archive = join(aside, "sources.tar")
     const options = { deadlineMs: buildDeadlineMs, cwd: repository }
@@ -73,6 +75,19 @@ export async function releasedMeridian(
     rmSync(aside, { recursive: true, force: true })
   }
   return bundle
+}
+
+let installation: Promise<void> | undefined
+
+async function installDependencies(): Promise<void> {
+  // npm writes this file last.
+  if (existsSync(join(releases, "node_modules", ".package-lock.json"))) return
+  mkdirSync(releases, { recursive: true })
+  for (const name of ["package.json", "package-lock.json"]) {
+    const options = { deadlineMs: buildDeadlineMs, cwd: repository }
+    writeFileSync(join(releases, name), (await run("git", ["show", `${FORMAT_6_COMMIT}:${name}`], options)).stdout)
+  }
+  await run("npm", ["ci", "--ignore-scripts", "--no-audit"], { deadlineMs: installDeadlineMs, cwd: releases })
 }
 
 /** Copies the bundle that `bin/run.mjs` has built, and changes limits in the copy. Another build would take much longer. */

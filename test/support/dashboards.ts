@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { Yaml } from "effect/encoding"
+import { parse } from "yaml"
 
 export const dashboardsFolder = fileURLToPath(new URL("../../terraform/dashboards", import.meta.url))
 export const rulesFile = join(dashboardsFolder, "rules.yaml")
@@ -40,7 +40,7 @@ export const dashboards = (): readonly Dashboard[] =>
     .map((file) => ({ file, ...JSON.parse(readFileSync(join(dashboardsFolder, file), "utf8")) }))
 
 export const rules = (): readonly Rule[] =>
-  (Yaml.parse(readFileSync(rulesFile, "utf8")) as unknown as { groups: Array<{ rules: Rule[] }> }).groups.flatMap(
+  (parse(readFileSync(rulesFile, "utf8")) as unknown as { groups: Array<{ rules: Rule[] }> }).groups.flatMap(
     (group) => group.rules
   )
 

@@ -1,6 +1,5 @@
 /**
- * Checks that SQLite is safe to use on this machine: the file must be on a local disk, and the SQLite version must not
- * have the WAL-reset bug, which loses commits.
+ * Checks that a SQLite database is on a local disk.
  *
  * SQLite's write-ahead log needs memory that is shared by all processes that use the database, which a network file
  * system cannot provide. Network file systems are recognised by their Linux type number (linux/magic.h). Other
@@ -53,8 +52,7 @@ export const checkHost = (file: string, type = readFileSystemType(file)): Host =
       `${file} is on ${unknown}. If that is backed by a network, SQLite can lose committed data. In that case, ${FIX}`
     )
   }
-  const ofVersion = versionWarning(process.versions.sqlite ?? "", process.versions.node)
-  return { warnings: ofVersion === undefined ? warnings : [...warnings, ofVersion] }
+  return { warnings }
 }
 
 /** Returns undefined if the operating system does not report the type. */
@@ -65,22 +63,4 @@ const readFileSystemType = (file: string): number | undefined => {
   } catch {
     return undefined
   }
-}
-
-/**
- * Maps a minor version of SQLite 3 to the patch release that fixed "The WAL-Reset Bug" (see SQLite's documentation).
- */
-const FIXED_IN_PATCH: ReadonlyMap<number, number> = new Map([
-  [44, 6],
-  [50, 7],
-  [51, 3]
-])
-
-/** Returns undefined if Node's SQLite does not have the bug. */
-export const versionWarning = (sqlite: string, node: string): string | undefined => {
-  const [, minor, patch] = /^3\.(\d+)\.(\d+)/.exec(sqlite)?.map(Number) ?? []
-  if (minor === undefined || patch === undefined || minor > 51) return undefined
-  return patch >= (FIXED_IN_PATCH.get(minor) ?? Number.POSITIVE_INFINITY)
-    ? undefined
-    : `Node ${node} has SQLite ${sqlite}, which can lose commits when several agents write to one database: use Node 24.15 or newer`
 }

@@ -20,7 +20,7 @@ const options = workerData as ThreadOptions
 if (options.priority === "background") lowerPriority()
 const abandoned = new Int32Array(options.abandoned)
 const bucket: DirectoryBucket = { ...options.bucket, durableDirectories: new Set(), isClosed: false }
-const responses = new ResponseBatcher((held, transferred) => port.postMessage(held, transferred))
+const responses = new ResponseBatcher((held, transferred) => port.postMessage(held, [...transferred]))
 /**
  * The queued requests. The queue's length is limited, because the agent has a fixed number of call slots and sends only
  * one request for each slot.

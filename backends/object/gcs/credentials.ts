@@ -83,7 +83,7 @@ const loadClientFactory = async ({ credentials: { json } }: StoreAccess): Promis
       projectId: "unused",
       retryOptions: { autoRetry: false, maxRetries: 0 },
       ...(file === undefined ? {} : { credentials: file })
-    }).authClient
+    }).storageTransport.authClient
 }
 
 const CONTAINER_VARIABLES = [

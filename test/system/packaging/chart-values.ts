@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { Yaml } from "effect/encoding"
+import { parse } from "yaml"
 
 export type Values = Readonly<Record<string, unknown>>
 
@@ -15,9 +15,9 @@ export const readme = readFileSync(join(chart, "README.md"), "utf8")
 const [topologyText, valuesText, poolsText, agentGroupsText] = [...readme.matchAll(/```yaml\n(.*?)```/gs)].map(
   ([, block]) => block!
 )
-export const topology = Yaml.parse(topologyText!) as Values
+export const topology = parse(topologyText!) as Values
 export const documented: Values = {
-  ...(Yaml.parse(valuesText!) as Values),
+  ...(parse(valuesText!) as Values),
   region: "us-east-1",
   topology: topologyText
 }
@@ -79,12 +79,12 @@ export const accepted = {
     fullnameOverride: "n".repeat(52)
   },
   pools: {
-    ...(Yaml.parse(poolsText!) as Values),
+    ...(parse(poolsText!) as Values),
     autoscaling: { enabled: true },
     networkPolicy: { enabled: true, agents: network }
   },
   grouped: {
-    ...(Yaml.parse(agentGroupsText!) as Values),
+    ...(parse(agentGroupsText!) as Values),
     service: { type: "LoadBalancer", annotations: { "external-dns.alpha.kubernetes.io/hostname": "kafka.example.com" } }
   },
   background: { ...withCloud, region: "cloud", roles: ["background"] },

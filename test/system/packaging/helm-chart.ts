@@ -6,8 +6,7 @@
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { Yaml } from "effect/encoding"
-import { parseAllDocuments } from "yaml"
+import { parse, parseAllDocuments } from "yaml"
 import { listenersOf } from "#regions/topology/listeners.ts"
 import { dashboards, dashboardsFolder, rules } from "../../support/dashboards.ts"
 import { run, stop } from "../../peers/child-process.ts"
@@ -52,8 +51,8 @@ export const chartValues: SystemTest = {
     await checkAgentGroups(helm)
     say(`${Object.keys(accepted).length} sets of values pass, ${refused.length} mistakes are refused`)
     const { version } = JSON.parse(readFileSync(new URL("../../../package.json", import.meta.url), "utf8"))
-    assert.equal((Yaml.parse(readFileSync(join(chart, "Chart.yaml"), "utf8")) as Values)["appVersion"], version)
-    const names = Object.keys(Yaml.parse(readFileSync(join(chart, "values.yaml"), "utf8")) as Values)
+    assert.equal((parse(readFileSync(join(chart, "Chart.yaml"), "utf8")) as Values)["appVersion"], version)
+    const names = Object.keys(parse(readFileSync(join(chart, "values.yaml"), "utf8")) as Values)
     assert.deepEqual(
       names.filter((name) => !readme.includes(`\`${name}\``)),
       []

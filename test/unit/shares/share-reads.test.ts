@@ -57,7 +57,7 @@ it.effect("an agent looks for no start offset in a topic that is pinned to anoth
   Effect.gen(function* () {
     const [pinned, other, started] = [makePartition("pinned"), makePartition("other"), []]
     const log = {
-      state: { shares: { group: () => ({}) }, configsOf: () => new Map() },
+      state: { shares: { group: () => ({}) }, shareFloors: new Map(), configsOf: () => new Map() },
       databaseMs: () => 0,
       barrier: Effect.sync(() => pinned.topic.configs.set("meridian.placement", "local:west")),
       submit: ({ offsets }) => Effect.sync(() => (started.push(...offsets), { result: "done" }))

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, describe, it } from "vitest"
-import { type Host, checkHost, versionWarning } from "#backends/metadata/sqlite/host.ts"
+import { type Host, checkHost } from "#backends/metadata/sqlite/host.ts"
 
 const directory = mkdtempSync(join(tmpdir(), "meridian-host-"))
 afterAll(() => rmSync(directory, { recursive: true }))
@@ -36,19 +36,5 @@ describe("a database file", () => {
   it("on this machine's own disk is taken, and a refused one is told with the fix", () => {
     assert.strictEqual(kindOf(checkHost(files.new)), "taken")
     assert.match(JSON.stringify(checkHost(files.new, 0x6969)), /new\.db is on a network file system \(NFS\).*postgres:/)
-  })
-})
-
-describe("Node's SQLite", () => {
-  it("is warned of where it can lose commits, with the Node that has the fix", () => {
-    const isWarnedOf = (sqlite: string): boolean => versionWarning(sqlite, "24.14.1") !== undefined
-    const lossy = ["3.7.0", "3.44.5", "3.45.0", "3.49.1", "3.50.6", "3.51.0", "3.51.2"]
-    const sound = ["3.44.6", "3.50.7", "3.51.3", "3.51.10", "3.52.0", "3.53.4"]
-    assert.deepStrictEqual(lossy.filter(isWarnedOf), lossy)
-    assert.deepStrictEqual(sound.filter(isWarnedOf), [])
-    assert.match(
-      versionWarning("3.51.2", "24.14.1")!,
-      /Node 24\.14\.1 has SQLite 3\.51\.2, .*: use Node 24\.15 or newer/
-    )
   })
 })
