@@ -1,6 +1,6 @@
 /**
  * Selects one client's leader among the candidates of a partition [pure].
- * See docs/internals/decisions/0064-clients-stay-in-their-zone.md.
+ * See docs/internals/decisions/0047-leaders-for-each-client.md.
  *
  * 1. The client's zone narrows the candidates, unless it is unknown or has none of them.
  * 2. The client's turn selects one of the rest (client-turns.ts). Without `leader.spread.enable`, rendezvous hashing of

@@ -1,5 +1,5 @@
 /**
- * Serves reads from the archive while a starting agent waits for its database (docs/internals/decisions/0063).
+ * Serves reads from the archive while a starting agent waits for its database (docs/internals/decisions/0062).
  *
  * The *archive reader* has the agent's Kafka listeners and handlers, on top of a view of the archive. To the handlers it
  * looks like an agent that has lost its database: every barrier and every command fails. They therefore accept no

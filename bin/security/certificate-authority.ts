@@ -1,6 +1,6 @@
 /**
  * Creates X.509 certificates (RFC 5280) for agents, playgrounds and tests, without openssl. Node itself can read
- * certificates but cannot create them, so a library encodes them and Node signs them (decision 58).
+ * certificates but cannot create them, so a library encodes them and Node signs them (decision 5).
  *
  * Only an agent with an issuer needs that library, so agents import this file dynamically.
  */

@@ -1,5 +1,5 @@
 /**
- * Defines the classes of buckets and their default flush settings (decision 6) [pure].
+ * Defines the classes of buckets and their default flush settings (decision 2) [pure].
  *
  * - `regional`: a bucket in S3, an S3-compatible store, GCS or Azure. Each PUT is billed and takes tens of
  *   milliseconds.

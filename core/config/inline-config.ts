@@ -1,4 +1,4 @@
-/** The configs of inline writes [pure] (docs/internals/decisions/0059). */
+/** The configs of inline writes [pure] (docs/internals/decisions/0034). */
 import { MiB } from "#core/model/byte-units.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 import { INLINE_CONFIG, isInlineValue, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"

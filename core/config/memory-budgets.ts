@@ -1,5 +1,5 @@
 /**
- * The setting for an agent's memory, and the defaults of the budgets that are derived from it (decision 37) [pure].
+ * The setting for an agent's memory, and the defaults of the budgets that are derived from it (decision 38) [pure].
  *
  *     memory    requests   fetches   cache     rewrites
  *     1 GiB     48 MiB     32 MiB    32 MiB    64 MiB

@@ -1,6 +1,6 @@
 /**
  * Delays a command that pins a topic until no agent can mistake that topic for a deleted one of the same name
- * (docs/internals/decisions/0057-state-lease.md).
+ * (docs/internals/decisions/0039-placement.md).
  *
  * An agent that has not applied a deletion loses its lease (state-lease.ts) at most `stateLeaseMs` after it. The delay
  * counts from the moment at which this agent learned of the last deletion, which is never earlier. It ignores the names,

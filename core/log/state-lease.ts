@@ -1,5 +1,5 @@
 /**
- * Limits how stale the log state of a writing agent can be (docs/internals/decisions/0057-state-lease.md).
+ * Limits how stale the log state of a writing agent can be (docs/internals/decisions/0039-placement.md).
  *
  * Invariant: while the lease is valid, the log state has every entry that was committed more than `stateLeaseMs` ago.
  * The agent's own barriers extend the lease, and log-check.ts takes one every second. pin-delay.ts relies on the lease.

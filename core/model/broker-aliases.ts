@@ -1,6 +1,6 @@
 /**
  * Further node ids for the address of a broker, which are called aliases [pure]. A client that limits its requests in
- * flight for each node id gets a wider window from them. See docs/internals/decisions/0060-broker-aliases.md.
+ * flight for each node id gets a wider window from them. See docs/internals/decisions/0047-leaders-for-each-client.md.
  *
  * An alias is computed from the broker's node id, so all agents agree on it and nothing is stored. The decimal digits
  * show both parts: 1_003_000_007 is the third alias of the broker 7.

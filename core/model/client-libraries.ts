@@ -7,7 +7,7 @@
  * their requests. The client id is never used, because applications set it.
  *
  * A client can report any name, and two libraries can use the same request versions, so a trait must work for every
- * client. At worst, a wrong match replaces an exact rule for late requests with the close wait (docs/internals/decisions/0048).
+ * client. At worst, a wrong match replaces an exact rule for late requests with the close wait (docs/internals/decisions/0035).
  */
 
 export type ClientTrait =

@@ -1,4 +1,4 @@
-/** Sends relayed PUTs to another agent, and handles the relayed PUTs of other agents (docs/internals/decisions/0041). */
+/** Sends relayed PUTs to another agent, and handles the relayed PUTs of other agents (docs/internals/decisions/0002). */
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { type RelayedPut, type RelayedPuts } from "#core/ports/relayed-puts.ts"

@@ -1,5 +1,5 @@
 /**
- * The commit path of the placement `async` (docs/internals/decisions/0040).
+ * The commit path of the placement `async` (docs/internals/decisions/0039).
  *
  *     the writer's region has the segment ──▶ commit at risk ──▶ a quorum has the segment ──▶ confirm-copies
  *

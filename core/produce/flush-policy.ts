@@ -1,4 +1,4 @@
-/** The rules that delay or hasten a segment which is not full [pure] (docs/internals/decisions/0006). */
+/** The rules that delay or hasten a segment which is not full [pure] (docs/internals/decisions/0002). */
 import { assert } from "#core/model/assert.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { produceLimits } from "./limits.ts"

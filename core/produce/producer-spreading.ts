@@ -1,5 +1,5 @@
 /**
- * Decides which producers are spread over several broker ids of each agent [pure] (docs/internals/decisions/0060).
+ * Decides which producers are spread over several broker ids of each agent [pure] (docs/internals/decisions/0047).
  *
  *     the producer keeps filling its window    the agent refuses one batch with NOT_LEADER_OR_FOLLOWER
  *     it requests metadata                     the response has aliases, because this connection's producer is busy

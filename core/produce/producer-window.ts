@@ -1,5 +1,5 @@
 /**
- * Detects a producer that is blocked on its own window [pure] (docs/internals/decisions/0059).
+ * Detects a producer that is blocked on its own window [pure] (docs/internals/decisions/0034).
  *
  * The window is the number of requests that a producer sends before it waits for a response. It is 1 for a program that
  * sends and waits, and 5 for Java's producer. No request states it, but a blocked producer has a typical rhythm:

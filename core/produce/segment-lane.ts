@@ -3,7 +3,7 @@
  *
  * - Batches are added without copying. A segment closes when it is full, or when the flush policy allows a write. An
  *   idle agent writes immediately, so sparse traffic has no added delay. A busy agent writes at most once per
- *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/internals/decisions/0006).
+ *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/internals/decisions/0002).
  *   If the interval is 0, a segment waits only for the requests that are about to arrive (flush-policy.ts). A
  *   producer that can send nothing more until its batches are committed may close the segment early.
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's

@@ -1,5 +1,5 @@
 /**
- * Handles `meridian region abandon`, which gives up the records that were lost with a region (docs/internals/decisions/0040).
+ * Handles `meridian region abandon`, which gives up the records that were lost with a region (docs/internals/decisions/0039).
  *
  * 1. The buckets are queried for the region's segments at risk and local segments that still exist
  *    (remaining-copies.ts).

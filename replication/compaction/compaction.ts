@@ -1,5 +1,5 @@
 /**
- * Implements log compaction as a kind of rewrite (docs/internals/decisions/0032). A rewrite plan lists the offset ranges to
+ * Implements log compaction as a kind of rewrite (docs/internals/decisions/0031). A rewrite plan lists the offset ranges to
  * rewrite next. One leader makes a partition's plans, and one agent in each region executes them.
  *
  * Invariant: the output of `makeCleaner` depends only on the plan and the records. It reads no config and no clock.

@@ -12,7 +12,7 @@
  * - A copy is overwritten only if it is certainly damaged: two reads must return the same wrong bytes. Otherwise an
  *   agent whose network or memory corrupts everything that it reads would overwrite every copy.
  * - Before the overwrite, a row in `missing_copies` marks the copy as damaged, and the row stays until the valid copy
- *   is written. Other agents do not rely on the copy meanwhile (docs/internals/decisions/0019), and repair continues after a
+ *   is written. Other agents do not rely on the copy meanwhile (docs/internals/decisions/0018), and repair continues after a
  *   crash.
  */
 import { Effect, Result } from "effect"

@@ -1,5 +1,5 @@
 /**
- * Sweeps the segments of one bucket set that were created in a time range (docs/internals/decisions/0030). A sweep moves the
+ * Sweeps the segments of one bucket set that were created in a time range (docs/internals/decisions/0018). A sweep moves the
  * segments that are no longer live from the segment lists to garbage lists, and deletes the garbage that is due.
  *
  * Invariants:

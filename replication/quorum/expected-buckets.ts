@@ -2,7 +2,7 @@
  * Determines which buckets should hold a segment, given its set and its age [pure]. Readers, repair and scrub all use
  * this rule.
  *
- * A set's segments either stay in its buckets, or are moved to other buckets by tiering (docs/internals/decisions/0019). With
+ * A set's segments either stay in its buckets, or are moved to other buckets by tiering (docs/internals/decisions/0018). With
  * tiering, the set's own buckets should hold the young segments, and the targets should hold the old ones. For a while
  * both may have a segment, so readers try all of these buckets, in an order that follows from this rule. A bucket that
  * is leaving the set (regions/bucket-members.ts) is not required to hold any segments.

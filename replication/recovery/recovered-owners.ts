@@ -1,5 +1,5 @@
 /**
- * Keeps a recovery from giving a topic of a mirror two owners (docs/internals/decisions/0046-promotion-and-rollback.md).
+ * Keeps a recovery from giving a topic of a mirror two owners (docs/internals/decisions/0027-mirrors.md).
  *
  * A promotion and a rollback are only log entries. The buckets can prove that this cluster owned a topic at some time
  * after the backup, but never that it still did at the failure, because a rollback leaves no trace there.

@@ -1,6 +1,6 @@
 /**
  * The commit path of the placement `quorum`. It saves an agent outside the sequencer's region one round trip between
- * regions for each small segment (docs/internals/decisions/0041).
+ * regions for each small segment (docs/internals/decisions/0002).
  *
  *     direct      author ── PUT ──▶ bucket ── ack ──▶ author ── command ──▶ sequencer
  *     relayed     author ── segment, then command ──▶ sequencer's agent ── PUT ──▶ bucket ── ack ──▶ sequencer

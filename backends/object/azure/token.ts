@@ -6,7 +6,7 @@
  * token that the store rejects is dropped. Lifetimes are measured from the arrival of the response, so a wrong local
  * clock does not matter.
  *
- * Decision 58 explains why @azure/identity is not used.
+ * Decision 5 explains why @azure/identity is not used.
  *
  * Sources: learn.microsoft.com/entra/identity/managed-identities-azure-resources/how-to-use-vm-token,
  * …/azure/app-service/overview-managed-identity, …/entra/identity-platform/v2-oauth2-client-creds-grant-flow.

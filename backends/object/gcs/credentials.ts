@@ -2,7 +2,7 @@
  * Gets Google credentials, either from the bucket's entry in the topology or from the SDK's default sources:
  * `GOOGLE_APPLICATION_CREDENTIALS`, gcloud's file, workload identity, or the machine's metadata server.
  *
- * The adapter uses Google's SDK only for credentials (decision 16 explains why). It loads the SDK only when
+ * The adapter uses Google's SDK only for credentials (decision 5 explains why). It loads the SDK only when
  * credentials are needed, because loading takes 30 ms from the bundle and ten times as long from the sources. The SDK
  * caches and renews tokens, and all waiting calls share one token request.
  */

@@ -1,6 +1,6 @@
 /**
  * Sends HTTP requests to one host over the connections of one bucket. The S3, Google and Azure adapters use it instead
- * of their SDKs' transports (decision 16). `ExchangeRouter` decides which thread sends a request.
+ * of their SDKs' transports (decision 5). `ExchangeRouter` decides which thread sends a request.
  *
  * Invariants:
  * - On all threads together, at most limits.storeSocketsMax requests are running, and at most

@@ -3,7 +3,7 @@
  *
  * TCP delivers the close right behind the delayed requests, and the close cancels all requests of its connection. A
  * request that ends a silence therefore waits before it changes anything. This protects every API, but it depends on
- * timing, so transactions and committed offsets also have exact rules (docs/internals/decisions/0048).
+ * timing, so transactions and committed offsets also have exact rules (docs/internals/decisions/0035).
  */
 import { Effect } from "effect"
 import { Produce } from "#core/protocol/api/00-produce.ts"

@@ -1,5 +1,5 @@
 /**
- * Keeps a transaction from committing after the region with the only copy of its records was lost (docs/internals/decisions/0056).
+ * Keeps a transaction from committing after the region with the only copy of its records was lost (docs/internals/decisions/0039).
  *
  * Before an agent submits a commit, it probes the records that only one region has (copy-probe.ts). If that fails, the
  * producer retries until the bucket is back, or until a timeout or an abandonment aborts the transaction.

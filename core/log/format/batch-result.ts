@@ -68,7 +68,7 @@ export const BATCH_RESULTS = {
   originalAtRisk: 18,
   /**
    * The batch may repeat a write to a mirror's source, and that can be neither confirmed nor ruled out
-   * (docs/internals/decisions/0053-switched-producers.md). Requires format level 6.
+   * (docs/internals/decisions/0027-mirrors.md). Requires format level 6.
    */
   unverifiable: 19
 } as const

@@ -1,5 +1,5 @@
 /**
- * Holds early commands at the sequencer until their segments are durable (docs/internals/decisions/0041).
+ * Holds early commands at the sequencer until their segments are durable (docs/internals/decisions/0002).
  *
  * An early command commits a segment that lacked one acknowledgement when its author sent the command. The sequencer
  * learns of the quorum in one of two ways: its own agent has written the missing copy, or the author reports that it

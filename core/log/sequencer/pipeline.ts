@@ -1,6 +1,6 @@
 /**
  * Turns the queued commands into entries, keeps several of them in flight, and returns their results in order
- * (docs/internals/decisions/0061).
+ * (docs/internals/decisions/0007).
  *
  * Invariants:
  * - No result is returned before its row, and therefore every earlier row, has been applied on this agent. This includes

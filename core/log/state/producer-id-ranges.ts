@@ -1,6 +1,6 @@
 /**
  * Keeps this cluster's producer ids apart from those of other clusters [pure]. A producer keeps its id when DNS or a
- * load balancer switches it to another cluster (docs/internals/decisions/0053-switched-producers.md).
+ * load balancer switches it to another cluster (docs/internals/decisions/0027-mirrors.md).
  *
  *     0                              base, from 2^37 to 2^38                  2^40
  *     | ambiguous |     foreign      | own -->      |         foreign         |

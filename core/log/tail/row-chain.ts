@@ -1,5 +1,5 @@
 /**
- * Tells the rows of the log from the other rows in its table [pure] (docs/internals/decisions/0061).
+ * Tells the rows of the log from the other rows in its table [pure] (docs/internals/decisions/0007).
  *
  * The log is the chain in which each row names the nonce of the row before it. Rows that are in flight together reach
  * the table independently, so the table can have more:

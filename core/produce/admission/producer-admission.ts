@@ -1,5 +1,5 @@
 /**
- * Refuses new producers from a principal that has reached `max.producers.per.principal` (docs/internals/decisions/0029),
+ * Refuses new producers from a principal that has reached `max.producers.per.principal` (docs/internals/decisions/0015),
  * and from all principals while the log state has no room for more.
  *
  * The limit is checked at a producer's first batch for a partition, not at InitProducerId. There are two reasons: a

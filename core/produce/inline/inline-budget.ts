@@ -1,5 +1,5 @@
 /**
- * Shares the cluster's budget for inline writes among producers [pure] (docs/internals/decisions/0059).
+ * Shares the cluster's budget for inline writes among producers [pure] (docs/internals/decisions/0034).
  *
  * Every agent applies every entry, so all agents see the same inline load without exchanging a message. Each derives
  * the same *share* from it, which is the rate that one producer may write inline:

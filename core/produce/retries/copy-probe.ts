@@ -1,5 +1,5 @@
 /**
- * Checks that records which only one region has still exist (docs/internals/decisions/0056).
+ * Checks that records which only one region has still exist (docs/internals/decisions/0039).
  *
  * The sequencer cannot tell whether a bucket was lost or emptied. An agent therefore reads the header of each segment
  * at risk, and of the oldest segment in each local set. A header contains no records, so any region may read it.

@@ -1,5 +1,5 @@
 /**
- * Keeps the acknowledgement of a batch from vouching for the failed batch before it [pure] (docs/internals/decisions/0056).
+ * Keeps the acknowledgement of a batch from vouching for the failed batch before it [pure] (docs/internals/decisions/0039).
  *
  * If batch 7 fails and batch 8 succeeds, librdkafka concludes that the log has both, and reports both as delivered. The
  * log does have batch 7, but its only copy may be in a lost region. Batch 8 therefore gets a retriable error too.

@@ -1,5 +1,5 @@
 /**
- * Reviews the sequencer's result for a retry, by looking at its original (docs/internals/decisions/0056).
+ * Reviews the sequencer's result for a retry, by looking at its original (docs/internals/decisions/0039).
  *
  * The sequencer reads neither index pages nor buckets (core/log/features/risks/lost-copy-rules.ts). It refuses every
  * duplicate whose original *may* be lost, and a client may then write intact records again. It also accepts a duplicate

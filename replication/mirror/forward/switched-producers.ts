@@ -1,6 +1,6 @@
 /**
  * The rules for producers that DNS or a load balancer switches between the clusters while they run [pure]. See
- * docs/internals/decisions/0053-switched-producers.md.
+ * docs/internals/decisions/0027-mirrors.md.
  *
  * Such a producer is forwarded under the id that the source already knows. The source then sees one sequence, whichever
  * way each batch takes, but only the forwarding agents know that the producer has moved.

@@ -1,6 +1,6 @@
 /**
  * Keeps clients from creating an ordinary topic under a name that a mirror's source owns
- * (docs/internals/decisions/0054-ownership-of-names.md).
+ * (docs/internals/decisions/0027-mirrors.md).
  *
  * If a mirror would copy a topic to the name, the guard queries the source. If the source has that topic, the guard
  * reserves the name. The sequencer then enforces the reservation, and the mirror's controller creates the topic at once.

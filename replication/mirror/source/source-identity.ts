@@ -1,6 +1,6 @@
 /**
  * Recognizes a mirror's source by its ids, because an address can lead to any cluster
- * (docs/internals/decisions/0055-source-identity.md).
+ * (docs/internals/decisions/0027-mirrors.md).
  *
  * Invariant: a mirror sends only Metadata requests to a broker that has not identified itself as part of the source on
  * the same connection. A broker of another cluster counts as unreachable, so it causes no lasting verdict.

@@ -158,7 +158,7 @@ const requestUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage
 
 /**
  * The limit of librdkafka, whose partitions take turns in the window of each broker id. Aliases add broker ids
- * (docs/internals/decisions/0060), but only if one agent leads enough partitions, which may be divided unevenly.
+ * (docs/internals/decisions/0047), but only if one agent leads enough partitions, which may be divided unevenly.
  */
 const turnsUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage | undefined => {
   const { load, connected } = producer

@@ -1,4 +1,4 @@
-/** Mutations of the rules for lost copies (docs/internals/decisions/0056). */
+/** Mutations of the rules for lost copies (docs/internals/decisions/0039). */
 import { type Mutation } from "./mutation.ts"
 
 const RULES = "core/log/features/risks/lost-copy-rules.ts"

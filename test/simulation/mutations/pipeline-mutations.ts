@@ -1,4 +1,4 @@
-/** Mutations of the rules that make several entries in flight safe (docs/internals/decisions/0061). */
+/** Mutations of the rules that make several entries in flight safe (docs/internals/decisions/0007). */
 import type { Schedule } from "../faults/fault.ts"
 import type { DatabaseFault } from "../outside/database.ts"
 import { AGENTS_LAG, THROUGHOUT, withOnlyFaults, WITHOUT_FAULTS } from "./amplifiers.ts"

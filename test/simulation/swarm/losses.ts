@@ -36,7 +36,7 @@ export class Losses {
   #withoutOriginal: ReadonlyArray<Stored> = []
   /** The keys of the segments that were committed before the backup. */
   #knownSegments: ReadonlySet<string> = new Set()
-  /** The keys of the garbage that was deleted from each bucket. A PUT that completes later leaves an orphan (decision 30). */
+  /** The keys of the garbage that was deleted from each bucket. A PUT that completes later leaves an orphan (decision 18). */
   readonly #deletedGarbage = new Map<SimBucket, Set<string>>()
   #regionLostAtMs = Infinity
 

@@ -1,6 +1,6 @@
 /**
  * The progress of reverse feeds in the log state [pure]. A feed writes the new records of a promoted topic to the
- * source of its mirror (docs/internals/decisions/0045-reverse-feed.md).
+ * source of its mirror (docs/internals/decisions/0027-mirrors.md).
  *
  * Invariant: the records from a partition's stored `offset` on are neither deleted nor compacted while it is fed back.
  * An agent that takes over counts them to find out which of them the source already has.

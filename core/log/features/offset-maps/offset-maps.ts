@@ -1,6 +1,6 @@
 /**
  * Records how the offsets of a promoted partition correspond to those at its mirror's source [pure]. See
- * docs/internals/decisions/0045-reverse-feed.md. replication/mirror/offsets/translation.ts reads these maps.
+ * docs/internals/decisions/0027-mirrors.md. replication/mirror/offsets/translation.ts reads these maps.
  *
  * A map is a list of *jumps*, across all terms. From a jump on, the records of both clusters correspond one to one,
  * until one cluster reaches the next jump. The other cluster's remaining offsets before that jump have no counterpart:

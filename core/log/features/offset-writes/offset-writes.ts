@@ -1,6 +1,6 @@
 /**
  * Lists the offsets that mirrors have sent to their source, and that may have overwritten a newer one there [pure]
- * (docs/internals/decisions/0045-reverse-feed.md).
+ * (docs/internals/decisions/0027-mirrors.md).
  *
  * Kafka has no conditional write for the offsets of consumer groups or share groups, and a stored offset does not show who
  * wrote it. Only this list distinguishes a delayed write of the mirror from an operator's reset.

@@ -1,6 +1,6 @@
 /**
  * Reads from the log state which cluster owns a topic of a mirror, and how the offsets of the two clusters correspond
- * [pure]. See docs/internals/decisions/0046-promotion-and-rollback.md.
+ * [pure]. See docs/internals/decisions/0027-mirrors.md.
  *
  * A topic's state (core/model/ownership.ts) is stored in its configs. Clients replace the configs of a promoted topic,
  * so the record of its promotion is stored as configs of a reserved broker, `promoted/TOPIC_ID`.

@@ -1,6 +1,6 @@
 /**
  * Keeps the sequencer from acknowledging anything on the strength of a copy that may be lost [pure].
- * See docs/internals/decisions/0056-lost-copies.md.
+ * See docs/internals/decisions/0039-placement.md.
  *
  * A duplicate appends nothing, so its acknowledgement vouches for the original's bytes. The sequencer cannot know
  * whether a region is lost, so it requires that the original is as durable as the retry:

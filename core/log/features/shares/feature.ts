@@ -1,4 +1,4 @@
-/** Declares the commands, effects and checkpoint section of share groups [pure] (docs/internals/decisions/0065). */
+/** Declares the commands, effects and checkpoint section of share groups [pure] (docs/internals/decisions/0021). */
 import { type Coordinated, type LogFeature, type Section, type Sent } from "../feature.ts"
 import { always, assertCounts, assertPartition, EFFECT_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
 import {

@@ -1,6 +1,6 @@
 /**
  * The snapshots in a log state [pure]. A snapshot is the offset range of every partition of some topics, at one point
- * of the log (docs/internals/decisions/0043-snapshots.md).
+ * of the log (docs/internals/decisions/0035-transactions.md).
  *
  * A snapshot's id is the seq of the entry that requested it.
  *
