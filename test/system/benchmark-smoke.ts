@@ -4,7 +4,6 @@ import { join } from "node:path"
 import { createInterface } from "node:readline"
 import { fileURLToPath } from "node:url"
 import { run, start, stop } from "../peers/child-process.ts"
-import { type Need } from "./requirements.ts"
 import { type SystemTest } from "./system-test.ts"
 
 const program = fileURLToPath(new URL("../bench/run.ts", import.meta.url))
@@ -12,12 +11,12 @@ const deadlineMs = 900_000
 /** All benchmarks together take about half an hour on two cores. */
 const allDeadlineMs = 3_600_000
 
-const quickly = (name: string, needs: readonly Need[], wanted: readonly string[]): SystemTest => ({
-  name,
-  needs: ["meridian", ...needs],
-  deadlineMs: wanted.length === 0 ? allDeadlineMs : deadlineMs,
+export const benchmarkSmoke: SystemTest = {
+  name: "benchmark: quick mode",
+  needs: ["meridian", "kafka"],
+  deadlineMs: allDeadlineMs,
   run: async ({ dir, say, onEnd }) => {
-    const running = start(process.execPath, [program, "--quick", ...wanted], { logFile: join(dir, "benchmarks.log") })
+    const running = start(process.execPath, [program, "--quick"], { logFile: join(dir, "benchmarks.log") })
     onEnd(() => stop(running))
     let last = ""
     for await (const line of createInterface({ input: running.child.stdout! })) {
@@ -26,18 +25,14 @@ const quickly = (name: string, needs: readonly Need[], wanted: readonly string[]
     }
     assert.equal(await running.exited, 0, "the exit code of the benchmarks")
     const figures = JSON.parse(last) as Record<string, unknown>
-    for (const each of wanted.length > 0 ? wanted : ["produce-consume", "partitions", "commit", "reads", "buckets"]) {
+    for (const each of ["produce-consume", "partitions", "latency", "takeover", "buckets"]) {
       assert(each in figures, `no figures of ${each} in ${last}`)
     }
   }
-})
+}
 
 /** Matches a benchmark's name, its duration, or the reason why it has no result. */
 const PROGRESS = /^([a-z-]+| {2}\(\d+ s\)| {2}(FAILED|left out).*)$/
-
-export const benchmarkSmoke = quickly("benchmark: quick mode", ["kafka"], [])
-
-export const someBenchmarks = quickly("benchmark: some in quick mode", [], ["start", "latency", "takeover"])
 
 /** Benchmarks and tests under load rely on the load generator to notice lost, duplicated and corrupted records. */
 export const loadVerification: SystemTest = {

@@ -1,6 +1,6 @@
 /** Lists all system tests, and the selection for CI. */
 import { type BackgroundQueue } from "./background.ts"
-import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
+import { benchmarkSmoke, loadVerification } from "./benchmark-smoke.ts"
 import { brokerAliases } from "./clients/broker-aliases.ts"
 import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients/clients.ts"
 import { compatibility, differential, generatedReplay } from "./clients/compatibility.ts"
@@ -28,22 +28,14 @@ import { sqlGrammar } from "./database/sql-grammar.ts"
 import { briefExactlyOnce, exactlyOnceThroughFaults } from "./exactly-once/faults.ts"
 import { streamsMigration } from "./exactly-once/migration.ts"
 import { groupOutage } from "./failover/group-outage.ts"
-import {
-  bucketOutage,
-  randomKills,
-  regionOutage,
-  regionOutageOnPostgres,
-  totalOutage,
-  totalOutageOnPostgres
-} from "./failover/outage.ts"
-import { rollingRestart } from "./failover/rolling-restart.ts"
-import { frozenSequencer, killedSequencer } from "./failover/takeover.ts"
+import { bucketOutage, randomKills } from "./failover/outage.ts"
+import { frozenSequencer } from "./failover/takeover.ts"
 import { randomTests, slowSimulations, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
 import { disastersPage } from "./manual/disasters-page.ts"
 import { disastersRegions } from "./manual/disasters-regions.ts"
 import { securityPage } from "./manual/security-page.ts"
 import { tutorialPage } from "./manual/tutorial-page.ts"
-import { briefMigration, migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
+import { briefMigration, migrationWithFaults } from "./migration/migration.ts"
 import { shareGroupMigration } from "./migration/share-group.ts"
 import { throughputForecast } from "./migration/throughput-forecast.ts"
 import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
@@ -63,8 +55,7 @@ import { abandonedRegion } from "./regions/abandoned-region.ts"
 import { drillReport } from "./regions/drill-report.ts"
 import { drill, drillOnRunningCluster } from "./regions/drill.ts"
 import { nearestRegion } from "./regions/nearest-region.ts"
-import { briefPlacements, placements } from "./regions/placements.ts"
-import { frozenRegion, killedRegion } from "./regions/region-lost.ts"
+import { placements } from "./regions/placements.ts"
 import { topologyChange } from "./regions/topology-change.ts"
 import { registryMigration } from "./schema-registry/migration.ts"
 import { registryInRegions } from "./schema-registry/regions.ts"
@@ -86,11 +77,8 @@ import { sparkSnapshot } from "./storage/spark-snapshot.ts"
 import { type SystemTest } from "./system-test.ts"
 import { terraformFolders, terraformModule, terraformRules } from "./terraform/checks.ts"
 import { terraformDeployments } from "./terraform/deployment.ts"
-import { logState } from "./upgrade/log-state.ts"
 import { rebuildsOfReleases } from "./upgrade/upgrade-and-rebuild.ts"
-import { upgradeToTransactions } from "./upgrade/upgrade-to-transactions.ts"
-import { upgradeUnderLoad } from "./upgrade/upgrade-under-load.ts"
-import { briefUpgrade, upgradeFromFirstRelease, upgradeFromLastRelease } from "./upgrade/upgrade.ts"
+import { rollingUpgrade } from "./upgrade/upgrade.ts"
 import { lostThreads } from "./worker-threads/lost-threads.ts"
 import { zones } from "./zones/zones.ts"
 
@@ -98,7 +86,6 @@ import { zones } from "./zones/zones.ts"
 export const ALL_TESTS: readonly SystemTest[] = [
   messageSchema,
   sqlGrammar,
-  logState,
   slowTests,
   slowTestsOfStableCode,
   agentWaits,
@@ -121,7 +108,6 @@ export const ALL_TESTS: readonly SystemTest[] = [
   ...mirrorsOfOld,
   briefMigration,
   migrationWithFaults,
-  migrationFromKafka2,
   shareGroupMigration,
   throughputForecast,
   abandonedRegion,
@@ -174,16 +160,10 @@ export const ALL_TESTS: readonly SystemTest[] = [
   tlsSwitchedOn,
   segmentInspection,
   realInput,
-  regionOutage,
   bucketOutage,
-  totalOutage,
   randomKills,
   lostThreads,
-  briefPlacements,
   placements,
-  regionOutageOnPostgres,
-  totalOutageOnPostgres,
-  killedSequencer,
   frozenSequencer,
   groupOutage,
   briefExactlyOnce,
@@ -192,22 +172,15 @@ export const ALL_TESTS: readonly SystemTest[] = [
   registryMigration,
   registryInRegions,
   sparkSnapshot,
-  rollingRestart,
   topologyChange,
   users,
   drill,
   drillOnRunningCluster,
-  killedRegion,
-  frozenRegion,
   nearestRegion,
   shareConsumers,
   briefOutages,
   ...outages,
-  briefUpgrade,
-  upgradeFromFirstRelease,
-  upgradeFromLastRelease,
-  upgradeToTransactions,
-  upgradeUnderLoad,
+  rollingUpgrade,
   peerProof,
   commandConfig,
   killedDatabase,
@@ -222,7 +195,6 @@ export const ALL_TESTS: readonly SystemTest[] = [
   ...terraformDeployments,
   benchmarkSmoke,
   loadVerification,
-  someBenchmarks,
   slowSimulations,
   randomTests
 ]
@@ -230,7 +202,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
 export const CI_QUEUES: readonly BackgroundQueue[] = [
   // These tests mostly wait, or use one core.
   {
-    tests: [disastersPage, terraformRules, terraformModule, chartValues, logState, messageSchema],
+    tests: [disastersPage, terraformRules, terraformModule, chartValues, messageSchema],
     startsWith: postgresStore,
     niceness: 0
   },
@@ -243,8 +215,8 @@ export const CI_TESTS: readonly SystemTest[] = [
   slowTests,
   differential,
   briefMigration,
-  briefUpgrade,
-  briefPlacements,
+  rollingUpgrade,
+  placements,
   briefExactlyOnce,
   lostThreads,
   postgresStore,

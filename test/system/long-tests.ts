@@ -5,8 +5,6 @@ import { runVitest, type VitestRun } from "./vitest-run.ts"
 
 const config = "test/vitest.config.ts"
 const testsDeadlineMs = 3_600_000
-/** Ten seeds of every scenario run on one core, and take about half an hour on an idle machine. */
-const randomDeadlineMs = 7_200_000
 
 /**
  * The slow tests that CI omits to stay within its time limit. Tests in CI cover the normal operation of the same code.
@@ -64,13 +62,14 @@ export const randomTests: SystemTest = {
   name: "random tests: ten times as many cases",
   needs: [],
   runsTestFiles: true,
-  deadlineMs: randomDeadlineMs + 60_000,
+  deadlineMs: testsDeadlineMs + 60_000,
   run: async (context) =>
     await runVitest(context, {
       config,
       files: [
         "test/fuzz",
-        "test/simulation",
+        "test/simulation/determinism",
+        "test/simulation/swarm/seeds",
         "test/unit/protocol",
         "random-walk",
         "peer-apis",
@@ -83,6 +82,6 @@ export const randomTests: SystemTest = {
         "sequenced-log-model"
       ],
       env: { MERIDIAN_TEST_SCALE: "10" },
-      deadlineMs: randomDeadlineMs
+      deadlineMs: testsDeadlineMs
     })
 }

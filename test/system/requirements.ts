@@ -29,7 +29,6 @@ export type Need =
   | "kafka"
   | "prometheus"
   | "chromium"
-  | "ss"
   | "jq"
   | "small-disk"
   | "confluent-kafka"
@@ -94,8 +93,6 @@ export class Requirements {
         return prometheusMissing()
       case "chromium":
         return chromiumMissing()
-      case "ss":
-        return isInstalled("ss", ["-V"]) ? undefined : "ss is missing: apt-get install iproute2"
       case "jq":
         return isInstalled("jq") ? undefined : "jq is missing: apt-get install jq"
       case "small-disk":

@@ -1,5 +1,5 @@
 /**
- * The cluster of the benchmarks `peer-bytes` and `agent-groups`: real agent processes of any version, with buckets in
+ * The cluster of the benchmarks `peer-bytes` and `agent-groups`: real agent processes, with buckets in
  * directories and a SQLite database. One agent may run in a remote region. The measured region grows during a
  * benchmark.
  */
@@ -17,7 +17,7 @@ import { startAgentProcess } from "../../support/agent-process.ts"
 const HOST = "127.0.0.1"
 const REGIONS = ["measured", "remote", "third"] as const
 
-/** Every released version knows these settings. The long timeouts keep a busy machine from causing extra GETs. */
+/** The long timeouts keep a busy machine from causing extra GETs. */
 const SETTINGS = {
   "cache.bytes": 32 * 1024 * 1024,
   "flush.interval.ms": 0,

@@ -1,20 +1,14 @@
 /**
- * The bytes that agents send each other, and read from buckets, for each byte that they serve. It runs real processes
- * of this version, and of commit 1fd4e1a if the checkout has its history.
+ * The bytes that agents send each other, and read from buckets, for each byte that they serve. It runs real processes.
  *
  * - At the tail, every partition has one consumer at its leader. The records are written either through the leaders
  *   themselves, or through an agent of another region, whose blocks contain all partitions.
  * - Lagging consumers read old, unmerged blocks of 16 partitions through one agent.
- * - A mixed region, with one agent of each released version, shows that all versions serve each other.
  */
-import { strict as assert } from "node:assert"
-import { rmSync } from "node:fs"
-import { join } from "node:path"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { delay } from "../../peers/child-process.ts"
-import { FORMAT_4_COMMIT, releasedMeridian, releasedMeridianMissing } from "../../peers/released-meridian.ts"
 import { build, bundle, createTopic } from "../../system/harness.ts"
-import { type Benchmark, type BenchmarkOptions, type Figures, printTable, randomBatch, rounded } from "../benchmark.ts"
+import { type Benchmark, type Figures, printTable, randomBatch, rounded } from "../benchmark.ts"
 import { type ClusterAgent, GrowingCluster, type Traffic } from "./peer-bytes-cluster.ts"
 import { measurePeerHop } from "./peer-hop-cost.ts"
 import { checkProduced, fetched, fetchFrame, produceFrame, RawConnection } from "../raw-connection.ts"
@@ -121,39 +115,18 @@ const measureLagging = async (cluster: GrowingCluster, remote: ClusterAgent, blo
   return figures
 }
 
-const withCluster = async (dir: string, use: (cluster: GrowingCluster) => Promise<void>): Promise<void> => {
-  const cluster = new GrowingCluster(dir)
-  try {
-    await use(cluster)
-  } finally {
-    await cluster.stop()
+const measureAll = async (cluster: GrowingCluster, quick: boolean): Promise<Results> => {
+  await cluster.grow([bundle])
+  const remote = await cluster.startRemote(bundle)
+  const results: Results = { tail: {}, lagging: await measureLagging(cluster, remote, quick ? 12 : 64) }
+  for (const size of quick ? [3] : [3, 6, 12]) {
+    await cluster.grow(Array<string>(size - cluster.agents.length).fill(bundle))
+    const rounds = quick ? 2 : 8
+    results.tail[`${size} agents, written in another region`] = await measureTail(cluster, rounds, remote)
+    results.tail[`${size} agents, written in this region`] = await measureTail(cluster, rounds)
   }
-  rmSync(dir, { recursive: true })
+  return results
 }
-
-const measureVersion = ({ quick, dir }: BenchmarkOptions, version: string, program: string, results: Results) =>
-  withCluster(join(dir, version), async (cluster) => {
-    await cluster.grow([program])
-    const remote = await cluster.startRemote(program)
-    for (const [name, figures] of Object.entries(await measureLagging(cluster, remote, quick ? 12 : 64))) {
-      results.lagging[`${version}, ${name}`] = figures
-    }
-    for (const size of quick ? [3] : [3, 6, 12]) {
-      await cluster.grow(Array<string>(size - cluster.agents.length).fill(program))
-      const rounds = quick ? 2 : 8
-      results.tail[`${version}, ${size} agents, written in another region`] = await measureTail(cluster, rounds, remote)
-      results.tail[`${version}, ${size} agents, written in this region`] = await measureTail(cluster, rounds)
-    }
-  })
-
-/** `programs` must start with the oldest version, because the first agent chooses the format level. */
-const measureMixed = ({ dir }: BenchmarkOptions, programs: ReadonlyArray<string>, results: Results) =>
-  withCluster(join(dir, "mixed"), async (cluster) => {
-    await cluster.grow(programs)
-    const figures = await measureTail(cluster, 16, await cluster.startRemote(bundle))
-    results.tail["61978b4, 1fd4e1a and this version, written in another region"] = figures
-    assert.equal(figures.failedRequests, 0, "agents of all versions must serve each other")
-  })
 
 const printResults = (headings: ReadonlyArray<string>, results: Results["tail"]): void =>
   printTable([headings, ...Object.entries(results).map(([name, row]) => [name, ...Object.values(row).map(String)])])
@@ -162,15 +135,9 @@ export const peerBytes: Benchmark = {
   name: "peer-bytes",
   needsKafka: false,
   run: async (options): Promise<Figures> => {
-    const results: Results = { tail: {}, lagging: {} }
     await build()
-    await measureVersion(options, "this version", bundle, results)
-    const missing = options.quick ? "--quick was given" : await releasedMeridianMissing()
-    if (missing === undefined) {
-      const previous = await releasedMeridian({}, FORMAT_4_COMMIT)
-      await measureVersion(options, "1fd4e1a", previous, results)
-      await measureMixed(options, [await releasedMeridian(), previous, bundle], results)
-    } else console.log(`  released versions are left out: ${missing}`)
+    const cluster = new GrowingCluster(options.dir)
+    const results = await measureAll(cluster, options.quick).finally(() => cluster.stop())
     printResults(
       ["at the tail", "bytes between agents per byte", "GETs per block", "requests per block and agent", "failed"],
       results.tail

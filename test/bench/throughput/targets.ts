@@ -1,7 +1,6 @@
 /**
  * The performance targets that this benchmark can check. Each is a ratio within one run, and a median over the cases.
  */
-import { FORMAT_4_COMMIT } from "../../peers/released-meridian.ts"
 import { exactMedian, type Figures, printTable, rounded } from "../benchmark.ts"
 import { WORKING_TREE } from "./builds.ts"
 import { type Case, type Plan } from "./cases.ts"
@@ -30,7 +29,6 @@ interface Target {
   readonly beside?: (row: Selection) => Selection
 }
 
-const RELEASE = FORMAT_4_COMMIT.slice(0, 7)
 const PRODUCTION_STEPS = ["produce", "consume-cold", "consume-warm"] as const
 
 const onSide = (side: string) => (row: Selection) => ({ ...row, side })
@@ -55,12 +53,6 @@ function targetsOf({ comparisons, productions }: Plan): Target[] {
     { ...cpu, step: "produce", name: "CPU per MB beside Kafka, large batches", bound: ["at most", 1.3] },
     { ...cpu, step: "consume", name: "CPU per MB beside Kafka, large batches", bound: ["at most", 2.5] },
     ...inProduction({
-      name: `production CPU per MB beside --commit ${RELEASE}`,
-      bound: ["at most", 0.5],
-      figure: cpuMsPerMegabyte,
-      beside: onSide(RELEASE)
-    }),
-    ...inProduction({
       name: "TLS MB/s beside plaintext",
       bound: ["at least", 0.85],
       figure: megabytesPerSecond,
@@ -82,7 +74,7 @@ export function printTargets(samples: readonly Sample[], plan: Plan): Figures {
   if (rows.length > 0) printTable([["medians over the cases", "target", "measured", ""], ...rows])
   const others = [...new Set(all.filter((each) => !measured.includes(each)).map(({ name }) => name))]
   if (others.length > 0) console.log(`  Not measured in this run: ${others.join("; ")}.`)
-  console.log("  The benchmarks `merge`, `latency`, `start` and `memory` check the other targets.")
+  console.log("  The benchmarks `merge`, `latency` and `memory` check the other targets.")
   return Object.fromEntries(measured.map(({ name, step, value }) => [`${name}: ${step}`, rounded(value)]))
 }
 

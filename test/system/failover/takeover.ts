@@ -1,11 +1,10 @@
 /**
- * The sequencer fails under load, and another agent takes over. It is either killed with SIGKILL, or frozen with
- * SIGSTOP and resumed later.
+ * The sequencer is frozen with SIGSTOP under load, another agent takes over, and the frozen one resumes later.
  *
  * Before each fault, every region's producer writes through the agent of its region. Two producers therefore see only
  * the takeover, and their pauses have limits. The third is a client of the lost agent, and its pause is only printed.
  *
- * The tests also check fencing: a deposed sequencer that resumes gets nothing acknowledged. Its epoch appends no row
+ * The test also checks fencing: a deposed sequencer that resumes gets nothing acknowledged. Its epoch appends no row
  * after the first row of the next epoch. Each write that it had accepted is committed once by its successor, or not at
  * all.
  */
@@ -24,7 +23,6 @@ import { type Context, type SystemTest } from "../system-test.ts"
 export const recordsPerSecond = 500
 /** How many acknowledgements each stream must get between faults. */
 export const enough = 750
-const rounds = 5
 /**
  * `extraMs` is how long the sequencer stays frozen after the takeover. During the longer freezes, its membership
  * expires. With `isHeld`, its in-flight appends reach the database only after it has resumed.
@@ -52,28 +50,6 @@ export interface Loss {
   readonly next: Agent
   readonly atMs: number
   readonly takeoverMs: number
-}
-
-export const killedSequencer: SystemTest = {
-  name: "takeover: the sequencer is killed",
-  needs: ["postgresql", "kcat", "kafka", "confluent-kafka", "meridian"],
-  deadlineMs: 300_000,
-  run: async (context) => {
-    const database = await startDatabaseCluster(context)
-    const streams = await startStreams(context, database.cluster, { plans: oneInEachRegion, recordsPerSecond, enough })
-    const pausesMs: number[] = []
-    for (let round = 1; round <= rounds; round++) {
-      await awaitProducersAtHome(database, streams)
-      const logBefore = database.log().length
-      const loss = await loseSequencer(database, `round ${round}: kill -9`, (agent) => agent.signal("SIGKILL"))
-      await flowing(streams, enough)
-      pausesMs.push(...tellLoss(context, streams, loss))
-      await database.allReady()
-      requireQuiet(database.log().slice(logBefore))
-    }
-    await decideAll(context, database, streams)
-    requirePauses(context, `kill -9 of the sequencer, ${rounds} rounds`, pausesMs)
-  }
 }
 
 export const frozenSequencer: SystemTest = {

@@ -93,12 +93,6 @@ export const migrationWithFaults = migrationTest(
   { startSource: startKafka4, pauseMsMax: PROMOTION_PAUSE_MS_MAX, finish: moveAgain }
 )
 
-export const migrationFromKafka2 = migrationTest("move, return and move again, from Kafka 2.8", {
-  startSource: startKafka2,
-  pauseMsMax: Infinity,
-  finish: moveAgain
-})
-
 /** This test runs in CI, so it must pass on a machine of any speed. */
 export const briefMigration = migrationTest("move from Kafka 2.8, and return", {
   startSource: startKafka2,

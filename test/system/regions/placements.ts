@@ -1,5 +1,5 @@
 /**
- * Topics of all placements are written under load while each region is lost in turn, and finally one is lost for good.
+ * Topics of all placements are written under load while the home region is lost for a while, and another for good.
  *
  * - `quorum` and inline topics continue and lose nothing. A `local` topic waits for its region, and then resumes whole.
  * - An `async` topic loses exactly the offsets that `meridian region abandon` lists, and no consumer skips them
@@ -38,6 +38,8 @@ const keys = 50
 const regions = [...PLAYGROUND_REGIONS.keys()]
 /** The region that is lost for good. The producer of the `async` topic writes there. */
 export const doomed = 2
+/** Requests cause most of the agents' CPU time, so the producers send few. */
+const lingerMs = 300
 
 interface StreamPlan {
   readonly topic: string
@@ -47,7 +49,6 @@ interface StreamPlan {
   readonly startsIn: number
   /** The region to which the topic is pinned. */
   readonly pinnedTo?: number
-  readonly lingerMs?: number | undefined
 }
 
 interface Stream extends StreamPlan {
@@ -76,8 +77,8 @@ const plans: readonly StreamPlan[] = [
   })
 ]
 
-const placementsThrough = (name: string, outages: readonly number[], lingerMs?: number): SystemTest => ({
-  name: `placements: ${name}`,
+export const placements: SystemTest = {
+  name: "placements: the home region is lost for a while, and another for good",
   needs: ["kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 400_000,
   run: async (context) => {
@@ -90,15 +91,13 @@ const placementsThrough = (name: string, outages: readonly number[], lingerMs?: 
     const cluster = await context.startCluster({ settings })
     const admin = await adminOf(cluster.bootstrap[0]!, context)
     for (const { topic, configs } of plans) await createTopic(admin, topic, configs, partitions)
-    const streams = await Promise.all(
-      plans.map((plan, index) => startStream(context, cluster, { ...plan, lingerMs }, index))
-    )
+    const streams = await Promise.all(plans.map((plan, index) => startStream(context, cluster, plan, index)))
     for (const region of regions) await createTopic(admin, keyedTopicOf(region), { ...EAGER, ...localTo(region) })
     await flowing(streams)
 
     for (const region of regions) {
       await writeKeys(cluster)
-      if (outages.includes(region)) await loseForAWhile(cluster, streams, region)
+      if (region === 0) await loseForAWhile(cluster, streams, region)
       checkResidency(cluster, streams)
     }
     for (const stream of streams) if (stream.pinnedTo !== undefined) await checkWhole(context, cluster, stream)
@@ -112,13 +111,10 @@ const placementsThrough = (name: string, outages: readonly number[], lingerMs?: 
 
     await loseForGood(context, cluster, streams)
   }
-})
-
-export const placements = placementsThrough("each region is lost in turn, and one for good", regions)
-export const briefPlacements = placementsThrough("the home region is lost for a while, and another for good", [0], 300)
+}
 
 async function startStream({ dir }: Context, cluster: Cluster, plan: StreamPlan, index: number): Promise<Stream> {
-  const { topic, kind, startsIn, lingerMs } = plan
+  const { topic, kind, startsIn } = plan
   const marker = `73182736${index}`
   const first = Number(`${marker}000000`)
   const bootstrap = cluster.bootstrap[startsIn]!

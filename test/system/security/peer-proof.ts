@@ -1,5 +1,5 @@
 /**
- * Enables proof of membership between agents under load. It is first offered while agents of a released version still
+ * Enables proof of membership between agents under load. It is first offered while agents of the last release still
  * run, and then required by an edit of the topology. Finally, the secret and the certificate are rotated. No producer
  * may see an error, and at each step the status must report whether the next step is safe.
  *

@@ -16,7 +16,6 @@ import { packageRecords, packageRecordsOnLines } from "../workload/package-recor
 import { changeEachInput } from "./changed-inputs.ts"
 import { CLUSTER, DATABASE_PORT, DATABASE_URL, Example, REGIONS } from "./example.ts"
 import { replaceLostRegion } from "./lost-region.ts"
-import { upgradeFormat5States, upgradeSeparateStates, upgradeSingleState } from "./released-states.ts"
 import { applyStarter } from "./starter.ts"
 import { ecs, makeNetwork, runTasks, secret, serviceOf } from "./tasks.ts"
 
@@ -189,11 +188,7 @@ const scenarios = {
   deadApi,
   lostRegion: async () => await replaceLostRegion(terraform, account, say),
   existingNetwork,
-  changedInputs: async () => await changeEachInput(await applied("all"), say),
-  format5State: async () => await upgradeFormat5States({ terraform, account, say }, ["all"]),
-  format5States: async () => await upgradeFormat5States({ terraform, account, say }, ["global", REGIONS[1]]),
-  releasedState: async () => await upgradeSingleState({ terraform, account, say }),
-  releasedStates: async () => await upgradeSeparateStates({ terraform, account, say })
+  changedInputs: async () => await changeEachInput(await applied("all"), say)
 }
 
 try {

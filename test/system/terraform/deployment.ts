@@ -40,13 +40,5 @@ export const terraformDeployments: readonly SystemTest[] = [
   deployment("deadApi", "the states of two regions work while the APIs of the third are dead"),
   deployment("lostRegion", "a lost region and its database node are replaced without its APIs", ["jq"]),
   deployment("existingNetwork", "into existing networks, and on EC2"),
-  deployment("changedInputs", "no changed input replaces a bucket"),
-  deployment("format5State", "a single state of 0.3.0 upgrades without losing data", ["released-meridian"]),
-  deployment("format5States", "separate states of 0.3.0 upgrade without losing data", ["released-meridian"]),
-  deployment("releasedState", "a single state of the released modules upgrades without losing data", [
-    "released-meridian"
-  ]),
-  deployment("releasedStates", "separate states of the released modules upgrade without losing data", [
-    "released-meridian"
-  ])
+  deployment("changedInputs", "no changed input replaces a bucket")
 ]

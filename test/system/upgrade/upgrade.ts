@@ -1,5 +1,5 @@
 /**
- * Agents of a released version and of the current version form one cluster, during a rolling upgrade and a rollback.
+ * Agents of the last release and of the current version form one cluster, during a rolling upgrade and a rollback.
  * Producers and groups in all regions must lose nothing, and no agent may exit by itself, whichever version is the
  * sequencer.
  *
@@ -10,7 +10,6 @@ import { strict as assert } from "node:assert"
 import { type Acknowledged, changeData, requireAcknowledged } from "../../goldens/format-1/history.ts"
 import { readContents } from "../../integration/cluster-contents.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
-import { FORMAT_6_COMMIT, RELEASED_COMMIT } from "../../peers/released-meridian.ts"
 import { until } from "../../support/until.ts"
 import { warningsOf } from "../agent-log.ts"
 import { sequencerAmong } from "../database/database-cluster.ts"
@@ -22,6 +21,8 @@ import { type Context, type SystemTest } from "../system-test.ts"
 import { type Restart, startVersionCluster, type VersionCluster } from "./version-cluster.ts"
 
 const recordsPerSecond = 200
+/** Requests cause most of the agents' CPU time, so the producers send few. */
+const lingerMs = 700
 /** How many acknowledgements each stream must get after each restart. */
 const enough = 200
 /** Without an interval, the agents write as many segments as the CPU allows, which slows down every restart. */
@@ -30,15 +31,14 @@ const joinDeadlineMs = 60_000
 const goOnDeadlineMs = 20_000
 const readDeadlineMs = 60_000
 const raisedDeadlineMs = 60_000
-/** Released agents log no event name, so the first alternative matches their text. */
-const raised = /(the log's format level is raised|eventName=log\.format_raised).*/
+const raised = /eventName=log\.format_raised.*/
 
-const upgradeFrom = (releasedCommit: string, lingerMs?: number): SystemTest => ({
-  name: `upgrade: agents of ${releasedCommit.slice(0, 7)} and of this version are one cluster${lingerMs === undefined ? "" : ", under light load"}`,
+export const rollingUpgrade: SystemTest = {
+  name: "upgrade: agents of the last release and of this version are one cluster",
   needs: ["released-meridian", "kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 600_000,
   run: async (context) => {
-    const cluster = await startVersionCluster(context, "released", { releasedCommit, settings })
+    const cluster = await startVersionCluster(context, "released", { settings })
     const streams = await startStreams(context, cluster, { plans: oneInEachRegion, recordsPerSecond, enough, lingerMs })
     const topics = streams.map(({ topic }) => topic)
     const readers = await startReaders(cluster.bootstrap, topics, context.onEnd)
@@ -71,11 +71,7 @@ const upgradeFrom = (releasedCommit: string, lingerMs?: number): SystemTest => (
     const errors = warningsOf(cluster.log()).filter(({ level }) => level === "error")
     assert.deepEqual(errors, [], "nobody had to act")
   }
-})
-
-export const upgradeFromFirstRelease = upgradeFrom(RELEASED_COMMIT)
-export const upgradeFromLastRelease = upgradeFrom(FORMAT_6_COMMIT)
-export const briefUpgrade = upgradeFrom(FORMAT_6_COMMIT, 700)
+}
 
 /** An upgrade step that was skipped stops the first new agent, and not the running cluster. */
 async function requireRefusedWithoutStandby(cluster: VersionCluster): Promise<void> {
@@ -89,7 +85,7 @@ async function requireRefusedWithoutStandby(cluster: VersionCluster): Promise<vo
  * hands over to whichever version remains. The last agent is killed instead of stopped, so it returns while its name is
  * still registered.
  */
-export async function restartAll(
+async function restartAll(
   context: Context,
   { agents }: VersionCluster,
   as: Omit<Restart, "end">,

@@ -1,5 +1,5 @@
 /**
- * A cluster of three regions in which each agent runs either a released version or the current one, and can be
+ * A cluster of three regions in which each agent runs either the last release or the current one, and can be
  * restarted as the other. The database is PostgreSQL if a server is installed, and otherwise a SQLite file.
  *
  * Invariant: agents exit when they are asked to, and never by themselves. `requireRunning` checks that.
@@ -9,10 +9,10 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { delay, type Running, stop } from "../../peers/child-process.ts"
 import { postgresMissing } from "../../peers/postgres/postgres.ts"
-import { presentMeridian, releasedMeridian } from "../../peers/released-meridian.ts"
+import { FORMAT_6_COMMIT, releasedMeridian } from "../../peers/released-meridian.ts"
 import { type Agent, agentAt, allReady, describeAgent } from "../cluster-agent.ts"
 import { startDatabase } from "../database/database-cluster.ts"
-import { build, bundle, type ClientCluster, type ClusterOptions, createTopic, freePorts } from "../harness.ts"
+import { build, bundle, type ClientCluster, createTopic, freePorts } from "../harness.ts"
 import { type Context } from "../system-test.ts"
 import { NO_AUTOMATIC_GUESTS, startAgentProcess } from "../../support/agent-process.ts"
 
@@ -37,24 +37,17 @@ export interface Restart {
   /** Settings that apply only to this start. */
   readonly settings?: Settings
   readonly security?: object
-  /** The value of `--roles`, which released versions do not have. */
-  readonly roles?: string
   /** Omits the operator's statement that the database needs no standby. */
   readonly requiresStandby?: boolean
 }
 
 export interface VersionClusterOptions {
-  /** The default is the first release. */
-  readonly releasedCommit?: string
-  /** The number of agents in the first region. The other regions have one agent each. */
-  readonly homeAgents?: number
   /** The settings of every start of an agent. */
   readonly settings?: Settings
-  readonly limits?: Readonly<Record<Version, NonNullable<ClusterOptions["limits"]>>>
 }
 
 export interface VersionCluster extends ClientCluster {
-  /** The first agent of each region, followed by the other agents of the first region. */
+  /** The agent of each region. */
   readonly agents: readonly VersionedAgent[]
   /** Starts one more agent, which is expected to exit by itself. Returns its exit code and its log. */
   readonly tryAgent: (
@@ -88,16 +81,11 @@ export async function startVersionCluster(
   version: Version,
   options: VersionClusterOptions = {}
 ): Promise<VersionCluster> {
-  const { homeAgents = 1 } = options
   const launcher = await makeLauncher(context, options)
-  const places = [
-    ...regions.map((_, region) => ({ region, index: 0 })),
-    ...Array.from({ length: homeAgents - 1 }, (_, index) => ({ region: 0, index: index + 1 }))
-  ]
-  const agents = places.map((place) => startAgent(launcher, place, version))
+  const agents = regions.map((_, region) => startAgent(launcher, { region, index: 0 }, version))
   context.onFailure(async () => await Promise.all(agents.map(describeAgent)))
   await allReady(agents)
-  const bootstrap = agents.slice(0, regions.length).map(({ port }) => `${host}:${port}`)
+  const bootstrap = agents.map(({ port }) => `${host}:${port}`)
   const readLog = (name: string): string => readFileSync(launcher.logOf(name), "utf8")
   return {
     agents,
@@ -105,7 +93,7 @@ export async function startVersionCluster(
     bootstrapOfAll: bootstrap.join(","),
     createTopic: async (topic, partitions) => await createTopic(bootstrap.join(","), topic, partitions, 1),
     tryAgent: async (name, as, parts) => {
-      const running = launcher.launch(name, { region: 0, index: homeAgents }, as, parts)
+      const running = launcher.launch(name, { region: 0, index: 1 }, as, parts)
       const code = await Promise.race([running.exited, delay(refusedDeadlineMs)])
       return { code, log: readLog(name) }
     },
@@ -130,19 +118,13 @@ interface Launcher {
   readonly launch: (name: string, place: Place, version: Version, parts?: Partial<Restart>) => Running
 }
 
-async function makeLauncher(
-  context: Context,
-  { releasedCommit, settings, limits }: VersionClusterOptions
-): Promise<Launcher> {
+async function makeLauncher(context: Context, { settings }: VersionClusterOptions): Promise<Launcher> {
   const dir = join(context.dir, "agents")
   for (const region of regions) mkdirSync(join(dir, region), { recursive: true })
   const metadata = postgresMissing() === undefined ? (await startDatabase(context)).url() : "sqlite:metadata.db"
   context.say(`metadata on ${metadata.startsWith("sqlite") ? "SQLite" : "PostgreSQL"}`)
-  if (limits === undefined) await build()
-  const programs = {
-    released: await releasedMeridian(limits?.released, releasedCommit),
-    present: limits === undefined ? bundle : await presentMeridian(limits.present, context.onEnd)
-  }
+  await build()
+  const programs = { released: await releasedMeridian({}, FORMAT_6_COMMIT), present: bundle }
   const [firstPort, firstHttpPort] = [await freePorts(), await freePorts()]
   const logOf = (name: string): string => join(dir, `${name}.log`)
   const configOf = (name: string): string => join(dir, `${name}.json`)
@@ -157,7 +139,7 @@ async function makeLauncher(
   const launch: Launcher["launch"] = (name, place, version, parts = {}) => {
     writeConfig(name, parts)
     const { port, peerPort, httpPort } = portsOf(place)
-    const own = { config: configOf(name), region: regions[place.region]!, name, host, roles: parts.roles }
+    const own = { config: configOf(name), region: regions[place.region]!, name, host }
     // The database has no standby. Only the current version refuses it, and older releases do not know these settings.
     const standby = ["--setting", `metadata.standby.required=${parts.requiresStandby === true}`]
     const more = version === "present" ? [...standby, ...NO_AUTOMATIC_GUESTS] : []
