@@ -398,7 +398,7 @@ variable "login_methods" {
 }
 
 variable "preserve_client_ip" {
-  description = "Whether the load balancers [preserve the clients' addresses](../../../docs/reference/aws.md#client-addresses), from which agents find a client's zone. Null means true, except for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
+  description = "Whether the load balancers [preserve the clients' addresses](../../../docs/reference/aws.md#client-addresses), from which agents find a client's zone. Null means true, except for [older clusters](../../../CHANGELOG.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
   default     = null
 }
@@ -468,7 +468,7 @@ variable "secrets_version" {
 }
 
 variable "require_http_token" {
-  description = "Whether the status page and `/metrics` require [the HTTP token](../../../docs/reference/aws.md#the-http-token). Null means true, and is an error for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
+  description = "Whether the status page and `/metrics` require [the HTTP token](../../../docs/reference/aws.md#the-http-token). Null means true, and is an error for [older clusters](../../../CHANGELOG.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
   default     = null
 }
@@ -785,7 +785,7 @@ variable "log_retention_days" {
 }
 
 variable "check_quotas" {
-  description = "Whether each plan reads the regions' vCPU quotas and warns if they are too low. Null means true, except for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
+  description = "Whether each plan reads the regions' vCPU quotas and warns if they are too low. Null means true, except for [older clusters](../../../CHANGELOG.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
   default     = null
 }
