@@ -12,7 +12,11 @@
  * not list names in byte order. The adapter rejects a list that is out of order.
  */
 import { type Scope, Effect } from "effect"
-import { type ContainerClient } from "@azure/storage-blob"
+import {
+  type ContainerClient,
+  type ContainerListBlobsOptions,
+  type ListBlobsFlatSegmentResponse
+} from "@azure/storage-blob"
 import {
   type ByteRange,
   definiteError,
@@ -175,17 +179,12 @@ class AzureContainer implements CloudBucket {
       ...(after === undefined ? {} : { startFrom: this.#name(successorOf(after)) })
     }
     return listPages(request, async (token, maxPageSize) => {
-      const pages = this.#azure.client
-        .listBlobsFlat(options)
-        .byPage({ maxPageSize, ...(token === undefined ? {} : { continuationToken: token }) })
-      const page = await this.#callSdk("list", "", () => pages.next())
-      if (page.done === true) return { heads: [], token: undefined }
-      const { value } = page
-      const heads = value.segment.blobItems.map((blob) => ({
+      const page = await this.#listPage(options, maxPageSize, token)
+      const heads = page.segment.blobItems.map((blob) => ({
         key: blob.name.slice(this.#location.prefix.length),
         objectBytes: blob.properties.contentLength ?? Number.NaN
       }))
-      return { heads, token: value.continuationToken === "" ? undefined : value.continuationToken }
+      return { heads, token: page.continuationToken === "" ? undefined : page.continuationToken }
     })
   }
 
@@ -198,15 +197,29 @@ class AzureContainer implements CloudBucket {
   }
 
   async keptOfDeleted(prefix: string, { signal }: BucketCall): Promise<KeptOfDeleted | undefined> {
-    const pages = this.#azure.client
-      .listBlobsFlat({ prefix: this.#name(prefix), abortSignal: signal, includeDeleted: true, includeVersions: true })
-      .byPage({ maxPageSize: 1 })
-    const page = await this.#callSdk("list", "", () => pages.next())
-    const blob = page.done === true ? undefined : page.value.segment.blobItems[0]
+    const options = { prefix: this.#name(prefix), abortSignal: signal, includeDeleted: true, includeVersions: true }
+    const blob = (await this.#listPage(options, 1)).segment.blobItems[0]
     if (blob === undefined) return undefined
     return blob.deleted === true
       ? { as: "soft-deleted objects", days: blob.properties.remainingRetentionDays }
       : { as: "old versions", days: undefined }
+  }
+
+  /** Requests XML. The SDK's default is Apache Arrow, which needs a large library. */
+  async #listPage(
+    options: ContainerListBlobsOptions,
+    maxPageSize: number,
+    token?: string
+  ): Promise<ListBlobsFlatSegmentResponse> {
+    const pages = this.#azure.client
+      .listBlobsFlat({ ...options, responseFormat: "Xml" })
+      .byPage({ maxPageSize, ...(token === undefined ? {} : { continuationToken: token }) })
+    const page = await this.#callSdk("list", "", () => pages.next())
+    // The SDK parses any text, such as a proxy's HTML page, as an empty list.
+    if (page.done === true || page.value.containerName === undefined) {
+      throw cloudFault("Unavailable", "the response is not a list of blobs")
+    }
+    return page.value
   }
 
   #name(key: string): string {

@@ -68,7 +68,6 @@ export const makeTransport = (connections: HttpConnections): IHttpClient => ({
     const url = new URL(request.url)
     const range = /^bytes=(\d+)-(\d+)$/.exec(request.headers.get("x-ms-range") ?? "")
     const rangeBytes = range === null ? undefined : Number(range[2]) - Number(range[1]) + 1
-    const isDownload = request.method === "GET" && (request.streamResponseStatusCodes?.size ?? 0) > 0
     const { call, into } = transferOf(request)
     const response = await connections.send(
       {
@@ -76,7 +75,7 @@ export const makeTransport = (connections: HttpConnections): IHttpClient => ({
         path: `${url.pathname}${url.search}`,
         headers: copyHeaders(request),
         ...bodyOf(request),
-        responseBytesMax: isDownload
+        responseBytesMax: isDownload(request)
           ? Math.max(
               Math.min(rangeBytes ?? limits.objectBytesMax, limits.objectBytesMax),
               objectStoreLimits.cloudResponseBytesMax
@@ -89,6 +88,9 @@ export const makeTransport = (connections: HttpConnections): IHttpClient => ({
     return toSdkResponse(request, response)
   }
 })
+
+/** The SDK expects a stream for a download, whatever the status is. Lists are text, because they are requested as XML. */
+const isDownload = (request: WebResource): boolean => (request.streamResponseStatusCodes?.size ?? 0) > 0
 
 const transferOf = (request: WebResource): Transfer => {
   const signal = request.abortSignal as AbortSignal
@@ -125,12 +127,11 @@ const toSdkResponse = (request: WebResource, { status, headers, body }: HttpResp
   for (const [name, value] of Object.entries(headers)) {
     if (value !== undefined) copied.set(name, Array.isArray(value) ? value.join(", ") : value)
   }
-  const isStreamed = request.streamResponseStatusCodes?.has(status) === true
   return {
     request,
     status,
     headers: copied,
-    ...(isStreamed ? { readableStreamBody: toStream(body) } : { bodyAsText: body.toString("utf8") })
+    ...(isDownload(request) ? { readableStreamBody: toStream(body) } : { bodyAsText: body.toString("utf8") })
   }
 }
 
