@@ -129,7 +129,7 @@ describe("traces", () => {
       [
         [2, "AccessDenied"],
         [2, "Defect"],
-        [1, undefined]
+        [0, undefined]
       ]
     )
     for (const { body } of collector.requests) assert.notInclude(body.toString(), "hunter2")
