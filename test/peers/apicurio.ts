@@ -2,12 +2,10 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { freePort } from "../support/free-ports.ts"
-import { cached } from "./apache-kafka/installation.ts"
+import { cached, copyArtifact } from "./apache-kafka/installation.ts"
 import { run, type Running, start } from "./child-process.ts"
-import { installCondaPackages } from "./conda-programs.ts"
 
 export const APICURIO_VERSION = "3.3.3"
-const COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
 const installDeadlineMs = 300_000
 const requestDeadlineMs = 120_000
 
@@ -24,20 +22,17 @@ export interface Apicurio {
 export type StartApicurio = (dir: string, properties: string) => Promise<Apicurio>
 
 export async function installApicurio(): Promise<StartApicurio> {
-  // Apicurio needs a newer Java than the other peers.
-  const java = join(await installCondaPackages("openjdk", ["openjdk=21"]), "lib", "jvm", "bin", "java")
   const home = await cached(`apicurio-${APICURIO_VERSION}`, async (target) => {
-    const options = { cwd: target, deadlineMs: installDeadlineMs }
     const artifact = `io.apicurio:apicurio-registry-app:${APICURIO_VERSION}:tar.gz:all`
-    await run("mvn", ["-q", "-B", COPY, `-Dartifact=${artifact}`, `-DoutputDirectory=${target}`], options)
+    await copyArtifact(artifact, target)
     const archive = join(target, `apicurio-registry-app-${APICURIO_VERSION}-all.tar.gz`)
-    await run("tar", ["xzf", archive], options)
+    await run("tar", ["xzf", archive], { cwd: target, deadlineMs: installDeadlineMs })
     rmSync(archive)
   })
-  return async (dir, properties) => await startInstance(java, join(home, "quarkus-run.jar"), dir, properties)
+  return async (dir, properties) => await startInstance(join(home, "quarkus-run.jar"), dir, properties)
 }
 
-async function startInstance(java: string, jar: string, dir: string, properties: string): Promise<Apicurio> {
+async function startInstance(jar: string, dir: string, properties: string): Promise<Apicurio> {
   mkdirSync(join(dir, "config"), { recursive: true })
   writeFileSync(join(dir, "config", "application.properties"), properties)
   const [port, healthPort] = [await freePort(), await freePort()]
@@ -53,7 +48,7 @@ async function startInstance(java: string, jar: string, dir: string, properties:
   }).map(([name, value]) => `-D${name}=${value}`)
   const jvm = ["-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:+ExitOnOutOfMemoryError"]
   const logFile = join(dir, "apicurio.log")
-  const process = start(java, [...jvm, ...local, "-jar", jar], { cwd: dir, logFile })
+  const process = start("java", [...jvm, ...local, "-jar", jar], { cwd: dir, logFile })
   return {
     process,
     logFile,

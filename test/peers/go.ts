@@ -6,14 +6,16 @@ import { peerCache } from "./apache-kafka/installation.ts"
 import { isInstalled, run } from "./child-process.ts"
 
 const BUILD_DEADLINE_MS = 600_000
+/** The version that each go.mod requires. */
+const GO_MINOR_MIN = 27
 
-/** Returns the reason why Go 1.`minorMin` or newer is not available, or undefined if it is. */
-export async function goMissing(minorMin: number): Promise<string | undefined> {
-  if (!isInstalled("go", ["version"])) return `Go is missing: install Go 1.${minorMin} or newer`
+/** Returns the reason why a recent enough Go is not available, or undefined if it is. */
+export async function goMissing(): Promise<string | undefined> {
+  if (!isInstalled("go", ["version"])) return `Go is missing: install Go 1.${GO_MINOR_MIN} or newer`
   const version = (await run("go", ["version"], { deadlineMs: 30_000 })).stdout.toString()
   const [, major, minor] = /go(\d+)\.(\d+)/.exec(version) ?? []
-  if (Number(major) > 1 || Number(minor) >= minorMin) return undefined
-  return `Go ${major}.${minor} is too old: install Go 1.${minorMin} or newer`
+  if (Number(major) > 1 || Number(minor) >= GO_MINOR_MIN) return undefined
+  return `Go ${major}.${minor} is too old: install Go 1.${GO_MINOR_MIN} or newer`
 }
 
 const builds = new Map<string, Promise<string>>()

@@ -1,5 +1,5 @@
 /**
- * Installs PyPI packages into the peer cache. The cache key includes the version of the Python on the PATH, because a
+ * Installs PyPI packages into the peer cache. The cache key includes the version of the Python, because a
  * wheel may work with only one version.
  */
 import { createHash } from "node:crypto"
@@ -10,15 +10,19 @@ const installDeadlineMs = 180_000
 
 export function pipMissing(): string | undefined {
   if (isInstalled("python3", ["-m", "pip", "--version"])) return undefined
-  return "pip is missing for the python3 of the PATH: apt-get install python3-pip"
+  return "pip is missing for the python3 of the PATH: install Python 3.15 with pip"
 }
 
 /** Returns the folder to put on PYTHONPATH. `requirements` uses pip's syntax, such as "aiokafka==0.15.0". */
-export async function installPythonPackages(name: string, requirements: readonly string[]): Promise<string> {
-  const { stdout } = await run("python3", ["-V"], { deadlineMs: 30_000 })
+export async function installPythonPackages(
+  name: string,
+  requirements: readonly string[],
+  python = "python3"
+): Promise<string> {
+  const { stdout } = await run(python, ["-V"], { deadlineMs: 30_000 })
   const digest = createHash("sha256").update(requirements.join("\n")).update(stdout).digest("hex").slice(0, 12)
   return await cached(`${name}-${digest}`, async (target) => {
     const args = ["-m", "pip", "install", "-q", "--disable-pip-version-check", "--root-user-action=ignore"]
-    await run("python3", [...args, "--target", target, ...requirements], { deadlineMs: installDeadlineMs })
+    await run(python, [...args, "--target", target, ...requirements], { deadlineMs: installDeadlineMs })
   })
 }

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Captures the goldens of this folder anew from Kafka's own Java classes. Needs Java 17 and Maven; see README.md.
+# Captures the goldens of this folder anew from Kafka's own Java classes. Needs Java 25 and Maven; see README.md.
 # capture.sh --messages DIR only puts Kafka's message descriptions (common/message/*.json of the same jar) into DIR.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 jars=$(mktemp -d)
 trap 'rm -rf "$jars"' EXIT
-mvn -q -B -f "$here/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
+mvn -q -B -f "$here/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies \
   -DoutputDirectory="$jars"
 if [ "${1:-}" = "--messages" ]; then
   mkdir -p "$2"

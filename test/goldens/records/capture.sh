@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Captures the goldens of this folder anew. Needs Java 17, kcat, a directory with the jars of Apache Kafka 4.3.1 and its
+# Captures the goldens of this folder anew. Needs Java 25, kcat, a directory with the jars of Apache Kafka 4.3.1 and its
 # dependencies (Maven: org.apache.kafka:kafka_2.13 and kafka-tools), and for all but java-batches.json a new, empty broker.
 #
 #   capture.sh JARS                 java-batches.json

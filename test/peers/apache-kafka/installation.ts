@@ -24,10 +24,9 @@ export type JavaProgram =
   | "TransactionLoad"
 
 const kit = dirname(fileURLToPath(import.meta.url))
-/** The plugin version is pinned, because Maven 3.8's default is older and also copies Maven's own jars. */
-export const copyDependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+const dependencyPlugin = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0"
 const installDeadlineMs = 300_000
-const javaMajorMin = 17
+const javaMajorMin = 25
 
 /** Returns the folder for peers' downloads: MERIDIAN_PEER_CACHE, or ~/.cache/meridian-peers. */
 export function peerCache(): string {
@@ -48,17 +47,30 @@ export async function javaMissing(tool: "java" | "javac"): Promise<string | unde
   const { stdout, stderr } = await run(tool, ["-version"], { deadlineMs: 30_000 })
   const major = Number(/(?:javac|version) "?(\d+)/.exec(`${stdout.toString()}${stderr}`)?.[1] ?? 0)
   if (major < javaMajorMin) return `Java ${major} is too old: install a ${kind} of version ${javaMajorMin} or newer`
-  if (!isInstalled("mvn", ["-v"])) return "Maven is missing: install Maven 3.8 or newer"
+  if (!isInstalled("mvn", ["-v"])) return "Maven is missing: install Maven 3.10 or newer"
   return undefined
+}
+
+/** Downloads the run-time class path of a pom into `target`. `flags` are further arguments of Maven. */
+export async function copyDependencies(pom: string, target: string, ...flags: readonly string[]): Promise<void> {
+  await download("copy-dependencies", target, ["-f", pom, "-DincludeScope=runtime", ...flags])
+}
+
+/** Downloads one file, such as "GROUP:ARTIFACT:VERSION:TYPE:CLASSIFIER", into `target`. */
+export async function copyArtifact(artifact: string, target: string): Promise<void> {
+  await download("copy", target, [`-Dartifact=${artifact}`])
+}
+
+async function download(goal: string, target: string, flags: readonly string[]): Promise<void> {
+  const args = ["-q", "-B", `${dependencyPlugin}:${goal}`, `-DoutputDirectory=${target}`, ...flags]
+  await run("mvn", args, { cwd: target, deadlineMs: installDeadlineMs })
 }
 
 /** Returns the folder of the jars, and downloads them from Maven Central if they are not cached. */
 export async function installKafka(jars: "kafka" | "streams" = "kafka"): Promise<string> {
   const pom = join(kit, "pom.xml")
-  return await cached(`${jars}-${hash([pom])}`, async (target) => {
-    const args = ["-q", "-B", "-f", pom, copyDependencies, "-DincludeScope=runtime", `-DoutputDirectory=${target}`]
-    await run("mvn", jars === "streams" ? [...args, "-Pstreams"] : args, { deadlineMs: installDeadlineMs })
-  })
+  const profile = jars === "streams" ? ["-Pstreams"] : []
+  return await cached(`${jars}-${hash([pom])}`, (target) => copyDependencies(pom, target, ...profile))
 }
 
 /** Compiles one of our programs if it is not cached, and returns its class path. */
@@ -80,12 +92,9 @@ export async function compileWithKafka(source: string, kind: "kafka" | "streams"
 
 /** Installs the jars that a pom lists, and compiles a program against them. Returns the program's class path. */
 export async function installWithPom(name: string, pom: string, source: string): Promise<string> {
-  const jars = await cached(`${name}-${hash([pom])}`, async (target) => {
-    const args = ["-q", "-B", "-f", pom, copyDependencies, "-DincludeScope=runtime", `-DoutputDirectory=${target}`]
-    await run("mvn", args, { deadlineMs: installDeadlineMs })
-  })
+  const jars = await cached(`${name}-${hash([pom])}`, (target) => copyDependencies(pom, target))
   const classes = await cached(`${basename(source, ".java")}-${hash([pom, source])}`, async (target) => {
-    await run("javac", ["-proc:none", "-cp", `${jars}/*`, "-d", target, source], { deadlineMs: installDeadlineMs })
+    await run("javac", ["-cp", `${jars}/*`, "-d", target, source], { deadlineMs: installDeadlineMs })
   })
   return `${classes}:${jars}/*`
 }

@@ -2,14 +2,12 @@
  * Runs MirrorMaker 2 as a dedicated process (`connect-mirror-maker.sh`). It copies topics from one cluster to another
  * without renaming them.
  */
-import { createHash } from "node:crypto"
-import { readFileSync, writeFileSync } from "node:fs"
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { run, type Running, start } from "../child-process.ts"
-import { cached, copyDependencies, javaArguments, kafkaVersion } from "./installation.ts"
+import { type Running, start } from "../child-process.ts"
+import { cached, copyDependencies, hash, javaArguments, kafkaVersion } from "./installation.ts"
 
 const pom = join(import.meta.dirname, "mirror-maker-pom.xml")
-const installDeadlineMs = 300_000
 const heapMiB = 1_024
 
 export interface MirrorMakerOptions {
@@ -57,9 +55,7 @@ const propertiesOf = ({ source, target, topics, properties }: MirrorMakerOptions
 
 export async function installMirrorMaker(): Promise<string> {
   const version = kafkaVersion()
-  const hash = createHash("sha256").update(readFileSync(pom)).digest("hex").slice(0, 12)
-  return await cached(`mirror-maker-${version}-${hash}`, async (target) => {
-    const folder = ["-DincludeScope=runtime", `-DoutputDirectory=${target}`, `-Dkafka.version=${version}`]
-    await run("mvn", ["-q", "-B", "-f", pom, copyDependencies, ...folder], { deadlineMs: installDeadlineMs })
-  })
+  return await cached(`mirror-maker-${version}-${hash([pom])}`, (target) =>
+    copyDependencies(pom, target, `-Dkafka.version=${version}`)
+  )
 }

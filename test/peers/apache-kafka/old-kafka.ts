@@ -3,14 +3,14 @@
  *
  * The broker and ZooKeeper are stopped by `stop`, or at the latest when this process exits.
  */
-import { createHash } from "node:crypto"
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { mkdirSync, writeFileSync } from "node:fs"
 import { connect } from "node:net"
 import { dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { until } from "../../support/until.ts"
-import { run, type Running, start, stop } from "../child-process.ts"
-import { cached } from "./installation.ts"
+import { type Running, start, stop } from "../child-process.ts"
+import { installOlderJava } from "../older-runtimes.ts"
+import { cached, copyDependencies, hash } from "./installation.ts"
 
 /** The Kafka versions, each with the Scala version that it was built for. */
 const SCALA = { "0.11.0.3": "2.12", "2.8.2": "2.13", "3.9.1": "2.13" } as const
@@ -32,12 +32,11 @@ export interface OldKafka {
 }
 
 const pom = join(dirname(fileURLToPath(import.meta.url)), "old-pom.xml")
-const installDeadlineMs = 300_000
 const startDeadlineMs = 60_000
 
 export async function startOldKafka(options: OldKafkaOptions): Promise<OldKafka> {
   const { dir, port } = options
-  const jars = await installOldKafka(options.version)
+  const [jars, program] = await Promise.all([installOldKafka(options.version), installOlderJava()])
   mkdirSync(dir, { recursive: true })
   const zookeeper = { dataDir: join(dir, "zookeeper"), clientPort: port + 1, clientPortAddress: "127.0.0.1" }
   write(join(dir, "zookeeper.properties"), { ...zookeeper, "admin.enableServer": false, maxClientCnxns: 0 })
@@ -54,7 +53,9 @@ export async function startOldKafka(options: OldKafkaOptions): Promise<OldKafka>
   const running: Array<Running> = []
   const launch = async (main: string, name: string, at: number): Promise<void> => {
     const java = ["-Xmx320m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", `${jars}/*`]
-    const child = start("java", [...java, main, join(dir, `${name}.properties`)], { logFile: join(dir, `${name}.log`) })
+    const child = start(program, [...java, main, join(dir, `${name}.properties`)], {
+      logFile: join(dir, `${name}.log`)
+    })
     running.push(child)
     await until(`${name} of Kafka ${options.version} listens on ${at}`, startDeadlineMs, async () => {
       if (!child.isRunning()) throw new Error(`${name} of Kafka ${options.version} ended: see ${dir}/${name}.log`)
@@ -75,13 +76,8 @@ export async function startOldKafka(options: OldKafkaOptions): Promise<OldKafka>
 }
 
 export async function installOldKafka(version: OldVersion): Promise<string> {
-  const hash = createHash("sha256").update(readFileSync(pom)).digest("hex").slice(0, 12)
-  return await cached(`kafka-${version}-${hash}`, async (target) => {
-    const copy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
-    const versions = [`-Dkafka.version=${version}`, `-Dscala.version=${SCALA[version]}`]
-    const args = ["-q", "-B", "-f", pom, copy, "-DincludeScope=runtime", `-DoutputDirectory=${target}`, ...versions]
-    await run("mvn", args, { deadlineMs: installDeadlineMs })
-  })
+  const versions = [`-Dkafka.version=${version}`, `-Dscala.version=${SCALA[version]}`]
+  return await cached(`kafka-${version}-${hash([pom])}`, (target) => copyDependencies(pom, target, ...versions))
 }
 
 function write(file: string, settings: Readonly<Record<string, string | number | boolean>>): void {

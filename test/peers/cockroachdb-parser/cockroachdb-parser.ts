@@ -6,12 +6,8 @@ import { buildGoProgram, goMissing } from "../go.ts"
 
 const folder = dirname(fileURLToPath(import.meta.url))
 const parseDeadlineMs = 60_000
-/** The minimum Go version, from go.mod. */
-const goMinorMin = 23
 
-export async function cockroachdbParserMissing(): Promise<string | undefined> {
-  return await goMissing(goMinorMin)
-}
+export const cockroachdbParserMissing = goMissing
 
 export interface Parsed {
   readonly parsed: number

@@ -1,6 +1,6 @@
 module meridian/peers/cockroachdb-parser
 
-go 1.23.8
+go 1.27
 
 require github.com/cockroachdb/cockroachdb-parser v0.25.2
 

@@ -1,7 +1,7 @@
 /** Runs keyed_writer.py with a version of confluent-kafka from PyPI, and collects its reports. */
 import { join } from "node:path"
 import { start, stop } from "../child-process.ts"
-import { installPythonPackages } from "../python-packages.ts"
+import { installConfluent } from "./newest.ts"
 
 export interface WriterReport {
   readonly acknowledged: number
@@ -32,10 +32,7 @@ export async function startKeyedWriter(options: {
   readonly logFile: string
 }): Promise<KeyedWriter> {
   const { version, bootstrap, topic, recordsPerSecond, settings = [], logFile } = options
-  const env = {
-    ...process.env,
-    PYTHONPATH: await installPythonPackages("confluent-kafka", [`confluent-kafka==${version}`])
-  }
+  const { program, env } = await installConfluent(version)
   const args = [
     "-B",
     join(import.meta.dirname, "keyed_writer.py"),
@@ -51,7 +48,7 @@ export async function startKeyedWriter(options: {
     rest = lines.pop()!
     reports.push(...lines.map((line) => JSON.parse(line) as WriterReport))
   }
-  const running = start("python3", args, { env, logFile, onStdout, stdin: "pipe" })
+  const running = start(program, args, { env, logFile, onStdout, stdin: "pipe" })
   const finish = async (): Promise<WriterReport | undefined> => {
     running.child.stdin?.end()
     await running.exited

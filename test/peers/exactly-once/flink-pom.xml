@@ -7,6 +7,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
+    <!-- The newest Flink that has a release of the Kafka connector. -->
     <flink.version>2.2.1</flink.version>
   </properties>
   <dependencies>
@@ -28,7 +29,7 @@
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-slf4j-impl</artifactId>
-      <version>2.25.4</version>
+      <version>2.26.1</version>
     </dependency>
   </dependencies>
 </project>

@@ -3,12 +3,7 @@ import { run } from "../child-process.ts"
 import { buildGoProgram, goMissing } from "../go.ts"
 import { type ConsumedRecord, decodeFrames, encodeFrames, type InputRecord, type TopicTask } from "../record-frames.ts"
 
-/** The minimum Go version, from go.mod. */
-const goMinorMin = 26
-
-export async function franzGoMissing(): Promise<string | undefined> {
-  return await goMissing(goMinorMin)
-}
+export const franzGoMissing = goMissing
 
 export async function franzGoProduce(options: TopicTask & { readonly records: readonly InputRecord[] }): Promise<void> {
   const input = encodeFrames(options.records)

@@ -17,11 +17,12 @@
  */
 import { basename, delimiter, dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { cached, hash, javaMissing } from "../apache-kafka/installation.ts"
+import { cached, copyDependencies, hash, javaMissing } from "../apache-kafka/installation.ts"
 import { run } from "../child-process.ts"
 import { confluentMissing, systemPython } from "../confluent-kafka/confluent-kafka.ts"
 import { installNewestConfluent } from "../confluent-kafka/newest.ts"
 import { goMissing } from "../go.ts"
+import { installOlderJava, OLDER_JAVA } from "../older-runtimes.ts"
 import { installPythonPackages, pipMissing } from "../python-packages.ts"
 
 export interface NumberedClient {
@@ -49,8 +50,6 @@ export interface Command {
 
 const folder = dirname(fileURLToPath(import.meta.url))
 const installDeadlineMs = 300_000
-/** The minimum Go version, from sarama/go.mod. */
-const goMinorMin = 26
 const advisedTimeoutMs = 4_000
 export const javaVersionOldest = "2.8.2"
 export const javaVersionNewest = "4.4.0"
@@ -90,23 +89,19 @@ const java = (version: string): NumberedClient => ({
 export async function javaCommand(version: string, source: string, apiVersion = javaVersionOldest): Promise<Command> {
   const classPath = [await javaClasses(source, apiVersion), join(await javaJars(version), "*")].join(delimiter)
   const quick = ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-  return { program: "java", args: [...quick, "-cp", classPath, basename(source, ".java")] }
+  const program = Number.parseInt(version) < 4 ? await installOlderJava() : "java"
+  return { program, args: [...quick, "-cp", classPath, basename(source, ".java")] }
 }
 
 const javaJars = async (version: string): Promise<string> =>
-  await cached(`kafka-clients-${version}-${digestOf("pom.xml")}`, async (target) => {
-    const copy = [
-      "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies",
-      `-DoutputDirectory=${target}`
-    ]
-    const args = ["-q", "-B", "-f", join(folder, "pom.xml"), `-Dclient.version=${version}`, ...copy]
-    await run("mvn", args, { deadlineMs: installDeadlineMs })
-  })
+  await cached(`kafka-clients-${version}-${digestOf("pom.xml")}`, (target) =>
+    copyDependencies(join(folder, "pom.xml"), target, `-Dclient.version=${version}`)
+  )
 
 const javaClasses = async (source: string, apiVersion: string): Promise<string> =>
-  await cached(`${basename(source, ".java")}-${hash([source])}`, async (target) => {
+  await cached(`${basename(source, ".java")}-${OLDER_JAVA}-${hash([source])}`, async (target) => {
     const jars = join(await javaJars(apiVersion), "*")
-    const args = ["-cp", jars, "-d", target, source]
+    const args = ["--release", OLDER_JAVA, "-cp", jars, "-d", target, source]
     await run("javac", args, { deadlineMs: installDeadlineMs })
   })
 
@@ -128,11 +123,11 @@ export const kafkajs: NumberedClient = {
   command: async () => ({ program: process.execPath, args: [join(folder, "with-kafkajs.ts")] })
 }
 const sarama: NumberedClient = {
-  name: "sarama 1.62.0",
+  name: "sarama 1.63.0",
   timeoutsWhenFrozen: 7,
   advisedTimeoutMs,
   forgetsAgents: true,
-  missing: () => goMissing(goMinorMin),
+  missing: goMissing,
   command: async () => {
     const built = await cached(
       `sarama-${digestOf("sarama/main.go", "sarama/go.mod", "sarama/go.sum")}`,

@@ -7,16 +7,16 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
+    <!-- It logs to standard error. It comes first, so that Maven chooses its version of slf4j-api. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>2.0.20</version>
+    </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-clients</artifactId>
       <version>${client.version}</version>
-    </dependency>
-    <!-- Its log goes to standard error. -->
-    <dependency>
-      <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
     </dependency>
   </dependencies>
 </project>

@@ -17,11 +17,9 @@ const MODULE = "github.com/fsouza/fake-gcs-server"
 const VERSION = "1.56.1"
 const buildDeadlineMs = 600_000
 const startDeadlineMs = 30_000
-/** The minimum Go version, from the module's go.mod. */
-const goMinorMin = 26
 
 export async function fakeGcsServerMissing(): Promise<string | undefined> {
-  return existsSync(program()) ? undefined : await goMissing(goMinorMin)
+  return existsSync(program()) ? undefined : await goMissing()
 }
 
 export interface GcsEmulator {

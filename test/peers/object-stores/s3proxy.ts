@@ -6,16 +6,13 @@
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { cached, javaMissing } from "../apache-kafka/installation.ts"
-import { run, type Running, start, stop } from "../child-process.ts"
+import { cached, copyArtifact, javaMissing } from "../apache-kafka/installation.ts"
+import { type Running, start, stop } from "../child-process.ts"
 import { freePort } from "../../support/free-ports.ts"
 import { until } from "../../support/until.ts"
 
-const version = "4.1.0"
+const version = "4.4.0"
 const artifact = `org.gaul:s3proxy:${version}:jar:jar-with-dependencies`
-/** The plugin version is pinned, because Maven 3.8's default is older. */
-const copyArtifact = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
-const installDeadlineMs = 300_000
 const startDeadlineMs = 60_000
 const heapMiB = 384
 
@@ -92,10 +89,7 @@ async function answers(port: number, running: Running, logFile: string): Promise
 }
 
 async function install(): Promise<string> {
-  const folder = await cached(`s3proxy-${version}`, async (target) => {
-    const args = ["-q", "-B", copyArtifact, `-Dartifact=${artifact}`, `-DoutputDirectory=${target}`]
-    await run("mvn", args, { deadlineMs: installDeadlineMs })
-  })
+  const folder = await cached(`s3proxy-${version}`, (target) => copyArtifact(artifact, target))
   const jar = readdirSync(folder).find((name) => name.endsWith(".jar"))
   if (jar === undefined) throw new Error(`${folder} holds no jar: delete it`)
   return join(folder, jar)

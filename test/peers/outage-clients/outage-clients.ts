@@ -16,6 +16,7 @@
  * `consume` responds only if the consumer fails. The libraries log to standard error.
  */
 import { join } from "node:path"
+import { installConfluent } from "../confluent-kafka/newest.ts"
 import { buildGoProgram } from "../go.ts"
 import {
   type Command,
@@ -51,6 +52,12 @@ const python = (name: string, version: string): ClientLibrary =>
     env: { PYTHONPATH: await installPythonPackages(name, [`${name}==${version}`]) }
   }))
 
+const confluent = (version: string): ClientLibrary =>
+  library(`confluent-kafka ${version}`, async () => ({
+    ...(await installConfluent(version)),
+    args: ["-B", here("with_confluent_kafka.py")]
+  }))
+
 const java = (version: string): ClientLibrary =>
   library(`Java ${version}`, () => javaCommand(version, here("OutageClient.java")))
 
@@ -62,10 +69,10 @@ const go = (name: string, version: string): ClientLibrary =>
   }))
 
 export const CLIENT_LIBRARIES: readonly ClientLibrary[] = [
-  ...CONFLUENT_VERSIONS.split(" ").map((version) => python("confluent-kafka", version)),
+  ...CONFLUENT_VERSIONS.split(" ").map(confluent),
   ...[javaVersionOldest, "3.4.1", "3.9.1", javaVersionNewest].map(java),
-  go("franz-go", "1.22.2"),
-  go("sarama", "1.62.0"),
+  go("franz-go", "1.22.6"),
+  go("sarama", "1.63.0"),
   { ...go("kafka-go", "0.4.51"), isExactlyOnce: false },
   library("kafkajs 2.2.4", async () => ({ program: process.execPath, args: [here("with-kafkajs.ts")] })),
   python("kafka-python", "3.0.13"),

@@ -53,7 +53,7 @@ export const SHARE_LIBRARIES: readonly ShareLibrary[] = [
     })
   },
   {
-    name: "franz-go 1.22.2",
+    name: "franz-go 1.22.6",
     lacks: [],
     install: async () => ({ program: await buildGoProgram("share-workers", here("go")), args: [] })
   }

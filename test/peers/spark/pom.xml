@@ -7,7 +7,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <spark.version>4.2.1</spark.version>
+    <spark.version>4.3.0</spark.version>
   </properties>
   <dependencies>
     <dependency>

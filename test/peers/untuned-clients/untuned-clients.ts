@@ -35,8 +35,6 @@ interface Program {
 const RECORD_BYTES = 1_000
 /** The time that a program may take to start, and to wait for its last acknowledgements. */
 const OVERTIME_MS = 120_000
-/** The minimum Go version, from sarama/go.mod. */
-const GO_MINOR_MIN = 26
 
 export const valueOf = (number: number): string => String(number).padEnd(RECORD_BYTES, "x")
 
@@ -64,7 +62,7 @@ export const PROGRAMS: Readonly<Record<Library, Program>> = {
     install: async () => ({ program: process.execPath, args: [here("with-kafkajs.ts")] })
   },
   sarama: {
-    missing: () => goMissing(GO_MINOR_MIN),
+    missing: goMissing,
     install: async () => ({ program: await buildGoProgram("untuned-sarama", here("sarama")), args: [] })
   }
 }

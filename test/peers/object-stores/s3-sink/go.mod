@@ -1,3 +1,3 @@
 module meridian/peers/s3-sink
 
-go 1.26.0
+go 1.27
