@@ -11,7 +11,7 @@ interface NativeCrc {
   readonly crc32c: (bytes: Uint8Array, initialState?: number) => number
 }
 
-/** The native module is faster from this size on (test/bench/requests/records.bench.ts). */
+/** The native module is faster from this size on. */
 const NATIVE_BYTES_MIN = 256
 const REVERSED_POLYNOMIAL = 0x82f63b78
 

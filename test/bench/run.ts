@@ -17,9 +17,7 @@ import { killAll, run } from "../peers/child-process.ts"
 import { agentGroups } from "./reads/agent-groups.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures } from "./benchmark.ts"
 import { archiveCost } from "./log/archive-cost.ts"
-import { coldStart } from "./log/cold-start.ts"
 import { compaction } from "./storage/compaction.ts"
-import { groupCommits } from "./groups/group-commits.ts"
 import { idleConnections } from "./agent/idle-connections.ts"
 import { latency } from "./latency/latency.ts"
 import { memory } from "./agent/memory.ts"
@@ -30,13 +28,11 @@ import { lightLoad } from "./agent/light-load.ts"
 import { mirror } from "./mirror/mirror.ts"
 import { partitions } from "./agent/partitions.ts"
 import { peerBytes } from "./reads/peer-bytes.ts"
-import { rebalance } from "./groups/rebalance.ts"
 import { returningClients } from "./agent/returning-clients.ts"
 import { scale } from "./scale/scale.ts"
 import { scaleCosts } from "./scale/measure-costs.ts"
 import { shareGroups } from "./shares/share-groups.ts"
 import { soak } from "./agent/soak.ts"
-import { startUp } from "./agent/start-up.ts"
 import { takeover } from "./log/takeover.ts"
 import { parseThroughputFlags, THROUGHPUT_FLAGS, THROUGHPUT_USAGE } from "./throughput/flags.ts"
 import { produceConsume } from "./throughput/produce-consume.ts"
@@ -53,11 +49,7 @@ const backupMinutesMax = 1_440
 const segmentRateMax = 1_000
 const soakMinutesMax = 1_440
 const secondsMax = 600
-/** The released names of benchmarks that have been renamed. */
-const ALIASES: ReadonlyMap<string, string> = new Map([["freeing", "garbage-collection"]])
 const benchmarks: readonly Benchmark[] = [
-  startUp,
-  coldStart,
   latency,
   untuned,
   bill,
@@ -76,8 +68,6 @@ const benchmarks: readonly Benchmark[] = [
   compaction,
   idleConnections,
   returningClients,
-  rebalance,
-  groupCommits,
   shareGroups,
   takeover,
   peerBytes,
@@ -93,7 +83,7 @@ async function main(): Promise<number> {
   const usage = [
     "usage: npm run bench -- [--quick] [--old-mib N] [--backup-minutes N] [--segment-rate N] [--case NAME]… [NAME…]\n",
     "  --quick      short runs, to see that all of it works",
-    `  --old-mib N  \`reads\` and \`merge\` catch up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and do nothing else`,
+    `  --old-mib N  \`merge\` catches up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and does nothing else`,
     `  --backup-minutes N  \`recovery\` and \`rebuild\` restore this many minutes of data, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    that data has N segments for each second, at most ${segmentRateMax} (default: 12 and 4)`,
     "  --case NAME  `scale`, `scale-costs`, `produce-consume`, `placement-latency`, `untuned`, `share-groups` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
@@ -109,12 +99,11 @@ async function main(): Promise<number> {
     console.error(`${given}\n${usage}`)
     return 2
   }
-  const { values, positionals, ...options } = given
+  const { values, positionals: names, ...options } = given
   if (values.help) {
     console.log(usage)
     return 0
   }
-  const names = positionals.map((name) => ALIASES.get(name) ?? name)
   const unknown = names.filter((name) => !known.includes(name))
   if (unknown.length > 0) {
     console.error(`no benchmark ${unknown.join(", ")}\n${usage}`)
@@ -139,8 +128,7 @@ async function main(): Promise<number> {
     const dir = mkdtempSync(join(tmpdir(), `meridian-bench-${name}-`))
     const startedMs = performance.now()
     try {
-      // The JSON reports a benchmark under the name by which it was requested.
-      all[positionals[names.indexOf(name)] ?? name] = await runBenchmark({
+      all[name] = await runBenchmark({
         ...options,
         quick: values.quick,
         dir,

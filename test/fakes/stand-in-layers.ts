@@ -2,9 +2,6 @@
 import { Effect, Layer } from "effect"
 import { BlockPeers } from "#core/fetch/cache/block-peers.ts"
 import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
-import { BlockServer } from "#core/peer/block-server.ts"
-import { WriteCheck } from "#core/ports/write-check.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { HISTOGRAMS, type Histograms, makeCounters, Metrics } from "#core/telemetry/metrics.ts"
 
 /** Provides `BlockPeers` for an agent that has no peers and reads everything from buckets. */
@@ -21,24 +18,6 @@ export const noBlockPeers: Layer.Layer<BlockPeers> = Layer.succeed(BlockPeers, {
 export const uncachedWrites: Layer.Layer<WrittenSegments> = Layer.succeed(WrittenSegments, {
   segmentIdOf: (random) => random,
   keep: () => {}
-})
-
-/** Refuses all requests. It is for agents that do not read segments. */
-export const closedBlockServer: Layer.Layer<BlockServer> = Layer.succeed(BlockServer, {
-  block: () =>
-    Effect.succeed({
-      errorCode: errorCodes.THROTTLING_QUOTA_EXCEEDED,
-      errorMessage: "this agent does not serve blocks",
-      bytes: Buffer.alloc(0)
-    }),
-  bytesInFlight: () => 0
-})
-
-/** A write check that always passes, for agents without buckets. */
-export const passingWriteCheck: Layer.Layer<WriteCheck> = Layer.succeed(WriteCheck, {
-  isWriting: () => true,
-  isWritable: () => true,
-  ask: Effect.succeed(true)
 })
 
 /** Metrics that are counted in plain numbers and never published. */
