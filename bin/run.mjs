@@ -30,7 +30,7 @@ const USAGE = `usage: node bin/run.mjs COMMAND [ARGUMENTS]
   bundle         builds dist/, which \`npm pack\` includes
   test …         unit, contract and integration tests (vitest; arguments are passed on)
   test:system …  tests against real peers
-  test:release … all tests, all mutations and fresh seeds; resumes after an interruption
+  test:release … the test before a release, of at most two hours
   test:compat …  real clients against any cluster
   test:replay …  requests to a real Kafka and to Meridian, with the responses compared
   check          types, lint, format, and the lint of SQL

@@ -1,4 +1,4 @@
-name: Release test
+name: Scheduled tests
 
 on:
   schedule:
@@ -32,8 +32,7 @@ jobs:
       - uses: ./.github/actions/toolchains
       - run: .ci/run --install-only
       - run: apt-get install -y -qq --no-install-recommends buildah qemu-user-static
-      - run: npm run test:release -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}
-        timeout-minutes: 330
+      - run: npm run test:release -- --scheduled ${{ matrix.shard }}/${{ strategy.job-total }}
       - if: always()
         uses: actions/upload-artifact@v4
         with:

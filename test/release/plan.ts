@@ -1,121 +1,79 @@
 /**
- * Decides which steps a run needs, and which of them remain after earlier runs of the same commit [pure].
- *
- * The first seed is a hash of the commit, so every commit gets fresh seeds. After a failure, the count of consecutive
- * seeds restarts at the failed batch. Running the test again therefore cannot avoid a seed that fails.
- *
- * The seeds of `swarm` must also exercise every pair of features, and every simulated command and log effect. No shard
- * knows the results of another, so the last shard runs all of those seeds.
+ * The steps of the release test and of the scheduled workflow. README.md gives the reason for each step of the release
+ * test, and its minutes.
  */
 import { createHash } from "node:crypto"
-import { type Result } from "./journal.ts"
-import { releaseLimits } from "./limits.ts"
-import { type Options, selectsEverything } from "./options.ts"
-import { checkStep, mutationStep, quickStep, type SeedRange, seedStep, type Step, SWARM, systemStep } from "./step.ts"
+import { MUTATIONS } from "../simulation/mutations/mutations.ts"
+import { ALL_TESTS, CI_TESTS } from "../system/catalog.ts"
+import { type Options } from "./options.ts"
+import { ciStep, mutationsStep, seedsStep, type Step, systemStep } from "./step.ts"
 
-export interface Catalog {
-  readonly systemTests: ReadonlyArray<{ readonly name: string; readonly deadlineMs: number }>
-  readonly mutations: readonly string[]
-  readonly scenarioCount: number
-}
+/** The system tests that a release needs in addition to those of CI. */
+const RELEASE_TESTS = [
+  "outage: every process is killed at random moments",
+  "real stores: three S3 servers",
+  "outages: kill, cut and freeze, with the common clients",
+  "takeover: the sequencer is frozen, and continued",
+  "exactly once: Kafka Streams and Kafka Connect survive all faults",
+  "outages: share consumers",
+  "groups: their coordinator is killed, frozen, cut off",
+  "database-reads: consumers read old records while the database is down, also after a restart",
+  "database-store: PostgreSQL, failures and operations",
+  "rebuild: the database is dropped under load, and a bucket is lost",
+  "migration: applications move, return and move again, from three brokers of Kafka 4.3, with faults",
+  "package: a tarball and a git URL, installed in empty folders, carry records through three regions",
+  "terraform apply: from an empty account to records in three regions, and destroy"
+]
+const RELEASE_SWARM_SEEDS = 1_000
+const RELEASE_MINUTES_MAX = 120
+
+/** Half as many seeds often exercise every pair of features, but can miss a rare one. */
+const SCHEDULED_SWARM_SEEDS = 4_000
+const SCHEDULED_OTHER_SEEDS = 2_000
+/** GitHub stops a hosted job after six hours. The rest of that time is for the installation and the upload of the logs. */
+const SHARD_MINUTES_MAX = 320
 
 export interface Plan {
-  readonly commit: string
-  readonly isComplete: boolean
-  /** All selected steps except the batches of seeds, which depend on earlier results. */
+  /** What a pass covers. */
+  readonly scope: string
   readonly steps: readonly Step[]
-  readonly series: readonly Series[]
+  /** The time for all steps together. */
+  readonly minutesMax: number
 }
 
-export interface Series {
-  readonly name: string
-  readonly scenario: string
-  readonly first: number
-  readonly required: number
-  readonly batchSize: number
-}
-
-export function createPlan(catalog: Catalog, options: Options, commit: string): Plan {
-  const { names, shard } = options
-  const steps = [
-    checkStep,
-    quickStep,
-    ...catalog.systemTests.map(({ name, deadlineMs }) => systemStep(name, deadlineMs)),
-    ...catalog.mutations.map(mutationStep)
-  ]
-  const series = listSeries(catalog, options, commit)
-  checkNames(
-    [...steps, ...series].map(({ name }) => name),
-    names
-  )
-  const isSelected = ({ name }: Step | Series): boolean =>
-    names.length === 0 || names.some((prefix) => name.startsWith(prefix))
-  const own = {
-    steps: steps.filter(isSelected).filter((_, index) => index % shard.count === shard.index - 1),
-    series: series.filter(isSelected).filter(({ required }) => required > 0)
-  }
-  if (own.steps.length + own.series.length === 0) throw new Error("this shard has no steps: use fewer shards")
-  return { commit, isComplete: selectsEverything(options), ...own }
-}
-
-function listSeries({ scenarioCount }: Catalog, { shard, scenario, seeds }: Options, commit: string): Series[] {
-  const swarm = {
-    name: `seeds: ${SWARM}`,
-    scenario: SWARM,
-    required: shard.index === shard.count ? seeds : 0,
-    batchSize: releaseLimits.batchSeeds
-  }
-  const rotation = {
-    name: `seeds: ${scenario}${shard.count === 1 ? "" : `, shard ${shard.index}/${shard.count}`}`,
-    scenario,
-    required: Math.ceil(seeds / shard.count),
-    // Each batch starts with the first scenario, so any other size would favor some scenarios.
-    batchSize: Math.ceil(releaseLimits.batchSeeds / scenarioCount) * scenarioCount
-  }
-  return (scenario === "all" ? [swarm, rotation] : [scenario === SWARM ? swarm : rotation]).map((series) => ({
-    ...series,
-    first: createHash("sha256").update(`${commit} ${series.name}`).digest().readUInt32BE() >>> 2
-  }))
-}
-
-function checkNames(names: readonly string[], prefixes: readonly string[]): void {
-  const repeated = names.find((name, index) => names.indexOf(name) !== index)
-  if (repeated !== undefined) throw new Error(`two steps are named "${repeated}": rename one of them`)
-  const unknown = prefixes.find((prefix) => !names.some((name) => name.startsWith(prefix)))
+/**
+ * The first seed of the release test is a hash of the commit. Every commit therefore gets fresh seeds, and a second run
+ * cannot avoid a seed that fails. The scheduled workflow also hashes the day, to get further seeds for the same commit.
+ */
+export function createPlan({ names, shard }: Options, commit: string, day: string): Plan {
+  const all = shard === undefined ? releaseSteps(seedOf(commit)) : scheduledSteps(seedOf(`${commit} ${day}`))
+  const unknown = names.find((prefix) => !all.some(({ name }) => name.startsWith(prefix)))
   if (unknown !== undefined) throw new Error(`no step's name starts with "${unknown}": --list shows the names`)
+  const named = all.filter(({ name }) => names.length === 0 || names.some((prefix) => name.startsWith(prefix)))
+  const part = names.length === 0 ? "" : "the selected steps of "
+  if (shard === undefined) return { scope: `${part}the release test`, steps: named, minutesMax: RELEASE_MINUTES_MAX }
+
+  const steps = named.filter((_, index) => index % shard.count === shard.index - 1)
+  if (steps.length === 0) throw new Error("this part has no steps: use fewer parts")
+  const scope = `${part}part ${shard.index} of ${shard.count} of the scheduled workflow`
+  return { scope, steps, minutesMax: SHARD_MINUTES_MAX }
 }
 
-/** Returns a step's results for the planned commit, oldest first. */
-export const attemptsOf = (plan: Plan, results: readonly Result[], name: string): Result[] =>
-  results.filter((result) => result.commit === plan.commit && result.name === name)
+const seedOf = (text: string): number => createHash("sha256").update(text).digest().readUInt32BE() >>> 2
 
-/** Returns the seeds that have passed since the last failure. A seed that has run twice counts once. */
-export function consecutiveSeeds(plan: Plan, results: readonly Result[], series: Series): SeedRange {
-  let from = series.first
-  let count = 0
-  for (const { outcome, seeds } of attemptsOf(plan, results, series.name)) {
-    if (outcome !== "passed") [from, count] = [seeds!.from, 0]
-    else if (seeds!.from === from + count) count += seeds!.count
-  }
-  return { from, count }
-}
+const MUTATIONS_BY_SCENARIO = Map.groupBy(MUTATIONS, ({ scenario }) => scenario)
 
-/** Returns the pairs, commands and effects that no batch since the last failure has exercised. Needs one pass. */
-export function findUncovered(plan: Plan, results: readonly Result[], series: Series): string[] {
-  const attempts = attemptsOf(plan, results, series.name)
-  const passes = attempts.slice(attempts.findLastIndex(({ outcome }) => outcome !== "passed") + 1)
-  return [...passes.map((pass) => new Set(pass.uncovered)).reduce((left, right) => left.intersection(right))]
-}
+const releaseSteps = (from: number): Step[] => [
+  ciStep,
+  ...RELEASE_TESTS.map(systemStep),
+  seedsStep("swarm", from, RELEASE_SWARM_SEEDS),
+  mutationsStep("swarm", from, MUTATIONS_BY_SCENARIO.get("swarm")!)
+]
 
-/** Failed and skipped steps run again, because the machine may now have what they need. */
-export function remainingSteps(plan: Plan, results: readonly Result[]): Step[] {
-  const steps = plan.steps.filter(({ name }) => attemptsOf(plan, results, name).at(-1)?.outcome !== "passed")
-  for (const series of plan.series) {
-    const { name, scenario, required, batchSize } = series
-    const { from, count } = consecutiveSeeds(plan, results, series)
-    for (let done = count; done < required; done += batchSize) {
-      steps.push(seedStep(name, scenario, { from: from + done, count: Math.min(batchSize, required - done) }))
-    }
-  }
-  return steps
-}
+/** Everything that CI omits. */
+const scheduledSteps = (from: number): Step[] => [
+  { ...seedsStep("swarm", from, SCHEDULED_SWARM_SEEDS), requiresCoverage: true },
+  seedsStep("all", from, SCHEDULED_OTHER_SEEDS),
+  ...ALL_TESTS.filter((test) => !CI_TESTS.includes(test)).map(({ name }) => systemStep(name)),
+  ...Array.from(MUTATIONS_BY_SCENARIO, ([scenario, mutations]) => mutationsStep(scenario, from, mutations))
+]

@@ -26,7 +26,7 @@ const main = async (args: ReadonlyArray<string>): Promise<number> => {
     process.stdout.write(USAGE)
     return 0
   }
-  if (given.mutations !== undefined) return await runMutations(given.mutations, given)
+  if (given.mutations !== undefined) return await runMutations(given.mutations, given, given.jobs)
   return given.trace ? traceSeeds(given) : await runSeeds(given)
 }
 

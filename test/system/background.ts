@@ -2,8 +2,10 @@
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import { execute } from "../release/execute.ts"
-import { releaseLimits } from "../release/limits.ts"
 import { type SystemTest } from "./system-test.ts"
+
+/** In addition to a test's own deadline, its runner gets this time to start and to clean up. */
+const RUNNER_MS = 600_000
 
 /** Tests that run one at a time, beside the tests of the main runner. */
 export interface BackgroundQueue {
@@ -21,7 +23,7 @@ export function startQueue({ tests, niceness }: BackgroundQueue, logDirectory: s
   return tests.map((test) => {
     const command = ["nice", "-n", String(niceness), ...runner, "--ci", "--exact", test.name]
     const logFile = join(logDirectory, `${test.name.replaceAll(/\W+/g, "-")}.log`)
-    const deadlineMs = test.deadlineMs + releaseLimits.systemRunnerMs
+    const deadlineMs = test.deadlineMs + RUNNER_MS
     const execution = previous.then(() => execute(command, logFile, deadlineMs))
     previous = execution
     return {

@@ -5,7 +5,6 @@
  *   --exact           NAME must be the whole name
  *   --ci              runs the selection that .ci/run uses, with a fixed seed and some tests in the background
  *   --list            lists each test's name and requirements, and whether it can run here
- *   --list-json       lists names and deadlines as JSON, for `npm run test:release`
  *   --against kafka   uses a three-node Apache Kafka instead of Meridian, to validate the tests themselves
  *   --keep            keeps the directories of all tests, not only of those that fail
  *
@@ -35,7 +34,6 @@ interface Options {
   readonly against: Against
   readonly keep: boolean
   readonly list: boolean
-  readonly listJson: boolean
   readonly exact: boolean
   readonly isCi: boolean
   readonly names: readonly string[]
@@ -53,11 +51,6 @@ async function main(): Promise<number> {
     options.names.some((each) => (options.exact ? name === each : name.includes(each)))
   const chosen = (options.isCi ? CI_TESTS : ALL_TESTS).filter(({ name }) => options.names.length === 0 || isNamed(name))
   if (chosen.length === 0) throw new UsageError(`no test has a name with ${options.names.join(" or ")}`)
-  if (options.listJson) {
-    const json = JSON.stringify(chosen.map(({ name, deadlineMs }) => ({ name, deadlineMs })))
-    await new Promise((resolve) => process.stdout.write(`${json}\n`, resolve))
-    return 0
-  }
   const requirements = new Requirements(options.against)
   if (options.list) {
     for (const { name, needs } of chosen) {
@@ -183,7 +176,6 @@ function readOptions(): Options {
       against: { type: "string", default: "meridian" },
       keep: { type: "boolean", default: false },
       list: { type: "boolean", default: false },
-      "list-json": { type: "boolean", default: false },
       exact: { type: "boolean", default: false },
       ci: { type: "boolean", default: false },
       help: { type: "boolean", default: false }
@@ -191,11 +183,11 @@ function readOptions(): Options {
   })
   if (values.help)
     throw new UsageError(
-      "usage: npm run test:system -- [--ci] [--list|--list-json] [--keep] [--against meridian|kafka] [--exact] [NAME…]"
+      "usage: npm run test:system -- [--ci] [--list] [--keep] [--against meridian|kafka] [--exact] [NAME…]"
     )
   const { against, keep, list, exact } = values
   if (against !== "meridian" && against !== "kafka") throw new UsageError("--against is meridian or kafka")
-  return { against, keep, list, listJson: values["list-json"], exact, isCi: values.ci, names: positionals }
+  return { against, keep, list, exact, isCi: values.ci, names: positionals }
 }
 
 await runAndExit(main)

@@ -1,6 +1,6 @@
 /**
- * `node mutant.ts NAME SEEDS` runs seeds with one mutation until a check fails, and prints the outcome. The exit code
- * is 0 if the mutation is caught.
+ * `node mutant.ts NAME FROM SEEDS` runs seeds with one mutation until a check fails, and prints the outcome. The exit
+ * code is 0 if the mutation is caught.
  *
  * A mutation with amplifiers counts as caught only if its *control* passes: the same seed, with only the amplifiers.
  * `node mutant.ts NAME --control SEED` runs a control.
@@ -33,11 +33,11 @@ const loadWithEdits = async (edits: Mutation["edits"]): Promise<void> => {
     throw new Error(`these files were loaded too early, or not at all: ${[...unedited].join(", ")}`)
 }
 
-const findFailure = async ({ scenario, features, suits, firstSeed = 1 }: Mutation, seedsMax: number) => {
+const findFailure = async ({ scenario, features, suits }: Mutation, from: number, seedsMax: number) => {
   const { run } = await import("../simulation.ts")
   const { findSeedWith } = await import("../swarm/plan.ts")
   Error.stackTraceLimit = 0
-  for (let attempt = 1, seed = firstSeed; attempt <= seedsMax; attempt++, seed++) {
+  for (let attempt = 1, seed = from; attempt <= seedsMax; attempt++, seed++) {
     if (features !== undefined) seed = findSeedWith(features, seed, suits)
     const { failure } = run({ seed, scenario, trace: "none" })
     if (failure !== undefined) return { failure, seed, attempt }
@@ -52,11 +52,12 @@ const report = (isSuccess: boolean, text: string): void => {
   process.exitCode = isSuccess ? 0 : 1
 }
 
-const runMutant = async (mutation: Mutation, seedsMax: number): Promise<void> => {
+const runMutant = async (mutation: Mutation, from: number, seedsMax: number): Promise<void> => {
   const { name, scenario, edits } = mutation
   await loadWithEdits(edits)
-  const found = await findFailure(mutation, seedsMax)
-  if (found === undefined) return report(false, `FAILED ${name} survives ${seedsMax} seeds of ${scenario}\n`)
+  const found = await findFailure(mutation, from, seedsMax)
+  if (found === undefined)
+    return report(false, `FAILED ${name} survives ${seedsMax} seeds of ${scenario} from ${from}\n`)
   const { isCaught, text } = judgeFailure(mutation, found.failure, found)
   const needsControl = isCaught && edits.some(({ isAmplifier }) => isAmplifier)
   if (needsControl && !passesControl(name, found.seed)) return report(false, `FAILED ${name} fails without its bug\n`)
@@ -72,7 +73,7 @@ const passesControl = (name: string, seed: number): boolean => {
 const runControl = async (mutation: Mutation, seed: number): Promise<void> => {
   const { name, edits } = mutation
   await loadWithEdits(edits.filter(({ isAmplifier }) => isAmplifier))
-  const found = await findFailure({ ...mutation, firstSeed: seed }, 1)
+  const found = await findFailure(mutation, seed, 1)
   if (found === undefined) return report(true, `the control of ${name} passes\n`)
   const { check, message, facts } = found.failure
   report(false, `FAILED the control of ${name}, ${check}: ${message} ${JSON.stringify(facts)} (seed ${found.seed})\n`)
@@ -82,5 +83,6 @@ const runControl = async (mutation: Mutation, seed: number): Promise<void> => {
 process.on("disconnect", () => process.exit(1))
 process.channel?.unref()
 
-const mutation = MUTATIONS.find(({ name }) => name === process.argv[2])!
-await (process.argv[3] === "--control" ? runControl : runMutant)(mutation, Number(process.argv.at(-1)))
+const [name, from, last] = process.argv.slice(2)
+const mutation = MUTATIONS.find((each) => each.name === name)!
+await (from === "--control" ? runControl(mutation, Number(last)) : runMutant(mutation, Number(from), Number(last)))

@@ -1,12 +1,13 @@
 /**
  * Goal: the list of mutations stays consistent with the source code and with the list of checkers.
  * Method: these tests only compare declarations. They run no mutation, so they do not show that any is caught.
- * `npm run test:release` and `npm run simulate -- --mutations` show that.
+ * `npm run simulate -- --mutations` shows that.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { CHECKS, type CheckName } from "../engine/check-failed.ts"
 import { readMutatedSources } from "./mutated-sources.ts"
 import { MUTATIONS } from "./mutations.ts"
+import { judgeFailure } from "./outcome.ts"
 
 /** What only a mistake of the simulation's own can break. */
 const NOT_MUTATED: ReadonlyArray<CheckName> = ["simulator"]
@@ -31,3 +32,15 @@ describe("the declarations of mutations", () => {
     assert.deepEqual(unlisted, [])
   })
 })
+
+it.each([
+  ["order", "wrong", true],
+  ["doubled", "wrong", false],
+  ["order", "ReferenceError: old is not defined", false]
+] as const)(
+  "a mutation that lists order, and fails %s with the message %s, is caught: %s",
+  (check, message, isCaught) => {
+    const mutation = { name: "bug", doc: "", edits: [], scenario: "calm", caughtBy: ["order"] } as const
+    assert.equal(judgeFailure(mutation, { check, message }, { seed: 7, attempt: 1 }).isCaught, isCaught)
+  }
+)

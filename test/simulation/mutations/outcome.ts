@@ -1,4 +1,4 @@
-/** Decides whether a failed seed has caught a mutation, and reports hints that are out of date [pure]. */
+/** Decides whether a failed seed has caught a mutation [pure]. */
 import type { CheckFailed } from "../engine/check-failed.ts"
 import { type Mutation } from "./mutation.ts"
 
@@ -16,12 +16,9 @@ export const judgeFailure = (
   { check, message, facts }: Pick<CheckFailed, "check" | "message" | "facts">,
   { seed, attempt }: { readonly seed: number; readonly attempt: number }
 ): Outcome => {
-  const found = `${check}: ${message} (seed ${seed})`
+  const found = `${check}: ${message} (seed ${seed}, attempt ${attempt})`
   const details = `${found} ${JSON.stringify(facts)}\n`
   if (STALE_EDIT.test(details)) return { isCaught: false, text: `FAILED ${name} uses an unknown name, ${details}` }
   if (!caughtBy.includes(check)) return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${details}` }
-  const hint = attempt === 1 ? "" : `HINT ${name} needed ${attempt} seeds: set its firstSeed to ${seed}\n`
-  return { isCaught: true, text: `caught ${name}: ${found}\n${hint}` }
+  return { isCaught: true, text: `caught ${name}: ${found}\n` }
 }
-
-export const findHint = (output: string): string | undefined => /^HINT .*/m.exec(output)?.[0]

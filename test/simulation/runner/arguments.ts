@@ -16,7 +16,7 @@ export interface RunArguments {
 }
 
 export const USAGE = `usage: npm run simulate -- [--seeds N] [--from S] [--scenario NAME,…] [--trace] [--jobs N] [--failures N]
-       npm run simulate -- --mutations [NAME …] [--seeds N] [--jobs N]
+       npm run simulate -- --mutations [NAME …] [--seeds N] [--from S] [--jobs N]
 
   --seeds N      so many seeds (default 100); with several scenarios they take turns
   --from S       the first seed (default 1)

@@ -73,6 +73,12 @@ export const outages: readonly SystemTest[] = [
     faults: ["scale-in", "hang", "kill", "cut", "freeze", "drain"],
     isTimed: true
   }),
+  // The release test has no time for every client.
+  outageTest("kill, cut and freeze, with the common clients", 20, {
+    clients: COMMON_CLIENTS,
+    faults: ["kill", "cut", "freeze"],
+    isTimed: true
+  }),
   outageTest("other network faults, and a standby's region", 30, {
     clients: COMMON_CLIENTS,
     faults: ["kill-standby", "cut-standby", "flap", "reject", "cut-inbound", "cut-outbound"],

@@ -1,83 +1,122 @@
 /**
- * Goal: the release test reports a pass only for work that has passed on this commit, however often it is interrupted.
+ * Goal: the release test reports a pass only if all of its steps have passed on one commit, within its time.
  * Method: the real plan, loop and report run on a checkout in memory, whose runners print scripted output.
  */
 import { rejects } from "node:assert/strict"
-import { mkdtempSync, rmSync, statSync, truncateSync } from "node:fs"
-import { tmpdir } from "node:os"
+import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
-import { setImmediate } from "node:timers/promises"
-import { assert, describe, it, onTestFinished } from "vitest"
-import { estimateMs } from "../../release/estimate.ts"
-import { appendResult, readResults, type Result } from "../../release/journal.ts"
+import { assert, describe, it } from "vitest"
+import { type Execution } from "../../release/execute.ts"
 import { parseOptions } from "../../release/options.ts"
-import { consecutiveSeeds, createPlan, remainingSteps } from "../../release/plan.ts"
-import { runSteps } from "../../release/run-steps.ts"
-import { type Execution, judge, mutationStep, quickStep, seedStep, type Step } from "../../release/step.ts"
-import { summarize } from "../../release/summary.ts"
-import { judgeFailure } from "../../simulation/mutations/outcome.ts"
+import { createPlan } from "../../release/plan.ts"
+import { runPlan } from "../../release/run-plan.ts"
+import { judge, type Step } from "../../release/step.ts"
+import { MUTATIONS } from "../../simulation/mutations/mutations.ts"
+import { parseArguments, type RunArguments } from "../../simulation/runner/arguments.ts"
+import { repository } from "../../support/repository.ts"
+import { ALL_TESTS, CI_TESTS } from "../../system/catalog.ts"
 
-const CATALOG = {
-  systemTests: ["one", "two"].map((name) => ({ name, deadlineMs: 1_000 })),
-  mutations: ["bug"],
-  scenarioCount: 300
-}
+const MINUTE_MS = 60_000
 const ALLOWED_SKIP = "SKIP database-store: CockroachDB in a container: no engine"
 const FAILURE = { exit: 1, output: "FAILED order: wrong\n  again: npm run simulate" }
+const COVERED = "swarm: 3 of 3 pairs of features were exercised\n"
+const UNCOVERED = "swarm: 2 of 3 pairs of features were exercised\nuncovered pairs:\n  a + b\n"
 
-const planOf = (args: string[] = [], commit = "a") => createPlan(CATALOG, parseOptions(args, {}), commit)
+const planOf = (args: string[] = [], commit = "a", day = "Monday") => createPlan(parseOptions(args, {}), commit, day)
+const RELEASE = planOf().steps
+const SCHEDULED = planOf(["--scheduled=1/1"]).steps
 
-const coverageText = (uncovered?: string): string =>
-  uncovered === undefined
-    ? "swarm: 3 of 3 pairs of features were exercised\n"
-    : `swarm: 2 of 3 pairs of features were exercised\nuncovered pairs:\n  ${uncovered}\n`
+const isSimulation = ({ command }: Step) => command.includes("simulate")
+const simulationOf = ({ command }: Step) =>
+  parseArguments(command.slice(command.indexOf("simulate") + 1)) as RunArguments
+const systemTestsOf = (steps: readonly Step[]) =>
+  steps.filter(({ command }) => command.includes("test:system")).map(({ command }) => command.at(-1))
 
-const passOf = ({ kind, seeds }: Step, uncovered?: string): Execution => ({
-  exit: 0,
-  output: {
-    check: "all checks passed",
-    quick: "      Tests  5 passed (5)",
-    system: "1 passed, 0 failed, 0 skipped",
-    mutation: "caught bug: order",
-    seeds: `${seeds?.count} of ${seeds?.count} seeds in 1.0 s\n${coverageText(uncovered)}`
-  }[kind]
-})
-
-const mutantExecutionOf = (check: "order" | "doubled", attempt: number, message = "wrong"): Execution => {
-  const mutation = { name: "bug", doc: "", edits: [], scenario: "calm", caughtBy: ["order"] } as const
-  const { isCaught, text } = judgeFailure(mutation, { check, message }, { seed: 7, attempt })
-  return { exit: isCaught ? 0 : 1, output: text }
+function passOf(step: Step): Execution {
+  if (!isSimulation(step)) return { exit: 0, output: "1 passed, 0 failed, 0 skipped" }
+  const { seeds, mutations } = simulationOf(step)
+  if (mutations === undefined) return { exit: 0, output: `${seeds} of ${seeds} seeds in 1.0 s\n${COVERED}` }
+  return { exit: 0, output: `${mutations.length} of ${mutations.length} mutations were caught` }
 }
 
 class FakeCheckout {
   commit = "a"
-  readonly results: Result[] = []
+  nowMs = 0
+  readonly deadlinesMs: number[] = []
 
   /** A step passes unless `script` returns something else for it. */
-  async run(args: string[] = [], script?: (step: Step, index: number) => Execution | undefined) {
-    const plan = planOf(args, this.commit)
-    const ran: Step[] = []
+  async run(args: string[] = [], script?: (step: Step) => Execution | undefined) {
     const lines: string[] = []
-    const checkout = {
-      cores: 2,
+    const hasPassed = await runPlan(planOf(args), this.commit, {
       readCleanCommit: () => this.commit,
-      execute: async (step: Step) => ({
-        ...(script?.(step, ran.length) ?? passOf(step)),
-        logFile: `${ran.push(step)}.log`
+      execute: async (step, deadlineMs) => ({
+        ...(script?.(step) ?? passOf(step)),
+        logFile: `${this.deadlinesMs.push(deadlineMs)}.log`
       }),
-      readResults: () => this.results,
-      appendResult: (result: Result) => void this.results.push(result)
-    }
-    await runSteps(plan, checkout, (line) => lines.push(line))
-    return { ran, lines, ...summarize(plan, this.results) }
+      nowMs: () => this.nowMs,
+      print: (line) => lines.push(line)
+    })
+    return { hasPassed, text: lines.join("\n") }
   }
 }
 
-const ALL_STEPS = remainingSteps(planOf(), [])
+describe("the plan of the release test", () => {
+  const readme = readFileSync(join(repository, "test/release/README.md"), "utf8")
+  const section = readme.slice(readme.indexOf("## The steps"), readme.indexOf("## What counts"))
+
+  it("has the steps of its README, whose minutes fit into its time", () => {
+    const rows = [...section.matchAll(/^\|.*\| `(.+)` \| (\d+) \|$/gm)]
+    assert.lengthOf(rows, RELEASE.length)
+    for (const [index, [, start]] of rows.entries()) assert(RELEASE[index]!.name.startsWith(start!), start)
+    const minutes = rows.reduce((sum, row) => sum + Number(row[2]), 0)
+    assert.include(section, `| **Total** | | ${minutes} |`)
+    assert.isAtMost(minutes, 105)
+  })
+
+  it("leaves to CI only tests that exist", () => {
+    const tests = Array.from(section.matchAll(/^\|.*\| `(.+)` \|$/gm), ([, test]) => test!)
+    assert.isNotEmpty(tests)
+    for (const test of tests)
+      assert(existsSync(join(repository, test)) || CI_TESTS.some(({ name }) => name.startsWith(test)), test)
+  })
+
+  it("names system tests that exist, and that CI does not run already", () => {
+    assert.includeMembers(systemTestsOf(SCHEDULED), systemTestsOf(RELEASE))
+  })
+
+  it("leaves no system test and no mutation out of both CI and the scheduled workflow", () => {
+    const namesOf = (items: ReadonlyArray<{ name: string }>) => items.map(({ name }) => name)
+    assert.sameMembers([...systemTestsOf(SCHEDULED), ...namesOf(CI_TESTS)], [...new Set(namesOf(ALL_TESTS))])
+    const mutations = SCHEDULED.filter(isSimulation).flatMap((step) => simulationOf(step).mutations ?? [])
+    assert.sameMembers(mutations, [...new Set(namesOf(MUTATIONS))])
+  })
+
+  it("gives each scheduled step to one part", () => {
+    assert.sameDeepMembers(
+      [1, 2, 3].flatMap((index) => planOf([`--scheduled=${index}/3`]).steps),
+      [...SCHEDULED]
+    )
+  })
+
+  it.each(["seeds", "mutations"])("starts %s elsewhere for each commit, and when scheduled, for each day", (name) => {
+    const from = (args: string[], commit: string, day: string) =>
+      simulationOf(planOf([name, ...args], commit, day).steps[0]!).from
+    assert.notEqual(from([], "a", "Monday"), from([], "b", "Monday"))
+    assert.equal(from([], "a", "Monday"), from([], "a", "Tuesday"))
+    assert.notEqual(from(["--scheduled=1/1"], "a", "Monday"), from(["--scheduled=1/1"], "a", "Tuesday"))
+  })
+
+  it("refuses input that would test less than it seems to", () => {
+    for (const part of ["0/2", "3/2", "2"]) assert.throws(() => planOf(["--scheduled", part]), /--scheduled must be/)
+    assert.throws(() => planOf(["ci", "sytem"]), /starts with "sytem"/)
+    assert.throws(() => planOf(["seeds", "--scheduled=3/3"]), /no steps/)
+    assert.throws(() => parseOptions([], { MERIDIAN_TEST_CLIENTS: "Java" }), /MERIDIAN_TEST_CLIENTS.*unset/)
+  })
+})
 
 describe("a step of the release test", () => {
   it("fails if its runner is silent, exits with an error, or skips a part", () => {
-    for (const step of ALL_STEPS) {
+    for (const step of [...RELEASE, ...SCHEDULED]) {
       const { output } = passOf(step)
       assert.equal(judge(step, { exit: 0, output }).outcome, "passed")
       for (const execution of [
@@ -95,192 +134,67 @@ describe("a step of the release test", () => {
   })
 
   it.each([
-    ["3 of 13 seeds in 1.0 s", seedStep("seeds", "all", { from: 1, count: 13 })],
-    ["13 of 13 seeds in 1.0 s", seedStep("seeds", "swarm", { from: 1, count: 13 })],
-    [mutantExecutionOf("doubled", 1).output, mutationStep("bug")],
-    [mutantExecutionOf("order", 1, "ReferenceError: old is not defined").output, mutationStep("bug")],
-    ["FAILED bug survives 400 seeds of calm", mutationStep("bug")],
-    ["      Tests  no tests", quickStep]
-  ])("fails if its runner reports %s", (output, step) => {
-    assert.equal(judge(step, { exit: 0, output }).outcome, "failed")
+    ["ci", "10 passed, 1 failed, 0 skipped"],
+    ["seeds", "999 of 1000 seeds in 1.0 s"],
+    ["mutations", "1 of 1 mutations were caught"]
+  ])("%s fails if its runner reports %s", (name, output) => {
+    assert.equal(judge(planOf([name]).steps[0]!, { exit: 0, output }).outcome, "failed")
+  })
+
+  it("requires every pair of features only from the scheduled seeds of swarm", () => {
+    const judgeCoverage = (args: string[], coverage: string) => {
+      const step = planOf(["seeds: swarm", ...args]).steps[0]!
+      return judge(step, { exit: 0, output: passOf(step).output.replace(COVERED, coverage) })
+    }
+    assert.equal(judgeCoverage([], UNCOVERED).outcome, "passed")
+    assert.match(judgeCoverage(["--scheduled=1/1"], UNCOVERED).notes.join(), /no seed exercised a \+ b/)
+    assert.match(judgeCoverage(["--scheduled=1/1"], "").notes.join(), /did not report its coverage/)
   })
 })
 
 describe("the release test", () => {
-  it("resumes at the step that was interrupted", async () => {
-    for (const killedAt of ALL_STEPS.keys()) {
-      const checkout = new FakeCheckout()
-      await rejects(
-        checkout.run([], (_, index) => (index === killedAt ? assert.fail("killed") : undefined)),
-        /killed/
-      )
-      assert.isFalse(summarize(planOf(), checkout.results).hasPassed)
-      const { ran, lines, text } = await checkout.run()
-      assert.deepEqual(ran, ALL_STEPS.slice(killedAt))
-      assert.include(lines[0], `step ${killedAt + 1} of 20, about`)
-      assert.match(
-        text,
-        /^2000 of 2000 .*\n.*every pair.*\n2000 of 2000 .*\ncommit a passed the release test\n8 passed, 0 failed, 0 skipped$/
-      )
-    }
+  it("passes if all steps pass", async () => {
+    const { hasPassed, text } = await new FakeCheckout().run()
+    assert.isTrue(hasPassed)
+    assert.include(text, `commit a passed the release test (0.0 min)\n${RELEASE.length} passed, 0 failed, 0 skipped`)
   })
 
-  it("runs one mutation on each core, and every other step alone", async () => {
-    const plan = createPlan({ ...CATALOG, mutations: ["a", "b", "c"] }, parseOptions([], {}), "a")
-    const running = new Set<Step>()
-    const overlaps: string[] = []
-    const execute = async (step: Step) => {
-      if (running.add(step).size > 1) overlaps.push(Array.from(running, ({ name }) => name).join(", "))
-      await setImmediate()
-      running.delete(step)
-      return { ...passOf(step), logFile: "" }
-    }
-    const checkout = { cores: 2, execute, readCleanCommit: () => "a", readResults: () => [], appendResult: () => {} }
-    await runSteps(plan, checkout, () => {})
-    assert.deepEqual(overlaps, ["mutation: a, mutation: b", "mutation: b, mutation: c"])
+  it("reports that named steps are only a part", async () => {
+    assert.include((await new FakeCheckout().run(["ci"])).text, "passed the selected steps of the release test")
   })
 
-  it.each([
-    ["order", 1, /^commit a passed/],
-    ["order", 3, /^HINT bug needed 3 seeds: set its firstSeed to 7\ncommit a passed/],
-    ["doubled", 3, /FAILED bug fails an unlisted check, doubled.*did not pass/s]
-  ] as const)("reports a mutation that fails %s in attempt %i", async (check, attempt, report) => {
-    assert.match((await new FakeCheckout().run(["mutation"], () => mutantExecutionOf(check, attempt))).text, report)
+  it("continues after a failure, and prints its reason and log", async () => {
+    const { hasPassed, text } = await new FakeCheckout().run([], ({ name }) => (name === "ci" ? FAILURE : undefined))
+    assert.isFalse(hasPassed)
+    assert.match(text, /^FAIL ci .*\n +exit code 1\n +FAILED order: wrong\n +again: npm run simulate\n +log: 1.log$/m)
+    assert.include(text, `${RELEASE.length - 1} passed, 1 failed, 0 skipped`)
   })
 
-  it("runs everything again for another commit, with other seeds", async () => {
+  it("gives each step the rest of two hours, and fails the steps after them", async () => {
     const checkout = new FakeCheckout()
-    await checkout.run()
-    checkout.commit = "b"
-    const { ran } = await checkout.run()
-    assert.lengthOf(ran, ALL_STEPS.length)
-    assert.notEqual(ran.at(-1)!.seeds!.from, ALL_STEPS.at(-1)!.seeds!.from)
+    const { hasPassed, text } = await checkout.run([], () => void (checkout.nowMs += 40 * MINUTE_MS))
+    assert.deepEqual(
+      checkout.deadlinesMs.map((ms) => ms / MINUTE_MS),
+      [120, 80, 40]
+    )
+    assert.isFalse(hasPassed)
+    assert.include(text, "not run, because the 120 minutes were over")
   })
 
-  it("discards the result of a step during which the commit changed", async () => {
+  it("stops if the commit changes during a step", async () => {
     const checkout = new FakeCheckout()
     await rejects(
       checkout.run([], () => void (checkout.commit = "b")),
       /the commit changed/
     )
-    assert.isEmpty(checkout.results)
-  })
-
-  it("continues after a failure, and still reports it after a retry has passed", async () => {
-    const checkout = new FakeCheckout()
-    const first = await checkout.run([], (step) => (step === quickStep ? FAILURE : undefined))
-    assert.isFalse(first.hasPassed)
-    const { ran, text } = await checkout.run()
-    assert.deepEqual(ran, [quickStep])
-    assert.include(text, "FAILED EARLIER quick tests")
   })
 
   it("does not count an allowed skip as a pass", async () => {
-    const checkout = new FakeCheckout()
+    const name = "system: database-store: CockroachDB in a container"
     const skip = { exit: 0, output: `${ALLOWED_SKIP}\n0 passed, 0 failed, 1 skipped` }
-    assert.isFalse((await checkout.run(["system: one"], () => skip)).hasPassed)
-    const { hasPassed, text } = await checkout.run([], ({ name }) => (name === "system: one" ? skip : undefined))
-    assert.isTrue(hasPassed)
-    assert.includeMembers(text.split("\n"), [ALLOWED_SKIP, "7 passed, 0 failed, 1 skipped"])
-  })
-
-  it("restarts the count of seeds at the batch that failed", async () => {
-    const checkout = new FakeCheckout()
-    const first = await checkout.run(["seeds: all"], (_, index) => (index === 2 ? FAILURE : undefined))
-    assert.lengthOf(first.ran, 3)
-    assert.match(first.text, /again: npm run simulate\n.*\n0 of 2000 .*\ncommit a did not pass/)
-    const { ran } = await checkout.run(["seeds: all"])
-    assert.deepEqual(ran[0], first.ran[2])
-    assert.deepEqual(
-      ran.map(({ seeds }) => seeds!.count),
-      [300, 300, 300, 300, 300, 300, 200]
-    )
-  })
-
-  it("requires every pair of features from the seeds of swarm since the last failure", async () => {
-    const checkout = new FakeCheckout()
-    const first = await checkout.run(["seeds"], (_, index) => (index === 1 ? FAILURE : undefined))
-    assert.match(first.text, /^0 of 2000 .*\(swarm\)\n2000 of 2000 .*\(all\)$/m)
-    const second = await checkout.run(["seeds"], (step) => passOf(step, "a + b"))
-    assert.isFalse(second.hasPassed)
-    assert.include(second.text, "FAIL no seed exercised a + b:")
-    const third = await checkout.run(["seeds: swarm", "--seeds=2050"], (step) => passOf(step, "a + c"))
-    assert.lengthOf(third.ran, 1)
-    assert.isTrue(third.hasPassed)
-  })
-
-  it("counts neither repeated seeds nor the seeds of other scenarios", async () => {
-    const checkout = new FakeCheckout()
-    await checkout.run(["seeds", "--seeds=10"])
-    await checkout.run(["seeds", "--scenario=cuts"])
-    assert.equal(consecutiveSeeds(planOf(), [...checkout.results, ...checkout.results], planOf().series[1]!).count, 10)
-  })
-
-  it.each(["check", "--shard=1/2", "--seeds=1999", "--scenario=cuts"])(
-    "reports that %s is only a part",
-    async (arg) => {
-      assert.include((await new FakeCheckout().run([arg])).text, "passed the selected part")
-    }
-  )
-
-  it("gives each step to one shard, and different seeds to each shard", () => {
-    const plans = [1, 2, 3].map((index) => planOf([`--shard=${index}/3`]))
-    assert.sameDeepMembers(
-      plans.flatMap(({ steps }) => steps),
-      [...planOf().steps]
-    )
-    const series = plans.flatMap((plan) => plan.series)
-    assert.deepEqual(
-      series.map(({ scenario, required }) => `${scenario} ${required}`),
-      ["all 667", "all 667", "swarm 2000", "all 667"]
-    )
-    const seeds = series.flatMap(({ first, required }) => Array.from({ length: required }, (_, i) => first + i))
-    assert.equal(new Set(seeds).size, 4_001)
-  })
-
-  it("refuses input that would test less than it seems to", () => {
-    for (const shard of ["0/2", "3/2", "2"]) assert.throws(() => planOf(["--shard", shard]), /--shard must be/)
-    for (const seeds of ["0", "1.5", "many"]) assert.throws(() => planOf(["--seeds", seeds]), /--seeds must be/)
-    assert.throws(() => planOf(["check", "sytem"]), /starts with "sytem"/)
-    assert.throws(() => planOf(["check", "--shard=2/2"]), /no steps/)
-    assert.throws(() => parseOptions([], { MERIDIAN_TEST_CLIENTS: "Java" }), /MERIDIAN_TEST_CLIENTS.*unset/)
-    assert.throws(() => createPlan({ ...CATALOG, mutations: ["x", "x"] }, parseOptions([], {}), "a"), /two steps/)
-  })
-})
-
-describe("the results of the release test", () => {
-  const result: Result = {
-    commit: "old",
-    kind: "mutation",
-    name: "mutation: a",
-    outcome: "passed",
-    notes: [],
-    durationMs: 20_000,
-    logFile: "a.log"
-  }
-
-  it("survive a line that a crash has cut short", () => {
-    const directory = mkdtempSync(join(tmpdir(), "meridian-journal-"))
-    onTestFinished(() => rmSync(directory, { recursive: true }))
-    const file = join(directory, "results.jsonl")
-    for (const name of ["a", "b"]) appendResult(file, { ...result, name })
-    truncateSync(file, statSync(file).size - 5)
-    appendResult(file, { ...result, name: "c" })
-    assert.deepEqual(
-      readResults(file).map(({ name }) => name),
-      ["a", "c"]
-    )
-  })
-
-  it("give an estimate from a step's last pass, or else from its kind", () => {
-    const results: Result[] = [
-      result,
-      { ...result, outcome: "failed", durationMs: 1 },
-      { ...result, kind: "seeds", name: "seeds", seeds: { from: 1, count: 10 } }
-    ]
-    assert.equal(estimateMs([mutationStep("a")], results), 20_000)
-    assert.equal(estimateMs([mutationStep("b")], results), 25_000)
-    assert.equal(estimateMs([mutationStep("a"), mutationStep("b")], results, 2), 22_500)
-    assert.equal(estimateMs([seedStep("seeds", "all", { from: 11, count: 3 })], results), 6_000)
+    assert.isFalse((await new FakeCheckout().run(["--scheduled=1/1", name], () => skip)).hasPassed)
+    const all = await new FakeCheckout().run(["--scheduled=1/1"], (step) => (step.name === name ? skip : undefined))
+    assert.isTrue(all.hasPassed)
+    assert.include(all.text, `${SCHEDULED.length - 1} passed, 0 failed, 1 skipped`)
   })
 })
