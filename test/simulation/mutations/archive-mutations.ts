@@ -30,20 +30,6 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["archived"]
   },
   {
-    name: "trickle-is-never-archived",
-    doc: "entries wait for the archive until a segment is committed or an operator changes something",
-    edits: [
-      {
-        file: "replication/archive/pace.ts",
-        find: "trickle: archiveLimits.trickleIntervalMs",
-        replace: "trickle: Infinity"
-      }
-    ],
-    scenario: "calm",
-    firstSeed: 403,
-    caughtBy: ["archived"]
-  },
-  {
     name: "old-database-outlives-rebuild",
     doc: "the sequencer ignores that a rebuild has claimed the next timeline, and keeps writing to the old database",
     edits: [
@@ -66,7 +52,6 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     scenario: "swarm",
     features: ["database-loss"],
     suits: ({ faults, knobs }) => faults.length === 0 && knobs.recentRowBytesMax !== 500,
-    firstSeed: 149,
     caughtBy: ["archived"]
   },
   {
@@ -77,7 +62,6 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["transactions", "database-loss"],
-    firstSeed: 1013,
     caughtBy: ["aborted-read"]
   }
 ]

@@ -20,7 +20,6 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a request's batches join the segment as soon as they are validated, ahead of earlier requests",
     edits: [{ file: "core/agent/handlers/00-produce.ts", find: "if (!order.isFirst)", replace: "if (false)" }],
     scenario: "calm",
-    firstSeed: 23,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -28,7 +27,6 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a fetch releases its records before its response has been written",
     edits: [{ file: "core/fetch/fetch-read.ts", find: "  hold(bufferPool.hold(allRecords.flat()))\n", replace: "" }],
     scenario: "calm",
-    firstSeed: 3,
     caughtBy: ["buffers"]
   },
   {

@@ -47,7 +47,6 @@ export const CLOCK_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "old-by-one-clock",
     doc: "the database's clock alone decides that something is old",
-    firstSeed: 3,
     edits: [{ file: LOG_CLOCK, find: STEADY_TIME, replace: "return Math.floor(monotonicMs + leastMs)" }],
     scenario: "ages",
     caughtBy: ["kept-long-enough"]
@@ -55,7 +54,6 @@ export const CLOCK_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "stamped-too-early",
     doc: "the log does not record that the database's clock was behind",
-    firstSeed: 2,
     edits: [
       {
         file: "core/log/upkeep/clock-doubts.ts",

@@ -30,7 +30,6 @@ export const COMPACTION_MUTATIONS: ReadonlyArray<Mutation> = [
       file: "replication/compaction/planner.ts",
       find: "minLagMs === 0 ? Infinity",
       replace: "minLagMs >= 0 ? Infinity"
-    }),
-    firstSeed: 6
+    })
   }
 ]

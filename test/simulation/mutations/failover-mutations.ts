@@ -1,5 +1,5 @@
 /** Mutations of who holds the log. */
-import { THROUGHOUT, withOnlyFaults, withScenario } from "./amplifiers.ts"
+import { amplifier, THROUGHOUT, withOnlyFaults, withScenario } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -11,10 +11,11 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "regions/leaving.ts",
         find: "  yield* endConnections(parts, 0)\n",
         replace: "  yield* endConnections(parts, regionLimits.leaveQuietMs)\n"
-      }
+      },
+      // No connection is idle for this long before the agent's deadline.
+      amplifier({ file: "regions/limits.ts", find: "leaveQuietMs: 500", replace: "leaveQuietMs: 10_000" })
     ],
     scenario: "stops",
-    firstSeed: 544,
     caughtBy: ["led-away"]
   },
   {
@@ -28,7 +29,6 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "failing",
-    firstSeed: 5,
     caughtBy: ["available"]
   },
   {

@@ -26,24 +26,21 @@ export const FLUSH_MUTATIONS: ReadonlyArray<Mutation> = [
         replace:
           '      const work = delegation?.perform(task, locally, onWritten) ?? locally\n      const isLast = task.kind === "pages" && progress === flush.tasks.at(-1)\n      progress.written = yield* (isLast ? Effect.as(Effect.forkDetach(Effect.ignore(work)), 0) : work)\n'
       }
-    ),
-    firstSeed: 10
+    )
   },
   {
     ...mutation("indexed-after-failed-share", "the sequencer appends `indexed` although a share has failed", {
       file: WINDOW_FLUSHER,
       find: "    if (failures.length > 0) return yield* failures[0]!\n",
       replace: ""
-    }),
-    firstSeed: 40
+    })
   },
   {
     ...mutation("share-resumed-too-far", "a share that has failed resumes after the pages that were not written", {
       file: WINDOW_PAGES,
       find: "      if (isOvertaken(parts.state(), parts.window)) break\n",
       replace: "      if (isOvertaken(parts.state(), parts.window)) break\n      next = batch.next\n"
-    }),
-    firstSeed: 40
+    })
   },
   mutation("failed-delegate-trusted", "a task counts as complete although its delegate has refused or failed", {
     file: DELEGATION,
@@ -59,7 +56,6 @@ export const FLUSH_MUTATIONS: ReadonlyArray<Mutation> = [
       AGENTS_LAG,
       withScenario({ knobs: { logPollUpdatedMs: 3_000, delegatedRunsMin: 0 } }),
       WITHOUT_FAULTS
-    ),
-    firstSeed: 6
+    )
   }
 ]

@@ -36,7 +36,6 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "garbage is deleted without the delay",
     edits: [{ file: `${FOLDER}/round.ts`, find: "timestampMs + waitMs <=", replace: "timestampMs <=" }],
     scenario: "storage",
-    firstSeed: 15,
     caughtBy: ["freed"]
   },
   {
@@ -46,7 +45,6 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: DELETE, find: "Effect.forEach(inUse, deleteIn,", replace: "Effect.forEach(inUse.slice(1), deleteIn," }
     ],
     scenario: "storage",
-    firstSeed: 5,
     caughtBy: ["freed"]
   },
   {
@@ -81,7 +79,6 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "the time range of an extent does not grow with the runs that it absorbs",
     edits: [{ file: `${FOLDER}/extents.ts`, find: "last.beforeMs = beforeMs", replace: "" }],
     scenario: "storage",
-    firstSeed: 2,
     caughtBy: LOSES_SEGMENTS
   },
   {
@@ -89,7 +86,6 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a summary forgets deleted references without a task for their time range",
     edits: [{ file: `${FOLDER}/summaries.ts`, find: "if (live !== extent) changed.push(extent)", replace: "" }],
     scenario: "storage",
-    firstSeed: 19,
     caughtBy: ["freed"]
   },
   ...RESTORE_MUTATIONS

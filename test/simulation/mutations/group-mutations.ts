@@ -38,7 +38,6 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
-    firstSeed: 4,
     caughtBy: ["offsets-kept"]
   },
   {
@@ -53,7 +52,6 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "an agent that is cut off takes that for an outage of the database, and keeps accepting heartbeats",
     edits: [{ file: "core/peer/outage-rule.ts", find: "confirming > regions.length / 2", replace: "confirming > 0" }],
     scenario: "group-outages",
-    firstSeed: 2,
     caughtBy: ["stale-member"]
   },
   {

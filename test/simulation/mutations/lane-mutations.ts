@@ -39,7 +39,6 @@ export const LANE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "segments are committed in the order in which buckets answer",
     edits: [{ file: SEGMENT_LANE, find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "buckets",
-    firstSeed: 12,
     caughtBy: ["fenced", "order"]
   },
   {

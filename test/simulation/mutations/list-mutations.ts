@@ -40,7 +40,6 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       })
     ],
     scenario: "database",
-    firstSeed: 2,
     caughtBy: ["listed"]
   },
   {
@@ -60,7 +59,6 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       })
     ],
     scenario: "calm",
-    firstSeed: 2,
     caughtBy: ["listed"]
   },
   {
@@ -74,7 +72,6 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "calm",
-    firstSeed: 4,
     caughtBy: ["listed"]
   },
   {
@@ -88,7 +85,6 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "calm",
-    firstSeed: 4,
     caughtBy: ["listed"]
   }
 ]

@@ -36,7 +36,6 @@ export const LOG_START_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "deletions",
-    firstSeed: 2,
     caughtBy: ["log-start", "folds-agree", "healthy"]
   },
   {

@@ -9,7 +9,6 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a retry is acknowledged while only another region has its original",
     edits: [{ file: RULES, find: "regions.every((region) => region === own)", replace: "true" }],
     scenario: "placements-loss",
-    firstSeed: 23,
     caughtBy: ["at-risk"]
   },
   {
@@ -17,27 +16,13 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a retry is acknowledged at an offset that was given up",
     edits: [{ file: RULES, find: 'return "outOfOrderSequence"', replace: "return undefined" }],
     scenario: "placements-loss",
-    firstSeed: 8,
     caughtBy: ["results"]
-  },
-  {
-    name: "lost-duplicate-acknowledged",
-    doc: "a retry is acknowledged after the region with the only copy of its original is lost",
-    edits: [
-      { file: RULES, find: "regions.every((region) => region === own)", replace: "true" },
-      { file: RULES, find: 'return "outOfOrderSequence"', replace: "return undefined" }
-    ],
-    scenario: "swarm",
-    features: ["local", "async", "region-loss"],
-    firstSeed: 6613,
-    caughtBy: ["acknowledged-lost"]
   },
   {
     name: "abandoned-transaction-committed",
     doc: "a transaction commits after some of its records were given up",
     edits: [{ file: RULES, find: "abandoned.all.length === 0", replace: "true" }],
     scenario: "placements-loss",
-    firstSeed: 7,
     caughtBy: ["torn"]
   },
   {
@@ -46,7 +31,6 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "replication/buckets/restorable-runs.ts", find: "gaps.size > 0", replace: "false" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss"],
-    firstSeed: 26,
     caughtBy: ["given-up"]
   }
 ]

@@ -24,7 +24,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 34,
     caughtBy: ["both-logs"]
   },
   {
@@ -34,7 +33,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "replication/mirror/mirrors.ts", find: "yield* Effect.ignore(endExpiredHolds(services))", replace: "" }
     ],
     scenario: "migration-switches",
-    firstSeed: 26,
     caughtBy: ["liveness"]
   },
   {
@@ -49,7 +47,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       ...DELAYED_WRITES
     ],
     scenario: "migration",
-    firstSeed: 5,
     caughtBy: ["both-logs"]
   },
   {
@@ -77,7 +74,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 12,
     caughtBy: ["doubled"]
   },
   {
@@ -111,7 +107,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 2,
     caughtBy: ["copied", "fenced", "feed-stop", "liveness"]
   },
   {
@@ -169,7 +164,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 33,
     caughtBy: ["one-writer"]
   },
   {
@@ -196,7 +190,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 4,
     caughtBy: ["feed-stop"]
   },
   {
@@ -210,7 +203,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 16,
     caughtBy: ["feed-stop", "fed", "translated"]
   },
   {
@@ -224,7 +216,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 19,
     caughtBy: ["fed"]
   },
   {
@@ -238,7 +229,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 10,
     caughtBy: ["fed"]
   },
   {
@@ -261,7 +251,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 12,
     caughtBy: ["doubled"]
   },
   {
@@ -282,7 +271,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "an old commit in Meridian overwrites a newer commit at the source",
     edits: [{ file: "replication/mirror/offsets/commit-order.ts", find: "|| here.hasMembers", replace: "|| true" }],
     scenario: "migration",
-    firstSeed: 2,
     caughtBy: ["translated"]
   },
   {
@@ -296,7 +284,6 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    firstSeed: 3,
     caughtBy: ["translated"]
   }
 ]

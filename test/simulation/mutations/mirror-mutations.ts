@@ -14,7 +14,6 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "mirror",
-    firstSeed: 4,
     caughtBy: ["copied"]
   },
   {
@@ -70,7 +69,6 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "mirror",
-    firstSeed: 2,
     caughtBy: ["copied"]
   }
 ]

@@ -33,8 +33,6 @@ export interface Mutation {
   readonly features?: ReadonlyArray<Feature>
   /** The search also skips the seeds whose plan does not suit the mutation. It applies together with `features`. */
   readonly suits?: (plan: SwarmPlan) => boolean
-  /** A hint that saves time: the search starts at this seed, which has caught the mutation before. The default is 1. */
-  readonly firstSeed?: number
   /** One of these checkers fails first: which one may depend on the seed. */
   readonly caughtBy: ReadonlyArray<CheckName>
 }

@@ -68,7 +68,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "an agent applies the newest row without waiting for a standby",
     edits: [{ file: LOG_TAIL, find: "yield* this.store.confirm({ shard, lastSeq, nonces })", replace: "void shard" }],
     scenario: "database",
-    firstSeed: 2,
     caughtBy: ["replicated"]
   },
   {
@@ -82,7 +81,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "failover",
-    firstSeed: 2,
     caughtBy: ["lost-rows"]
   },
   {
@@ -142,7 +140,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
-    firstSeed: 42,
     caughtBy: ["definite-failure"]
   },
   {
@@ -175,7 +172,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ region: "us-east-1" })
     ],
     scenario: "calm",
-    firstSeed: 2,
     caughtBy: ["visible-at-once"]
   },
   {
@@ -220,7 +216,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 36,
     caughtBy: ["content"]
   },
   {
@@ -263,7 +258,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 36,
     caughtBy: ["content"]
   },
   {
@@ -446,7 +440,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "kills",
-    firstSeed: 2,
     caughtBy: ["fenced"]
   },
   {

@@ -10,7 +10,6 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["auto-create", "new-source-topic"],
-    firstSeed: 2437,
     caughtBy: ["one-writer"]
   },
   {
@@ -26,7 +25,6 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["auto-create", "restart"],
-    firstSeed: 2648,
     caughtBy: ["one-writer"]
   },
   {
@@ -35,7 +33,6 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/log/features/topics/topic-rules.ts", find: "vacateName(context, topic)", replace: "true" }],
     scenario: "swarm",
     features: ["local", "changed-default", "restart"],
-    firstSeed: 26003,
     caughtBy: ["resident"]
   },
   {
@@ -44,7 +41,6 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/model/ownership.ts", find: "return asFree(deleted)", replace: "return FREE" }],
     scenario: "swarm",
     features: ["local", "auto-create", "recreated-topic"],
-    firstSeed: 557,
     caughtBy: ["resident", "placed"]
   }
 ]

@@ -19,7 +19,6 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "operators",
-    firstSeed: 2,
     caughtBy: ["evacuated", "healed"]
   },
   {
@@ -27,7 +26,6 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a region is evacuated however few are left",
     edits: [{ file: "regions/bucket-members.ts", find: "if (left < set.writes) {", replace: "if (left < 1) {" }],
     scenario: "operators",
-    firstSeed: 2,
     caughtBy: ["evacuated"]
   },
   {
@@ -41,7 +39,6 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "operators",
-    firstSeed: 2,
     caughtBy: ["evacuated"]
   },
   {

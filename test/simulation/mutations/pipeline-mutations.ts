@@ -37,7 +37,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("late", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 11,
     caughtBy: ["acknowledged-before-log"]
   },
   {
@@ -62,7 +61,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       )
     ],
     scenario: "pipeline",
-    firstSeed: 8,
     caughtBy: ["acknowledged-before-log"]
   },
   {
@@ -87,7 +85,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("refused", 0.4))
     ],
     scenario: "pipeline",
-    firstSeed: 5,
     caughtBy: ["order", "fenced", "offsets-kept"]
   },
   {
@@ -98,7 +95,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("unreplicated", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 3,
     caughtBy: ["replicated"]
   },
   {
@@ -109,7 +105,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("unreplicated", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 4,
     caughtBy: ["replicated"]
   },
   {
@@ -120,7 +115,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("late", 0.1))
     ],
     scenario: "pipeline",
-    firstSeed: 3,
     caughtBy: ["acknowledged-before-log", "chain", "high-watermark", "healthy"]
   },
   {
@@ -144,7 +138,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       HOLE_AT_FAILOVER
     ],
     scenario: "pipeline",
-    firstSeed: 2,
     caughtBy: ["liveness", "healthy"]
   },
   {
@@ -155,7 +148,6 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       HOLE_AT_FAILOVER
     ],
     scenario: "pipeline",
-    firstSeed: 2,
     caughtBy: ["liveness", "healthy"]
   },
   {

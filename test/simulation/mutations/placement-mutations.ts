@@ -8,9 +8,6 @@ const INLINE_RULES = "core/log/features/inline/inline-commit-rules.ts"
 const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
 const TOPIC_MOVES = "core/log/features/placement/topic-moves.ts"
 
-/** The plan of this seed of `placements-outage` fails two buckets. Changes of the product do not affect the plan. */
-const TWO_BUCKETS_FAIL = 2
-
 const removal = (file: string, find: string): Edit => ({ file, find, replace: "" })
 
 const WRITE_PATH: ReadonlyArray<Mutation> = [
@@ -19,7 +16,6 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     doc: "a partition's batch enters another lane while earlier batches are unresolved",
     edits: [{ file: LANES, find: "flight.lane === lane && flight.held.length === 0", replace: "true" }],
     scenario: "placements",
-    firstSeed: 7,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -56,7 +52,6 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements-outage",
-    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["independent"]
   }
 ]
@@ -67,7 +62,6 @@ const INLINE: ReadonlyArray<Mutation> = [
     doc: "an inline commit is accepted, although the commit before it was declined",
     edits: [removal(INLINE_RULES, "  if (mayOvertakePrevious(context, command)) return false\n")],
     scenario: "placements",
-    firstSeed: 7,
     caughtBy: ["order", "fenced", "healthy"]
   },
   {
@@ -75,7 +69,6 @@ const INLINE: ReadonlyArray<Mutation> = [
     doc: "the sequencer does not recognize the retry of an inline commit",
     edits: [removal(INLINE_RULES, "  if (first !== undefined) return resultOfCommit(first)\n")],
     scenario: "placements",
-    firstSeed: 3,
     caughtBy: ["doubled", "healthy"]
   },
   {
@@ -83,7 +76,6 @@ const INLINE: ReadonlyArray<Mutation> = [
     doc: "declined batches go to a segment in reverse order",
     edits: [{ file: LANES, find: "flight.held.splice(at,", replace: "flight.held.splice(0," }],
     scenario: "placements",
-    firstSeed: 2,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -111,7 +103,6 @@ const AUTO_INLINE: ReadonlyArray<Mutation> = [
     edits: [{ file: INLINE_MODE, find: "pinnedRegionOf(topicConfigs) !== undefined", replace: "false" }],
     scenario: "swarm",
     features: ["auto-inline", "local"],
-    firstSeed: 66,
     caughtBy: ["resident", "placed"]
   },
   {
@@ -120,7 +111,6 @@ const AUTO_INLINE: ReadonlyArray<Mutation> = [
     edits: [{ file: INLINE_MODE, find: "if (own !== undefined)", replace: "if (isInlineValue(own))" }],
     scenario: "swarm",
     features: ["auto-inline"],
-    firstSeed: 91,
     caughtBy: ["placed"]
   },
   {
@@ -135,7 +125,6 @@ const AUTO_INLINE: ReadonlyArray<Mutation> = [
     doc: "the batches of a producer that changes its lane do not wait for its earlier ones",
     edits: [{ file: LANES, find: "const key = `${", replace: "const key = `${lane.constructor.name}/${" }],
     scenario: "placements",
-    firstSeed: 7,
     caughtBy: ["order", "fenced"]
   }
 ]
@@ -146,7 +135,6 @@ const ASYNC: ReadonlyArray<Mutation> = [
     doc: "a segment without a quorum is committed like any other",
     edits: [{ file: SEGMENT_LANE, find: "runs, ...copies }", replace: "runs, ackedBuckets: copies.ackedBuckets }" }],
     scenario: "placements-outage",
-    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   },
   {
@@ -154,7 +142,6 @@ const ASYNC: ReadonlyArray<Mutation> = [
     doc: "an agent confirms the quorum of a segment whose other copies have failed",
     edits: [removal("core/produce/async-path.ts", "    if (!hasQuorum) return\n")],
     scenario: "placements-outage",
-    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   },
   {
@@ -162,7 +149,6 @@ const ASYNC: ReadonlyArray<Mutation> = [
     doc: "repair confirms a segment that it could not copy",
     edits: [{ file: AT_RISK_REPAIR, find: "if (domains.size < set.writes) {", replace: "if (false) {" }],
     scenario: "placements-outage",
-    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   },
   {
@@ -172,7 +158,6 @@ const ASYNC: ReadonlyArray<Mutation> = [
       { file: AT_RISK_REPAIR, find: "if (atRisk.size === 0) return []", replace: "if (atRisk.size >= 0) return []" }
     ],
     scenario: "placements-outage",
-    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   }
 ]
@@ -202,7 +187,6 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements",
-    firstSeed: 18,
     caughtBy: ["resident"]
   }
 ]
@@ -247,7 +231,6 @@ const REGION_LOSS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements-loss",
-    firstSeed: 2,
     caughtBy: ["given-up"]
   }
 ]

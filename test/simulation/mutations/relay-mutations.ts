@@ -61,7 +61,6 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "relay",
-    firstSeed: 2,
     caughtBy: ["durable-before-log"]
   },
   {
@@ -76,7 +75,6 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: false, countsUnknown: false })
     ],
     scenario: "relay",
-    firstSeed: 2,
     caughtBy: ["fenced", "order"]
   },
   {
@@ -104,7 +102,6 @@ export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: true, countsUnknown: true })
     ],
     scenario: "relay",
-    firstSeed: 11,
     caughtBy: ["fenced", "order"]
   },
   {

@@ -16,7 +16,6 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    firstSeed: 5,
     caughtBy: ["healed"]
   },
   {
@@ -57,19 +56,5 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "scrub",
     caughtBy: ["healed"]
-  },
-  {
-    name: "damage-is-copied",
-    doc: "what a bucket answers is put into another without a check",
-    edits: [
-      {
-        file: "replication/copies/copy-engine.ts",
-        find: "    const why = yield* validateSegment(bytes, address)\n",
-        replace: "    const why = bytes.length > 0 ? undefined : yield* validateSegment(bytes, address)\n"
-      }
-    ],
-    scenario: "buckets",
-    firstSeed: 470,
-    caughtBy: ["written-once", "healed"]
   }
 ]

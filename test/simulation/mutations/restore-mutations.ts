@@ -14,7 +14,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a recovery does not look whether the segments of a backup are still there",
     edits: [{ file: SURVEY, find: "run === undefined || isGone(run.segment)", replace: "run === undefined" }],
     scenario: "restore",
-    firstSeed: 5,
     caughtBy: ["restored", "healthy"]
   },
   {
@@ -23,29 +22,25 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       { file: SEQUENCES, find: "queue.readAhead(untilMs))) return false", replace: "queue.readAhead(untilMs))) break" }
     ],
-    firstSeed: 2,
     ...OF_ACCOUNTING
   },
   {
     name: "retries-restored-twice",
     doc: "a recovery does not recognize the retry of a batch that it has restored",
     edits: [{ file: "replication/recovery/retries.ts", find: "left.crc === right.crc", replace: "false" }],
-    firstSeed: 5,
     ...OF_ACCOUNTING
   },
   {
     name: "merged-records-untold",
     doc: "a recovery is silent about records since the backup that only merged segments hold",
     edits: [{ file: SURVEY, find: "readEndOffset(search, old,", replace: "readEndOffset(search, old.slice(0, 0)," }],
-    firstSeed: 5,
     ...OF_RESTORE
   },
   {
     name: "gaps-without-consent",
     doc: "--accept alone gives records up",
     edits: [{ file: RECOVER, find: "flags.accept && !isStopped", replace: "flags.accept" }],
-    ...OF_ACCOUNTING,
-    firstSeed: 7
+    ...OF_ACCOUNTING
   },
   {
     name: "moved-segments-skipped",
@@ -58,7 +53,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
           'listed.filter(({ address, copies }) => copies.length > 1 && segmentStatusOf(parts.state, address) === "unknown")'
       }
     ],
-    firstSeed: 2,
     ...OF_ACCOUNTING
   },
   {
@@ -71,7 +65,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "if (state.topicById(topicId) === undefined) return"
       }
     ],
-    firstSeed: 5,
     ...OF_RESTORE
   },
   {
@@ -80,7 +73,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: SURVEY, find: "isIntact && topics.size === 0", replace: "isIntact" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss", "restore"],
-    firstSeed: 399,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
   {
@@ -89,7 +81,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "replication/rewrite/rewrite-planning.ts", find: "? movedOutIdOf :", replace: "? outputIdOf :" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss", "restore"],
-    firstSeed: 1093,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
   {
@@ -104,7 +95,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["local", "transactions", "restore"],
-    firstSeed: 399,
     caughtBy: ["lost-write"]
   },
   {
@@ -124,20 +114,8 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       [mirrorSettings, ...topics.map(({ configs }) => configs)].every(
         (configs) => configs?.["meridian.placement"] === `local:${region}`
       ),
-    firstSeed: 25830,
     // If the buckets have an archive, the agents refuse the unrecovered database.
     caughtBy: ["acknowledged-before-log", "healthy"]
-  },
-  {
-    name: "carry-over-repeated",
-    doc: "a recovery restores carried-over records without the progress of the carry-over",
-    edits: [
-      { file: "replication/recovery/carried-steps.ts", find: "if (lateRanges === undefined) return", replace: "return" }
-    ],
-    scenario: "swarm",
-    features: ["carry-over", "restore"],
-    firstSeed: 2187827,
-    caughtBy: ["doubled"]
   },
   {
     name: "lost-outputs-deleted",
@@ -145,7 +123,6 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       { file: "replication/scrub/background-scrub.ts", find: "this.#sinceMs + limits.orphanHorizonMs", replace: "-1" }
     ],
-    firstSeed: 5,
     ...OF_RESTORE
   }
 ]

@@ -110,7 +110,6 @@ export const REWRITE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "storage-parallel",
-    firstSeed: 2,
     caughtBy: ["healthy"]
   }
 ]

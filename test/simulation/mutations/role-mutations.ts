@@ -20,7 +20,6 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
-    firstSeed: 11,
     caughtBy: ["roles"]
   },
   {
@@ -34,7 +33,6 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
-    firstSeed: 18,
     caughtBy: ["roles"]
   },
   {
@@ -61,7 +59,6 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
-    firstSeed: 2,
     caughtBy: ["liveness", "healed", "merged", "compacted", "freed", "orphans-gone"]
   }
 ]

@@ -27,7 +27,6 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: EXPECTATIONS, find: DECIDED, replace: "orphansToMs: isListed ? Number.MAX_SAFE_INTEGER : -1" }
     ],
     scenario: "scrub",
-    firstSeed: 5,
     caughtBy: ["referred-kept", "durable-before-log", "acknowledged-lost", "healthy", "healed"]
   },
   {
@@ -141,7 +140,6 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "scrub",
-    firstSeed: 5,
     caughtBy: ["orphans-gone"]
   }
 ]

@@ -28,7 +28,6 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a batch that comes again is appended again",
     edits: [DUPLICATES_UNKNOWN],
     scenario: "default",
-    firstSeed: 2,
     caughtBy: ["results"]
   },
   {
@@ -41,7 +40,6 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       ACCEPTED_BY_TRUTH
     ],
     scenario: "default",
-    firstSeed: 2,
     caughtBy: ["doubled", "order"]
   },
   {
@@ -60,7 +58,6 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
-    firstSeed: 5,
     caughtBy: ["fenced"]
   },
   {
@@ -74,7 +71,6 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
-    firstSeed: 2,
     caughtBy: ["results"]
   },
   {
@@ -95,7 +91,6 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
-    firstSeed: 3,
     caughtBy: ["acknowledged-lost"]
   },
   {
@@ -115,7 +110,6 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: PRODUCER, find: "const OLD_BATCH_CHANCE = 0.08\n", replace: "const OLD_BATCH_CHANCE = 0\n" }
     ],
     scenario: "buckets",
-    firstSeed: 8,
     caughtBy: ["order", "healthy"]
   }
 ]

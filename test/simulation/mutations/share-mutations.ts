@@ -10,7 +10,6 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/shares/acknowledgements.ts", find: "return NOT_ACQUIRED", replace: "return []" }],
     scenario: "swarm",
     features: ["share-groups"],
-    firstSeed: 144,
     caughtBy: ["job-repeated"]
   },
   {
@@ -45,7 +44,6 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
     scenario: "swarm",
     features: ["share-groups", "database-loss"],
     suits: ({ shares, lossAtMs }) => shares.offsetReset === "latest" && lossAtMs! > 800 && lossAtMs! < 2_500,
-    firstSeed: 4244,
     caughtBy: ["job-skipped"]
   },
   {

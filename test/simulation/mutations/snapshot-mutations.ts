@@ -17,7 +17,6 @@ export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a pending snapshot holds back transactions after its wait is over",
     edits: [{ file: STATE, find: "waitMs - Math.abs(databaseMs - requestedAtMs)", replace: "waitMs" }],
     scenario: "snapshots",
-    firstSeed: 3,
     caughtBy: ["snapshot-hold"]
   },
   {
@@ -31,7 +30,6 @@ export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "snapshots",
-    firstSeed: 4,
     caughtBy: ["snapshot-kept"]
   },
   {
@@ -45,7 +43,6 @@ export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "snapshots",
-    firstSeed: 28,
     caughtBy: ["snapshot-kept"]
   }
 ]

@@ -14,7 +14,6 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["switched-producer", "forward"],
-    firstSeed: 451,
     caughtBy: ["acknowledged-before-log", "acknowledged-lost"]
   },
   {
@@ -29,7 +28,6 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["reverse", "promote"],
-    firstSeed: 3566,
     caughtBy: ["claimed"]
   },
   {
@@ -40,7 +38,6 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["scrub"],
-    firstSeed: 317,
     caughtBy: ["claimed"]
   },
   {
@@ -49,7 +46,6 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/produce/segment-lane.ts", find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "swarm",
     features: ["pipelining"],
-    firstSeed: 300,
     caughtBy: ["order"]
   }
 ]

@@ -32,7 +32,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
-    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -44,7 +43,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: SOURCE_CLEANER, find: "movedMs = Math.min(movedMs,", replace: "movedMs = Math.max(movedMs," }
     ],
     scenario: "zones",
-    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -59,7 +57,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
-    firstSeed: 2,
     caughtBy: ["moved", "healthy"]
   },
   {
@@ -74,7 +71,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
-    firstSeed: 2,
     caughtBy: ["moved", "healed"]
   },
   {
@@ -92,7 +88,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what is noted as moved is believed when zones are emptied, whatever was lost since",
     edits: NO_VERIFY_COPIES,
     scenario: "zones",
-    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -100,7 +95,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "agents think that zones are emptied by each other",
     edits: [{ file: SOURCE_CLEANER, find: "if (!tiering.isMine(set, name)) {", replace: 'if (name !== "") {' }],
     scenario: "zones",
-    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -108,7 +102,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a missing copy is forgotten when its segment is old, whether it has moved or not",
     edits: [{ file: TIERING, find: "createdAtMs < movedMs)", replace: "createdAtMs < movedMs || movedMs >= 0)" }],
     scenario: "zones",
-    firstSeed: 9,
     caughtBy: ["healed"]
   },
   {
@@ -136,7 +129,6 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
-    firstSeed: 9,
     caughtBy: ["acknowledged-lost"]
   }
 ]

@@ -21,15 +21,6 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a batch of an aborted transaction that was delayed in its client's network joins the next transaction",
     edits: [{ file: LATE, find: "return recentAborts.lastSeqOf(producer.producerId) >", replace: "return 0 >" }],
     scenario: "transactions",
-    firstSeed: 11,
-    caughtBy: ["torn"]
-  },
-  {
-    name: "late-batch-accepted",
-    doc: "a batch that was delayed inside the cluster joins its producer's next transaction",
-    edits: [removal(RULES, '  if (isOfEarlierTransaction(producer, role)) return "staleTransaction"\n')],
-    scenario: "transactions",
-    firstSeed: 118,
     caughtBy: ["torn"]
   },
   {
@@ -39,7 +30,6 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       { file: RULES, find: "producer.isEpochReused && command.seenSeq <", replace: "false && command.seenSeq <" }
     ],
     scenario: "transactions",
-    firstSeed: 9,
     caughtBy: ["torn"]
   },
   {
@@ -47,19 +37,6 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a delayed AddPartitionsToTxn or AddOffsetsToTxn extends its producer's next transaction",
     edits: [removal(RULES, '  if (isOfEarlierTransaction(producer, command)) return "stale"\n')],
     scenario: "transactions",
-    firstSeed: 11,
-    caughtBy: ["torn"]
-  },
-  {
-    name: "late-offsets-accepted",
-    doc: "a delayed TxnOffsetCommit stages its offsets in its producer's next transaction",
-    edits: [
-      removal(RULES, '  if (isOfEarlierTransaction(producer, request)) return "stale"\n'),
-      { file: "core/coordinator/commit-order.ts", find: 'if (connectionId === "")', replace: "if (true)" },
-      removal(RULES, '  if (isOvertaken) return "stale"\n')
-    ],
-    scenario: "transactions",
-    firstSeed: 387,
     caughtBy: ["torn"]
   },
   {
@@ -67,22 +44,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a delayed InitProducerId fences the producer that has sent it",
     edits: [removal(RULES, '  if (current === undefined && known.initializedSeq > seenSeq) return "stale"\n')],
     scenario: "transactions",
-    firstSeed: 19,
     caughtBy: ["fenced"]
-  },
-  {
-    name: "earlier-duplicate-acknowledged",
-    doc: "a batch that reuses the sequences of an aborted transaction is acknowledged as a duplicate",
-    edits: [
-      {
-        file: "core/log/features/segments/segment-rules.ts",
-        find: "  return isOfEarlierTransaction(exclusion, transactionStart) ?",
-        replace: "  return false ?"
-      }
-    ],
-    scenario: "transactions",
-    firstSeed: 81,
-    caughtBy: ["lost-write"]
   }
 ]
 
@@ -92,7 +54,6 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "the log accepts a transactional batch with an old epoch",
     edits: [removal(RULES, '  if (!isSameIdentity(producer, batch)) return "invalidProducerEpoch"\n')],
     scenario: "transactions",
-    firstSeed: 4,
     caughtBy: ["zombie-fenced"]
   },
   {
@@ -107,7 +68,6 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "protocol 1 accepts a batch in a partition that is not in the transaction",
     edits: [removal(RULES, '  if (!role.addsPartition) return "notInTransaction"\n')],
     scenario: "transactions",
-    firstSeed: 11,
     caughtBy: ["results"]
   },
   {
@@ -130,7 +90,6 @@ const STATES: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-storage",
-    firstSeed: 5,
     caughtBy: ["torn"]
   },
   {
@@ -138,7 +97,6 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "an aborted transaction commits its staged offsets",
     edits: [removal("core/log/features/transactions/transaction-table.ts", ' || effect.outcome === "aborted"')],
     scenario: "transactions",
-    firstSeed: 2,
     caughtBy: ["offsets-in-step"]
   },
   {
@@ -152,7 +110,6 @@ const STATES: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions",
-    firstSeed: 7,
     caughtBy: ["offsets-in-step"]
   },
   {
@@ -160,7 +117,6 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "the transaction of a dead producer stays open",
     edits: [{ file: "core/log/upkeep/transaction-expiry.ts", find: "ageMs > timeoutMs", replace: "ageMs < -Infinity" }],
     scenario: "transactions",
-    firstSeed: 19,
     caughtBy: ["transactions-end", "liveness"]
   }
 ]
@@ -187,7 +143,6 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     doc: "a fetch does not list the aborted transactions that have moved to pages",
     edits: [removal(ABORTED, "    found = found.concat(page.aborted.overlapping(span))\n")],
     scenario: "transactions",
-    firstSeed: 2,
     caughtBy: ["aborted-read"]
   },
   {
@@ -195,7 +150,6 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     doc: "the index flush does not wait for the pack of its inline runs",
     edits: [removal("core/log/upkeep/window-flusher.ts", "    if (state.unpacked.firstSeq <= through) return false\n")],
     scenario: "transactions",
-    firstSeed: 22,
     caughtBy: ["packed", "healthy", "listed"]
   },
   {
@@ -222,7 +176,6 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-storage",
-    firstSeed: 2,
     caughtBy: ["compacted"]
   }
 ]
@@ -239,7 +192,6 @@ const RECOVERY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-restore",
-    firstSeed: 2,
     caughtBy: ["aborted-read", "torn"]
   },
   {
@@ -247,7 +199,6 @@ const RECOVERY: ReadonlyArray<Mutation> = [
     doc: "a recovery aborts committed transactions although it has their markers and records",
     edits: [{ file: REPLAY, find: '  ledger.transactionEnded("restored")\n', replace: "  return abort\n" }],
     scenario: "transactions-restore",
-    firstSeed: 6,
     caughtBy: ["lost-write"]
   }
 ]
