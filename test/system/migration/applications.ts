@@ -11,7 +11,7 @@ import { join } from "node:path"
 import { installProgram, javaArguments } from "../../peers/apache-kafka/installation.ts"
 import { type Running, start } from "../../peers/child-process.ts"
 import { installFranzGo } from "../../peers/franz-go/franz-go.ts"
-import { type Command, confluentNewest, javaNewest } from "../../peers/numbered-clients/numbered-clients.ts"
+import { type Command, numberedConfluent, numberedJava } from "../../peers/numbered-clients/numbered-clients.ts"
 import { until } from "../../support/until.ts"
 import { NumberedReader } from "../workload/numbered-reader.ts"
 import { NumberedProducer } from "../workload/numbered-records.ts"
@@ -191,8 +191,8 @@ export async function installApplications(dir: string, recordIntervalMs = 40) {
     ...client,
     env: { ...client.env, NUMBERED_PAUSE_MS: String(recordIntervalMs) }
   })
-  const java = paced(await javaNewest.command())
-  const librdkafka = paced(await confluentNewest.command())
+  const java = paced(await numberedJava())
+  const librdkafka = paced(await numberedConfluent())
   const franzGo = paced({ program: await installFranzGo(), args: [] })
   const classPath = await installProgram("StreamsApp")
   const pairOf = (name: string, client: Command) => ({
