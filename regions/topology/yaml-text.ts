@@ -18,21 +18,62 @@ export const parseYaml = (text: string): YamlValue => {
   if (unquoted !== undefined) {
     return { problem: `line ${unquoted}: a reference between { and } needs quotes: write "\${env:NAME}"` }
   }
-  const parsed = Yaml.parse(text)
-  if (Result.isSuccess(parsed)) return { value: parsed.success }
-  const reason = parsed.failure.message
+  // YAML treats such a character as content, so it would silently become part of a name, a URL or a password.
+  const spaced = text.split("\n").findIndex((line) => UNICODE_SPACE.test(withoutQuoted(line).split(/(?:^|[ \t])#/)[0]!))
+  if (spaced >= 0) {
+    return {
+      problem: `line ${spaced + 1} has a no-break space or another Unicode space: write an ordinary space, or use quotes`
+    }
+  }
+  const parsed = Yaml.parse(text.replaceAll(MISREAD_NUMBER, `$&${MARK}`))
+  if (Result.isSuccess(parsed)) return { value: unmark(parsed.success, new Map()) }
+  const reason = Result.getOrElse(Result.flip(Yaml.parse(text)), () => parsed.failure).message
   const what =
     text.length > SEARCHED_LENGTH_MAX
-      ? reason
-      : `${placeOf(text, reason)}: ${reason.replace(/ at (line|flow offset) \d+$/, "")}`
+      ? explain(reason)
+      : `${placeOf(text, reason)}: ${explain(reason).replace(/ at (line|flow offset) \d+$/, "")}`
   return { problem: `this is neither YAML nor JSON: ${what}` }
 }
+
+const UNICODE_SPACE = /[^\S \t\r\uFEFF]/
+
+const withoutQuoted = (line: string): string => line.replaceAll(/"(?:[^"\\]|\\.)*"|'[^']*'/g, "")
+
+/**
+ * In Meridian's files, `1_000` is a number and `007` is a string. YAML 1.2 has it the other way round. Such words get a
+ * mark before parsing, which makes them strings. A word that is a whole scalar in quotes gets no mark.
+ */
+const MISREAD_NUMBER = /(?<=^|[\s,[{])[+-]?(?:0\d+|[1-9]\d*(?:_\d+)+)(?:\.\d+)?(?=$|[\s,\]}:])/g
+const MARK = "\uFDD0"
+const MARKED_NUMBER = /^[+-]?[1-9][\d_.]*\uFDD0$/
+
+/** Removes the marks. An alias can put one object into many places, so `done` has the objects that were converted. */
+const unmark = (value: unknown, done: Map<object, unknown>): unknown => {
+  if (typeof value === "string") {
+    const plain = value.replaceAll(MARK, "")
+    return MARKED_NUMBER.test(value) ? Number(plain.replaceAll("_", "")) : plain
+  }
+  if (typeof value !== "object" || value === null) return value
+  return done.getOrInsertComputed(value, () =>
+    Array.isArray(value)
+      ? value.map((item) => unmark(item, done))
+      : Object.fromEntries(Object.entries(value).map(([key, item]) => [key.replaceAll(MARK, ""), unmark(item, done)]))
+  )
+}
+
+/** Replaces the parser's messages that quote a value, which may be a password, or that address a programmer. */
+const explain = (reason: string): string =>
+  reason
+    .replace(/^Unsupported YAML tag .*/s, "a value that starts with ! needs quotes")
+    .replace(/^Unknown (YAML )?alias .*/s, "a value that starts with * needs quotes, unless it names an earlier anchor")
+    .replace(/^Flow mapping key .* has no value.*/s, "a colon after a key needs a space behind it")
+    .replace(/^Expected a single YAML document.*/s, "--- starts a second document: remove it")
 
 /** Returns the first line that has an unquoted reference between braces, which YAML may parse as something else. */
 const lineOfUnquotedReference = (text: string): number | undefined => {
   if (!text.includes("${")) return undefined
   const isUnquoted = (line: string): boolean => {
-    const plain = line.replaceAll(/"(?:[^"\\]|\\.)*"|'[^']*'/g, "")
+    const plain = withoutQuoted(line)
     const at = plain.search(/[#$]/)
     return /^\$\{(env|file):/.test(plain.slice(at)) && plain.slice(0, at).includes("{")
   }
