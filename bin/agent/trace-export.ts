@@ -18,6 +18,7 @@ import {
   Layer,
   Option,
   Random,
+  References,
   type Scope,
   type Tracer
 } from "effect"
@@ -48,7 +49,10 @@ export const exportTraces = Effect.fnUntraced(function* (
   const { url, headers, compression, protocol, ratio } = settings
   const serialization = protocol === "http/json" ? OtlpSerialization.layerJson : OtlpSerialization.layerProtobuf
   const services = yield* Layer.build(Layer.mergeAll(FetchHttpClient.layer, OtlpExporter.layerFlusher, serialization))
-  const client = watched(Context.get(services, HttpClient.HttpClient), settings.timeoutMs)
+  const client = HttpClient.transformResponse(
+    watched(Context.get(services, HttpClient.HttpClient), settings.timeoutMs),
+    Effect.provideService(References.MinimumLogLevel, yield* References.MinimumLogLevel)
+  )
   const tracer = yield* OtlpTracer.make({
     url,
     headers,
@@ -58,6 +62,8 @@ export const exportTraces = Effect.fnUntraced(function* (
     shutdownTimeout: programLimits.traceEndMs
   }).pipe(
     Effect.provideContext(Context.add(services, HttpClient.HttpClient, client)),
+    // The exporter's own warnings have no event name, and quote the URL. Only the client logs.
+    Effect.provideService(References.MinimumLogLevel, "None"),
     // The resource already includes the attributes from the environment, so the tracer must not read the environment
     // again.
     Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromEnvRecord({}))
@@ -107,8 +113,7 @@ const end = (span: Tracer.Span, exit: Exit.Exit<unknown, unknown>, nowNs: bigint
 }
 
 /**
- * Adds a timeout to each request, and logs when the collector starts to fail and when it recovers. The exporter does
- * neither.
+ * Adds a timeout to each request, and logs when the collector starts to fail and when it recovers.
  */
 const watched = (client: HttpClient.HttpClient, timeoutMs: number): HttpClient.HttpClient => {
   let isFailing = false

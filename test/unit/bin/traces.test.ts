@@ -165,6 +165,7 @@ describe("traces", () => {
       )
     const log = await tracing(collector, variables, work, () => true)
     assert.include(JSON.parse(log[1]!), { eventName: "tracing.export_failed", why })
+    assert.deepStrictEqual(log.slice(2), [], "the exporter itself logs nothing")
   })
 
   it("a wrong variable is logged, and there are no spans", async () => {
