@@ -117,7 +117,8 @@ const bundle = async (root, outdir, state) => {
     sourcemap: true,
     // A stack trace needs lines and names, not another copy of the sources.
     sourcesContent: false,
-    external: EXTERNAL,
+    // The Azure SDK loads apache-arrow only for a list format that the adapter never requests.
+    external: [...EXTERNAL, "apache-arrow"],
     // CommonJS packages inside the bundle call `require` for Node's built-in modules.
     banner: {
       js: `${STAMP}${state}\nimport { createRequire as __meridianRequire } from "node:module"\nconst require = __meridianRequire(import.meta.url)`
