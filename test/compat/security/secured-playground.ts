@@ -1,12 +1,7 @@
 /** A playground of three regions with the listeners, certificates and settings of secured-kafka.ts. */
 import { renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import {
-  guestPortsOf,
-  PLAYGROUND_REGIONS,
-  PORTS_PER_REGION,
-  topologyText
-} from "../../../bin/commands/playground/plan.ts"
+import { PLAYGROUND_REGIONS, PORTS_PER_REGION, topologyText } from "../../../bin/commands/playground/plan.ts"
 import { withFlags } from "../../../bin/commands/playground/topology-flags.ts"
 import { type Agent, agentAt } from "../../system/cluster-agent.ts"
 import { type Cluster, agentPid, startPlayground } from "../../system/harness.ts"
@@ -52,12 +47,6 @@ export async function startSecuredPlayground(
     renameSync(join(dir, "next.yaml"), join(dir, "topology.yaml"))
   }
   return { ...cluster, agents, change }
-}
-
-/** Returns the address of the guest listener on which the next region serves the clients of this region. */
-export function guestAddressOf({ agents }: SecuredPlayground, region: number, protocol: "SSL" | "SASL_SSL"): string {
-  const { ports } = agents[(region + 1) % agents.length]!
-  return `127.0.0.1:${guestPortsOf(PLAYGROUND_REGIONS, ports[protocol]).get(PLAYGROUND_REGIONS[region]!)}`
 }
 
 /** The extra listeners use the ports that additional agents of the region would have. */

@@ -66,12 +66,6 @@ async function withPlatformatic({ name, bootstrap, tls, mechanism, secret }: App
   await probe.metadata({ topics: [] }).finally(() => probe.close())
   const producer = new Producer({ ...options, idempotent: true, serializers: stringSerializers })
   const consumer = new Consumer({ ...options, groupId: name, deserializers: stringDeserializers })
-  // A reset during authentication emits two errors, and the library listens only for the first one.
-  for (const client of [producer, consumer]) {
-    for (const event of ["client:broker:connect", "client:broker:failed"] as const) {
-      client.on(event, ({ connection }) => connection.on("error", () => {}))
-    }
-  }
   const read = async (): Promise<void> => {
     const records = await consumer.consume({ topics: [name], mode: "earliest", maxWaitTime: 500 })
     for await (const { value, offset } of records) console.log(`${name} READ ${value} ${offset}`)

@@ -22,11 +22,7 @@ import {
   connectForSasl,
   createUser
 } from "../../compat/security/secured-broker.ts"
-import {
-  type SecuredPlayground,
-  guestAddressOf,
-  startSecuredPlayground
-} from "../../compat/security/secured-playground.ts"
+import { type SecuredPlayground, startSecuredPlayground } from "../../compat/security/secured-playground.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import {
   type Application,
@@ -190,13 +186,8 @@ function startEach(
     (Object.entries(secrets) as Array<[Method, string]>).map(([method, secret], index) => {
       const protocol = method === "PLAINTEXT" ? method : method === "mTLS" ? "SSL" : "SASL_SSL"
       const region = (first + index) % cluster.agents.length
-      const addresses = [addressOf(cluster.agents[region]!, protocol)]
-      // This library can discard the brokers that it has discovered (docs/clients.md#connect-a-client). No region is
-      // lost while applications use plaintext.
-      if (library === "platformatic" && protocol !== "PLAINTEXT") {
-        addresses.push(guestAddressOf(cluster, region, protocol))
-      }
-      return start({ name: `${prefix}-${library}-${method}`, bootstrap: addresses.join(","), method, secret })
+      const bootstrap = addressOf(cluster.agents[region]!, protocol)
+      return start({ name: `${prefix}-${library}-${method}`, bootstrap, method, secret })
     })
   )
 }
