@@ -143,6 +143,8 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     Layer.sync(LimitUsage, () => new LimitUsages()),
     Layer.sync(WriteTimes, () => new RecentWriteTimes())
   )
+  // The mode of an agent group must not end the protection of the production agents.
+  const aclModeRecord = parts.agentGroup === undefined ? StatedAclMode.recordingLayer(settings) : Layer.empty
   const pageSources = Layer.merge(
     Layer.succeed(IndexPageCacheBytes, indexPageCacheBytesOf(settings.memoryBytes)),
     Layer.unwrap(Effect.map(archiveOptions(parts), (each) => ArchivedPages.layer({ ...each, ...viewOptionsOf(parts) })))
@@ -151,7 +153,12 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(LeaderPolicy.layer(parts)),
     andThen(followedLog(parts)),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
-    andThen(Layer.provide(MirrorUpgradeCheck.layer(settings, parts.checkPlacement), StatedAclMode.layer(settings))),
+    andThen(
+      Layer.provide(
+        MirrorUpgradeCheck.layer(settings, parts.checkPlacement, parts.agentGroup),
+        StatedAclMode.layer(settings)
+      )
+    ),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(DatabaseSecret.layer),
     andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),
@@ -161,7 +168,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(overrides?.writeCache ?? Layer.empty),
     andThen(WriteCheck.layer({ buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! })),
     andThen(Layer.provide(commitLog(parts), PutServer.layer(parts.relay))),
-    andThen(Packer.layer({ bucketSet: QUORUM_SET })),
+    andThen(Layer.merge(Packer.layer({ bucketSet: QUORUM_SET }), aclModeRecord)),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), Archiver.layer))),
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
     andThen(Tiering.layer({ ...copies, topologyDigest: topologyDigest(topology) })),

@@ -5,13 +5,14 @@
  * segments of an earlier cluster. Any problem with the file stops the agent from starting.
  *
  * A database server may be down, or may refuse connections until an operator has fixed something. The agent then keeps
- * running, retries, and reports why it is not ready. Each new reason is logged once. But if the database must survive the
- * loss of a region and does not, the agent does not start.
+ * running, retries, and reports why it is not ready. Each new reason is logged once. But the agent does not start if it can
+ * verify none of the servers, or if the database must survive the loss of a region and does not.
  */
 import { existsSync } from "node:fs"
 import { Effect, Schedule, type Scope } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import { type DurabilityPolicy } from "#backends/metadata/postgres/durability-rule.ts"
+import { UnverifiedServer } from "#backends/metadata/postgres/failure.ts"
 import { type Postgres } from "#backends/metadata/postgres/store.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { CommitLogError } from "#core/log/commit-log.ts"
@@ -182,6 +183,7 @@ const openServer = Effect.fnUntraced(function* (
       return { store, outOfUse, inUse, servers, primaryRegion, connectionUsage, ...outcome.success }
     }
     const why = causeText(outcome.failure.cause)
+    if (outcome.failure.cause instanceof UnverifiedServer) return yield* invalid(`the metadata database: ${why}`)
     const isDown = !needsOperator(outcome.failure)
     onWaiting(`the metadata database cannot be used: ${why}`)
     if (why !== logged) yield* logEvent(isDown ? "database.unavailable" : "database.unusable", { why })

@@ -2,13 +2,14 @@
  * Encodes SCRAM credentials as rows of the log's `credentials` table [pure]. This is a stored format.
  *
  *     key             value
- *     MECHANISM:USER  ITERATIONS,SALT,STORED KEY,SERVER KEY[,separate]     the mechanism by its id, bytes in base64
+ *     MECHANISM:USER  ITERATIONS,SALT,STORED KEY,SERVER KEY[,MARK]     the mechanism by its id, bytes in base64
  *     decoy           a random secret, from which all agents derive the same salt for a user that does not exist
  *     direct-change   the author of the last change made without an agent, as JSON (core/agent/security/direct-change-audit.ts)
  *
- * `separate` marks a credential that was set on its own, through Kafka's API or in the Kafka cluster that it was imported
- * from. Unmarked credentials of a user are one password, as `meridian users set` stores it. Agents of format level 6
- * ignore the mark and write none, so their credentials get the safer of the two meanings.
+ * The mark `separate` is for a credential that was set on its own, through Kafka's API or in the Kafka cluster that it was
+ * imported from. It becomes `replaced` when the user's other credential is set or deleted later, and PLAIN then ignores the
+ * credential. Unmarked credentials of a user are one password, as `meridian users set` stores it. Agents of format level 6
+ * ignore the marks and write none.
  */
 import { randomBytes } from "node:crypto"
 import { logLimits } from "#core/log/limits.ts"
@@ -37,7 +38,7 @@ export interface UserCredential extends CredentialId, ScramCredential {
   readonly isSeparate?: true
 }
 
-const SEPARATE = ",separate"
+const [SEPARATE, REPLACED] = [",separate", ",replaced"]
 
 export const DECOY_KEY = "decoy"
 export const DIRECT_CHANGE_KEY = "direct-change"
@@ -68,16 +69,27 @@ export const credentialOfValue = (id: CredentialId, value: string): UserCredenti
   return { ...id, iterations: Number(fields[0]), ...keys, ...(value.endsWith(SEPARATE) && { isSeparate: true }) }
 }
 
-export const withoutMark = (value: string | undefined): string | undefined => value?.replace(SEPARATE, "")
+export const withoutMark = (value: string | undefined): string | undefined =>
+  value?.replace(SEPARATE, "").replace(REPLACED, "")
 
-/** Returns the deletions of the credentials that would otherwise keep a changed or deleted password valid. */
-export const impliedDeletions = (rows: Rows, changes: ReadonlyArray<SecurityRow>): ReadonlyArray<SecurityRow> => {
-  const changedKeys = new Set(changes.map(([key]) => key))
-  const isShared = (key: string): boolean => rows.get(key)?.endsWith(SEPARATE) === false
-  return [...changedKeys]
-    .flatMap((key) => (isShared(key) ? (credentialIdOfKey(key) ?? []) : []))
-    .flatMap(({ user }) => SCRAM_MECHANISMS.map((mechanism) => credentialKeyOf({ user, mechanism })))
-    .flatMap((key) => (isShared(key) && !changedKeys.has(key) ? [[key, undefined] as const] : []))
+export const isReplaced = (rows: Rows, id: CredentialId): boolean =>
+  rows.get(credentialKeyOf(id))?.endsWith(REPLACED) === true
+
+/**
+ * Returns the row of the user's other credential after a change, such that no older password stays valid for PLAIN. The
+ * row is returned even if it does not change, so that two concurrent changes of one user conflict.
+ */
+export const otherCredentialAfter = (rows: Rows, [key, after]: SecurityRow): ReadonlyArray<SecurityRow> => {
+  const id = credentialIdOfKey(key)
+  if (id === undefined) return []
+  const otherKey = credentialKeyOf({ ...id, mechanism: SCRAM_MECHANISMS.find((each) => each !== id.mechanism)! })
+  const [before, other] = [rows.get(key), rows.get(otherKey)]
+  if (other === undefined || (after === undefined && (before === undefined || isReplaced(rows, id))))
+    return [[otherKey, other]]
+  const isSamePassword = before !== undefined && before === withoutMark(before) && other === withoutMark(other)
+  const marked = withoutMark(other) + REPLACED
+  const fits = rowBytesOf(otherKey, marked) <= logLimits.securityRowBytesMax
+  return [[otherKey, isSamePassword || !fits ? undefined : marked]]
 }
 
 /** Returns why an imported credential cannot be used, or undefined if it is valid. */

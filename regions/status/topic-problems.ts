@@ -239,7 +239,11 @@ export const withAffectedTopics = (
   }
   const damage = problems.find(({ state }) => state === "records-lost" || state === "unknown")?.problem.text
   const [addedText, nowText] = [unavailableText(added), unavailableText(now)]
-  const parts = [addedText && `${addedText} would be unavailable`, nowText && `already unavailable: ${nowText}`, damage]
+  const parts = [
+    addedText && `${addedText} would be unavailable`,
+    nowText && `already unavailable: ${nowText}`,
+    damage ?? (nowText && "all other records can be read")
+  ]
   const why = parts.filter(Boolean).join("; ")
   if (why === "") return loss
   // A topic that is still moving may be a quorum topic, which has not chosen to depend on one region.

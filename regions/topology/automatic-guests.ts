@@ -2,7 +2,7 @@
 import { SETTINGS } from "#core/config/settings.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { agentRegions } from "./agent-regions.ts"
-import { settingAdvice } from "./exposure.ts"
+import { settingAdvice } from "#core/model/text/setting-advice.ts"
 import { type ClientListener } from "./listeners.ts"
 import { type Topology } from "./topology.ts"
 

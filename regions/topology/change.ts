@@ -5,7 +5,7 @@
  */
 import { settingByName } from "#core/config/settings.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { settingAdvice } from "./exposure.ts"
+import { settingAdvice } from "#core/model/text/setting-advice.ts"
 import { agentPlace, type PlaceFlags, placeOfBucket, type Topology } from "./topology.ts"
 import { type MetadataLocation } from "./metadata.ts"
 

@@ -5,8 +5,10 @@
  * setting says otherwise. An agent that would break one of these rules does not start. If it closed the port instead, an
  * upgrade or a changed topology would cut off clients and metrics collectors without notice.
  */
+import { aclModeMissingText, lacksAclMode } from "#core/authorization/stated-mode.ts"
 import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
 import { isLoopback } from "#core/model/host.ts"
+import { settingAdvice } from "#core/model/text/setting-advice.ts"
 import { hasSasl, hasTls } from "#core/security/security-protocol.ts"
 import { type Topology } from "./topology.ts"
 
@@ -14,10 +16,6 @@ type Exposed = Pick<Topology, "listeners" | "security" | "settings">
 
 const REMOTE_CLIENTS = ACCESS_SETTINGS.allowsRemoteAnonymous.name
 const ANONYMOUS_HTTP = ACCESS_SETTINGS.allowsAnonymousHttp.name
-
-/** Explains how to apply a setting that agents of the last release reject in their topology file. */
-export const settingAdvice = (name: string, value: boolean): string =>
-  `add \`${name}: ${value}\` to the topology's settings (while agents of 0.4.0 use the file, start the new agents with --setting ${name}=${value} instead)`
 
 /** Names a listener that accepts clients without authentication. Guest listeners have the protocols of the others. */
 export const anonymousListener = ({ listeners, settings }: Exposed): string | undefined => {
@@ -57,6 +55,9 @@ export const httpExposure = (topology: Exposed, host: string): string | undefine
  * one reason is enough.
  */
 export const exposureProblem = (topology: Exposed, host: string, httpHost: string): string | undefined => {
+  // Kafka enables ACLs with `authorizer.class.name`, so settings that were copied from Kafka lack `acl.mode`.
+  if (lacksAclMode(topology.settings) && topology.settings.superUsers !== "")
+    return aclModeMissingText("super.users is")
   const [kafka, http] = [kafkaExposure(topology, host), httpExposure(topology, httpHost)]
   return kafka !== undefined && http !== undefined && topology.settings.aclMode === "enforce"
     ? `${kafka}. Also, ${http}`

@@ -84,7 +84,7 @@ const unexpectedKey = (
   return `no such field${hint === "" ? `: the valid names are ${known.join(", ")}` : hint}`
 }
 
-const valueAt = (document: unknown, keys: Keys): unknown =>
+export const valueAt = (document: unknown, keys: Keys): unknown =>
   keys.reduce<unknown>(
     (value, key) =>
       typeof value === "object" && value !== null ? (value as Record<PropertyKey, unknown>)[key] : undefined,

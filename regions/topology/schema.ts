@@ -6,10 +6,11 @@
  */
 import { Result, Schema, SchemaParser, SchemaTransformation } from "effect"
 import { type Problem } from "#core/config/problem.ts"
+import { settingByName } from "#core/config/settings.ts"
 import { SECURITY_PROTOCOLS } from "#core/security/security-protocol.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { fillReferences, hasReferences, type ReferenceValues } from "./references.ts"
-import { pathOf, problemsOfIssue } from "./issues.ts"
+import { type FieldProblem, pathOf, problemsOfIssue, valueAt } from "./issues.ts"
 import { withoutWrong } from "./rest.ts"
 import { parseYaml } from "./yaml-text.ts"
 
@@ -219,7 +220,23 @@ export const parseDocument = (text: string): ParsedDocument => {
   if (Result.isSuccess(decoded)) return { document: decoded.success, problems: [] }
   const problems = problemsOfIssue(decoded.failure, value)
   const rest = Result.getOrUndefined(decode(withoutWrong(value, problems)))
-  return { document: rest, problems }
+  return { document: rest, problems: problems.map((problem) => withMisplacedSetting(problem, value)) }
+}
+
+/** Recognizes a setting outside `settings`, also if its name is split into nested fields. */
+const withMisplacedSetting = (problem: FieldProblem, document: unknown): FieldProblem => {
+  if (problem.kind !== "unknown") return problem
+  const { keys } = problem
+  const name = [...settingByName.keys()].find((each) =>
+    keys.some((_, start) => {
+      const written = `${keys.slice(start).join(".")}.`
+      const inner = each.slice(written.length).split(".").filter(Boolean)
+      return `${each}.`.startsWith(written) && valueAt(document, [...keys, ...inner]) !== undefined
+    })
+  )
+  return name === undefined
+    ? problem
+    : { ...problem, message: `is a setting: move it under the top-level \`settings\`, with the name ${name}` }
 }
 
 /** YAML reads a section as null if all of its lines are comments. */

@@ -17,10 +17,6 @@ export const topologyWarnings = (topology: Topology): ReadonlyArray<string> => [
   ...keysInClear(topology)
 ]
 
-/**
- * Warns if `super.users` is set while ACLs are off. Kafka enables ACLs with `authorizer.class.name`, so settings that
- * were copied from Kafka lack `acl.mode`.
- */
 const ignoredSuperUsers = ({ settings }: Topology): ReadonlyArray<string> =>
   settings.aclMode === "off" && settings.superUsers !== ""
     ? ["super.users: has no effect, and every client may do everything: set acl.mode to shadow, then to enforce"]

@@ -2,13 +2,15 @@
  * Keeps an agent from joining a cluster of an older format level if it would stop one of that cluster's mirrors. Older
  * agents run mirrors that expose a secret, a protected source or a pinned topic.
  *
- * A source that does not respond keeps no agent from starting.
+ * A source that does not respond keeps no agent from starting. An agent of a read-only agent group is not checked, because
+ * it neither runs mirrors nor forwards writes.
  */
 import { Effect, Layer, Schema } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -29,11 +31,11 @@ export class MirrorsWouldStop extends Schema.TaggedError<MirrorsWouldStop>()("Mi
   }
 }
 
-export const layer = (settings: Settings, checkPlacement: PlacementCheck) =>
+export const layer = (settings: Settings, checkPlacement: PlacementCheck, agentGroup?: AgentGroup) =>
   Layer.effectDiscard(
     Effect.gen(function* () {
       const { state } = (yield* FollowedLog).tail
-      if (hasFeature(state, PROTECTED_MIRRORS_FORMAT)) return
+      if (hasFeature(state, PROTECTED_MIRRORS_FORMAT) || agentGroup?.isReadOnly === true) return
       const found = yield* Effect.forEach(
         mirrorsOf(state).filter(({ isPaused }) => !isPaused),
         ({ document }) =>

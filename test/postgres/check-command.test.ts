@@ -13,6 +13,7 @@ import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
 import { freePort } from "../support/free-ports.ts"
 import { untilEffect } from "../support/until.ts"
+import { startOwnServer } from "./own-server.ts"
 import { optionsOf, POLICY, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
 const newDatabase = Effect.suspend(() => temporaryDatabase(serverUrl()))
@@ -39,9 +40,33 @@ it.live("the check and an agent refuse a PostgreSQL without a standby for the sa
     const agent = yield* Effect.promise(() => runMeridian("agent", ...flags, "--http-port", httpPort))
     for (const { exitCode, stderr } of [checked, agent]) {
       assert.strictEqual(exitCode, 2, stderr)
-      assert.match(stderr, /has no synchronous standby: add one in another region.*metadata\.standby\.required=false/)
+      assert.match(
+        stderr,
+        /has no synchronous standby: add one in another region.*`metadata\.standby\.required: false` to the topology's settings/
+      )
     }
     assert.isEmpty(yield* Effect.promise(() => sql(url, "TABLE agents")))
+  })
+)
+
+it.live("an agent that can verify no database server exits and names the fix", ({ onTestFinished }) =>
+  Effect.gen(function* () {
+    const [selfSigned, plain] = yield* Effect.all([startOwnServer({ tls: "self-signed" }), newDatabase])
+    const [untrusted, withoutTls] = [selfSigned.url(), plain].map((url) => `${url.split("?")[0]}?sslmode=verify-full`)
+    for (const [metadata, fix] of [
+      [{ url: untrusted }, /is not trusted.*sslrootcert=FILE/],
+      [{ url: withoutTls }, /does not support TLS.*sslmode=disable/],
+      [
+        { endpoints: [untrusted, withoutTls].map((url) => ({ region: "east", url })) },
+        /not trusted.*does not support TLS/
+      ]
+    ]) {
+      const file = writeTopology(temporaryDirectory(onTestFinished), metadata)
+      const flags = ["--region", "east", "--host", "127.0.0.1", "--http-port", String(yield* Effect.promise(freePort))]
+      const { exitCode, stderr } = yield* Effect.promise(() => runMeridian("agent", "--config", file, ...flags))
+      assert.strictEqual(exitCode, 2, stderr)
+      assert.match(stderr, fix)
+    }
   })
 )
 

@@ -11,6 +11,7 @@
  *
  * Invariant: a standby that is down never worsens the verdict, because commits then wait for it or for another one.
  */
+import { settingAdvice } from "#core/model/text/setting-advice.ts"
 import { type DatabaseRegions, type ServerDurability } from "#core/ports/database-survival.ts"
 
 export interface DurabilityPolicy {
@@ -36,7 +37,7 @@ export const refusalOf = (durability: ServerDurability, { isRequired }: Durabili
   !isRequired || durability.survives === "region"
     ? undefined
     : `it is not known to survive the loss of a region, because ${durability.why}. ` +
-      "To accept that such a loss can lose acknowledged writes, set metadata.standby.required=false"
+      `To accept that such a loss can lose acknowledged writes, ${settingAdvice("metadata.standby.required", false)}`
 
 export const goalDurability = (
   goal: DatabaseRegions["goal"] | undefined,
@@ -85,7 +86,7 @@ const candidatesOf = (names: ReadonlyArray<string>, connected: ReadonlyArray<str
   ]
 }
 
-const STATEMENT = "or set metadata.standby.remote=true if no two servers share a region"
+const STATEMENT = `or, if no two servers share a region, ${settingAdvice("metadata.standby.remote", true)}`
 
 /** Returns why a standby may share the primary's region, or undefined if it does not. */
 const doubtAbout = (name: string, primary: string | undefined, policy: DurabilityPolicy): string | undefined => {

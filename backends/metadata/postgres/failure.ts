@@ -56,6 +56,13 @@ export class PostgresFailure extends Error {
   }
 }
 
+/** The server has no TLS or no trusted certificate, although `sslmode` requires that. */
+export class UnverifiedServer extends PostgresFailure {
+  constructor(message: string) {
+    super({ reason: "Misconfigured", outcome: "definite", scope: "server", message })
+  }
+}
+
 /** The fields that identify a server in messages. */
 export interface ServerName {
   /** The topology field that configures the server, for example `metadata.url`. */
@@ -87,8 +94,7 @@ export const connectFailure = (error: unknown, server: ServerName): PostgresFail
   if (known !== undefined) return failure(known[0], known[1], code)
   if (isSqlState(code)) return failure(reasonOf(code), `${at} refused the connection ${field}: ${textOf(error)}`, code)
   return code !== undefined && isTlsCode(code)
-    ? failure(
-        "Misconfigured",
+    ? new UnverifiedServer(
         `the certificate of ${at} is not trusted ${field}: ${textOf(error)}; ${code === "ERR_TLS_CERT_ALTNAME_INVALID" ? WRONG_HOST_FIX : UNKNOWN_CA_FIX}`
       )
     : failure("Unavailable", `cannot connect to ${at} ${field}: ${textOf(error)}`)

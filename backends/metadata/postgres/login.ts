@@ -11,7 +11,14 @@ import { Redacted } from "effect"
 import pg from "pg"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { addressOf, INVALID_AUTHORIZATION, type PostgresFailure, refusal, type ServerName } from "./failure.ts"
+import {
+  addressOf,
+  INVALID_AUTHORIZATION,
+  type PostgresFailure,
+  refusal,
+  type ServerName,
+  UnverifiedServer
+} from "./failure.ts"
 import { parserOf } from "./types.ts"
 
 /** A database server, as configured in the topology. */
@@ -78,8 +85,7 @@ export const logIn = async (server: PostgresServer, opening: Opening): Promise<R
     const hasNoTls = error instanceof Error && error.message === NO_TLS_MESSAGE
     if (tls === "prefer" && (hasNoTls || isRefused(error))) return await plain()
     if (!hasNoTls) throw error
-    throw refusal(
-      "Misconfigured",
+    throw new UnverifiedServer(
       `${addressOf(server)} does not support TLS, which sslmode=${tls} requires (${server.field}): ` +
         "enable TLS on the server, or add sslmode=disable to the URL to send passwords and records unencrypted"
     )

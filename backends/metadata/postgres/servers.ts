@@ -16,7 +16,7 @@ import { type DatabaseServer, type DatabaseServerState } from "#core/ports/datab
 import { type EventName } from "#core/telemetry/log-events.ts"
 import { type PostgresConnection, type ServerFacts, type Timeline } from "./connection.ts"
 import { Endpoint, type EndpointGroup, type AcquiredConnection } from "./endpoint.ts"
-import { addressOf, type PostgresFailure, refusal } from "./failure.ts"
+import { addressOf, type PostgresFailure, refusal, UnverifiedServer } from "./failure.ts"
 import { type PostgresServer } from "./login.ts"
 import { sessionStatements } from "./statements.ts"
 
@@ -242,11 +242,13 @@ export class PostgresServers {
     const failures = this.endpoints.flatMap(({ failure }) => failure ?? [])
     const [first] = failures
     if (first === undefined) return refusal("Unavailable", "no database server is responding")
-    if (failures.length === 1) return first
+    const message = failures.map((failure) => failure.message).join("; ")
+    if (this.endpoints.every(({ failure }) => failure instanceof UnverifiedServer)) return new UnverifiedServer(message)
+    if (failures.length === 1 && !(first instanceof UnverifiedServer)) return first
     // The reason is `Misconfigured` only if every server is misconfigured. Otherwise a server may still recover without
     // an operator's help.
     const reason = failures.every((failure) => failure.reason === "Misconfigured") ? "Misconfigured" : "Unavailable"
-    return refusal(reason, failures.map(({ message }) => message).join("; "))
+    return refusal(reason, message)
   }
 }
 

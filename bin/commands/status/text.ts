@@ -107,7 +107,9 @@ const lossCell = (loss: RegionLoss): Cell => {
   if (loss.isLost) return { text: "is already down", tone: "quiet" }
   const [quorum, tone] = [quorumText(loss), lossTone(loss)]
   const reads =
-    quorum === undefined ? readsText(loss) : `${readsText(loss)}, ${loss.reads.why ? "and" : "but"} ${quorum}`
+    quorum === undefined
+      ? readsText(loss)
+      : `${readsText(loss)}, ${loss.reads.why && !loss.reads.isUnchanged ? "and" : "but"} ${quorum}`
   if (isDown(loss)) {
     const text = `is already down; without its buckets too: ${writesText(loss)}; ${reads}`
     return { text, tone: tone === "good" ? "quiet" : tone }

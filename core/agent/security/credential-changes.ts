@@ -47,7 +47,7 @@ const usersOf = (changes: ReadonlyArray<SecurityRow>): ReadonlySet<string> =>
 
 /**
  * Warns about users who keep a separately set credential for another SCRAM mechanism, as they would in Kafka. Its
- * password still works through that mechanism, and through PLAIN.
+ * password still works through that mechanism.
  */
 const warnOfUnchanged = Effect.fnUntraced(function* (
   rows: ReadonlyMap<string, string>,

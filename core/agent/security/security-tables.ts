@@ -15,7 +15,7 @@ import {
   type SecurityTableName
 } from "#core/log/features/security/security-tables.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { impliedDeletions } from "#core/security/credentials.ts"
+import { otherCredentialAfter } from "#core/security/credentials.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
@@ -38,26 +38,33 @@ export const changeSecurityRows = Effect.fnUntraced(function* (
   table: SecurityTableName,
   rows: Iterable<SecurityRow>
 ): Effect.fn.Return<Outcome> {
-  const distinct = [...new Map(rows)]
+  const named = new Map(rows)
+  const distinct = [...named]
   if (distinct.length === 0) return DONE
   const problem = distinct.map((row) => rowProblem(table, row)).find((each) => each !== undefined)
   if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
   const gate = yield* Effect.result(requireFeature(log.state, "security", SUBJECT))
   if (Result.isFailure(gate)) return refusal(errorCodes.UNSUPPORTED_VERSION, gate.failure)
-  // The change of a credential can imply the deletion of one more.
+  // The change of a credential can imply a change of the user's other credential.
   for (const some of chunksOf(distinct, logLimits.securityRowsPerCommand / (table === "credentials" ? 2 : 1))) {
-    const outcome = yield* changeTogether(log, table, some)
+    const outcome = yield* changeTogether(log, table, some, named)
     if (outcome !== DONE) return outcome
   }
   return DONE
 })
 
 const changeTogether = Effect.fnUntraced(
-  function* (log: Log, table: SecurityTableName, rows: ReadonlyArray<SecurityRow>) {
+  function* (
+    log: Log,
+    table: SecurityTableName,
+    rows: ReadonlyArray<SecurityRow>,
+    named: ReadonlyMap<string, unknown>
+  ) {
     for (let attempt = 1; attempt <= logLimits.configAttemptsMax; attempt += 1) {
       const stored = log.state.security[table].rows
       // Each attempt decides again, so that it does not delete a credential that a concurrent request has just set.
-      const implied = table === "credentials" ? impliedDeletions(stored, rows) : []
+      const others = table === "credentials" ? rows.flatMap((row) => otherCredentialAfter(stored, row)) : []
+      const implied = others.filter(([key]) => !named.has(key))
       const changes = [...rows, ...implied].map(([key, after]) => ({ key, before: stored.get(key), after }))
       const { result } = yield* log.submit({ kind: "change-security", table, changes })
       if (result === "changed") return DONE

@@ -8,12 +8,21 @@ import { hkdfSync } from "node:crypto"
 import { type Clock, Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type CredentialId, credentialIdsIn, credentialIn, credentialKeyOf, decoySecretIn } from "../credentials.ts"
+import {
+  type CredentialId,
+  credentialIdsIn,
+  credentialIn,
+  credentialKeyOf,
+  decoySecretIn,
+  isReplaced
+} from "../credentials.ts"
 import { SCRAM, SCRAM_MECHANISMS, type ScramCredential, textSaltOf } from "../scram.ts"
 import { saslLimits } from "./limits.ts"
 import { type Refused } from "./mechanism.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "barrier">
+
+export type PlainCandidate = ScramCredential & { readonly isSeparate?: true }
 
 const TEXT_SALT = /^[0-9a-z]{20,26}$/
 
@@ -50,6 +59,13 @@ export class CredentialLookup {
     return credentialIn(this.#log.state.security.credentials.rows, id) ?? decoy
   }
 
+  /** Like `find`, but a credential counts as missing if the user's other credential was changed after it. */
+  findLatest(id: CredentialId): PlainCandidate {
+    const decoy = this.#makeDecoy(id)
+    const { rows } = this.#log.state.security.credentials
+    return (isReplaced(rows, id) ? undefined : credentialIn(rows, id)) ?? decoy
+  }
+
   /**
    * Explains a password mismatch for the agent's log. If `mechanism` is omitted, the password matched none of the
    * user's credentials.
@@ -58,6 +74,8 @@ export class CredentialLookup {
     const { rows } = this.#log.state.security.credentials
     const stored = SCRAM_MECHANISMS.filter((each) => rows.has(credentialKeyOf({ user, mechanism: each })))
     if (stored.length === 0) return { kind: "refused", reason: "no such user: `meridian users set` makes one" }
+    if (mechanism === undefined && stored.every((each) => isReplaced(rows, { user, mechanism: each })))
+      return { kind: "refused", user, reason: "the user's latest password was deleted: `meridian users set` sets one" }
     if (mechanism === undefined || stored.includes(mechanism))
       return { kind: "refused", user, reason: "wrong password" }
     return { kind: "refused", user, reason: `the user has a password for ${stored.join(", ")} only` }

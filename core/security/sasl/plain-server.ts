@@ -1,5 +1,5 @@
 /**
- * The server's side of PLAIN (RFC 4616). The password must match one of the user's SCRAM credentials.
+ * The server's side of PLAIN (RFC 4616). It accepts the password of the user's SCRAM credential that was set last.
  *
  * Checking it requires PBKDF2, so any client can make the agent spend milliseconds of CPU time. Hashing runs off the
  * event loop, with limited concurrency. A password that was correct before is recognised by a cheap keyed hash, so
@@ -8,8 +8,8 @@
 import { createHmac, pbkdf2 } from "node:crypto"
 import { Effect, Semaphore } from "effect"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { areSameKeys, credentialOf, SCRAM, SCRAM_MECHANISMS, type ScramCredential } from "../scram.ts"
-import { type CredentialLookup } from "./credential-lookup.ts"
+import { areSameKeys, credentialOf, SCRAM, SCRAM_MECHANISMS } from "../scram.ts"
+import { type CredentialLookup, type PlainCandidate } from "./credential-lookup.ts"
 import { saslLimits } from "./limits.ts"
 import { IMPERSONATION, MALFORMED, NO_TOKEN, type SaslStep, type TakeToken } from "./mechanism.ts"
 
@@ -33,14 +33,14 @@ export const plainServer = (credentials: CredentialLookup, secret: string): Take
     if (!password) return missing("password")
     if (authorizationId !== "" && authorizationId !== user) return IMPERSONATION
     yield* credentials.catchUp
-    const candidates = SCRAM_MECHANISMS.map((mechanism) => credentials.find({ user, mechanism }))
+    const candidates = SCRAM_MECHANISMS.map((mechanism) => credentials.findLatest({ user, mechanism }))
     // The fingerprint includes the stored keys, so it becomes invalid when the password changes.
     const storedKeys = Buffer.concat(candidates.map(({ storedKey }) => storedKey))
     const fingerprint = createHmac("sha256", secret).update(storedKeys).update(password).digest()
     const isVerified = (): boolean => areSameKeys(fingerprint, verified.get(user) ?? NO_TOKEN)
     if (!isVerified()) {
       if (waiting >= saslLimits.hashesWaiting) return BUSY
-      const check = Effect.suspend(() => (isVerified() ? Effect.succeed(true) : matchesAny(candidates, password)))
+      const check = Effect.suspend(() => (isVerified() ? Effect.succeed(true) : matches(candidates, password)))
       const isCorrect = yield* Effect.acquireUseRelease(
         Effect.sync(() => waiting++),
         // A running hash cannot be cancelled, so a client that disconnects must not release its permit early.
@@ -63,7 +63,9 @@ const missing = (field: string): SaslStep => ({
 /** Copies a substring, which would otherwise keep the whole string in memory, including the password. */
 const detached = (part: string): string => Buffer.from(part).toString()
 
-const matchesAny = Effect.fnUntraced(function* (candidates: ReadonlyArray<ScramCredential>, password: string) {
+/** An import does not say which of two separate credentials is newer, so a password must then match both. */
+const matches = Effect.fnUntraced(function* (candidates: ReadonlyArray<PlainCandidate>, password: string) {
+  let missingMatches = candidates.every(({ isSeparate }) => isSeparate) ? candidates.length : 1
   for (const candidate of candidates) {
     const { hash, keyBytes } = SCRAM[candidate.mechanism]
     const salted = yield* Effect.callback<Buffer>((resume) =>
@@ -71,7 +73,8 @@ const matchesAny = Effect.fnUntraced(function* (candidates: ReadonlyArray<ScramC
         resume(error ? Effect.die(error) : Effect.succeed(key))
       )
     )
-    if (areSameKeys(credentialOf(candidate, salted).storedKey, candidate.storedKey)) return true
+    if (areSameKeys(credentialOf(candidate, salted).storedKey, candidate.storedKey)) missingMatches -= 1
+    if (missingMatches === 0) return true
   }
   return false
 })

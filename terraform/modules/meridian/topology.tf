@@ -5,7 +5,8 @@ locals {
   issuer  = { certificate = "$${env:TLS_CA_CERTIFICATE}", key = "$${env:TLS_CA_KEY}" }
 
   settings = merge(
-    { "super.users" = "User:admin" },
+    # Agents refuse super.users without acl.mode.
+    contains(var.login_methods, "plaintext") && !can(var.settings["acl.mode"]) ? {} : { "super.users" = "User:admin" },
     contains(var.login_methods, "plaintext") ? { "allow.remote.anonymous.clients" = "true" } : { "acl.mode" = "enforce" },
     var.require_http_token == false ? { "allow.anonymous.http" = "true" } : {},
     contains(var.login_methods, "mtls") ? { "ssl.client.auth" = "required" } : {},

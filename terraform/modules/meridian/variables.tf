@@ -559,7 +559,7 @@ variable "interface_endpoints" {
 # --- agents ----------------------------------------------------------------------------------------------------------
 
 variable "settings" {
-  description = "The agents' [settings](../../../docs/reference/settings.md). By default, `super.users` is `User:admin`, the budgets and caches follow `agent_memory`, and `acl.mode` is `enforce` unless there is a plaintext listener."
+  description = "The agents' [settings](../../../docs/reference/settings.md). By default, `super.users` is `User:admin` if there is an `acl.mode`, the budgets and caches follow `agent_memory`, and `acl.mode` is `enforce` unless there is a plaintext listener."
   type        = map(string)
   default     = {}
   nullable    = false

@@ -137,7 +137,7 @@ it("the first agent of an upgrade refuses to start if it would stop a mirror", (
   m.until("the topic exists", () => m.endOf("orders") === 0)
   const [configsOf, topics] = [new Map(m.state.configsOf(mirrorResource("old"))), m.state.topics()]
   const checkPlacement = () => "there is no such region"
-  const problemsOf = (formatLevel, settings = {}) => {
+  const problemsOf = (formatLevel, settings = {}, agentGroup?) => {
     const state = {
       formatLevel,
       configured: () => [mirrorResource("old")],
@@ -145,7 +145,7 @@ it("the first agent of an upgrade refuses to start if it would stop a mirror", (
       topics: () => topics
     }
     const { process } = m.cluster.agents[0]
-    const layer = UpgradeCheck.layer({ ...defaultSettings, ...settings }, checkPlacement).pipe(
+    const layer = UpgradeCheck.layer({ ...defaultSettings, ...settings }, checkPlacement, agentGroup).pipe(
       Layer.provide([Layer.succeed(FollowedLog, { tail: { state } }), m.cluster.network.layerOf(process)])
     )
     return m.run(
@@ -161,6 +161,8 @@ it("the first agent of an upgrade refuses to start if it would stop a mirror", (
   assert.match(problemsOf(6), /add old:read to .*topic orders: the source pins it to mars/)
   assert.notMatch(problemsOf(6, { mirrorOpenAccess: "old:write" }), /old:read/)
   assert.strictEqual(problemsOf(7), "")
+  assert.strictEqual(problemsOf(6, {}, { name: "reports", isReadOnly: true }), "")
+  assert.include(problemsOf(6, {}, { name: "jobs", isReadOnly: false }), "old:read", "this agent forwards writes")
   const document = JSON.parse(configsOf.get("document"))
   configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "a:9092", security: LOGIN } }))
   assert.match(problemsOf(6), /add env:MIRROR_A@a:9092 to .*requires authentication/)

@@ -148,3 +148,9 @@ describe("automatic guest listeners", () => {
     }
   })
 })
+
+it("refuses super.users without a stated acl.mode", () => {
+  const settings = { "super.users": "User:admin" }
+  assert.match(planOf({ settings }, LOCAL), /^acl.mode: is not set, but super.users is: add `acl.mode: enforce`/)
+  assert.isObject(planOf({ settings: { ...settings, "acl.mode": "off" } }, LOCAL))
+})

@@ -1,12 +1,12 @@
 /**
  * Goal: a password that Meridian stored for both SCRAM mechanisms ends as a whole, and separately set credentials stay
- * independent, as in Kafka. Method: the handler of Kafka's API on a log state, and PLAIN, which accepts either credential.
+ * independent, as in Kafka. PLAIN accepts only the latest password. Method: the handler of Kafka's API on a log state.
  */
 import { assert, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import { alterUserScramCredentials } from "#core/agent/handlers/51-alter-user-scram-credentials.ts"
 import { storeUsers } from "#core/agent/security/users-command.ts"
-import { credentialRowOf, credentialsOf } from "#core/security/credentials.ts"
+import { credentialIdsIn, credentialRowOf, credentialsOf } from "#core/security/credentials.ts"
 import { CredentialLookup } from "#core/security/sasl/credential-lookup.ts"
 import { plainServer } from "#core/security/sasl/plain-server.ts"
 import { upsertionOf } from "../../samples/scram-users.ts"
@@ -33,6 +33,8 @@ const cluster = Effect.fnUntraced(function* (credentials = OLD) {
   const accepts = (password) => Effect.map(plain(Buffer.from(`\0app\0${password}`)), ({ kind }) => kind === "accepted")
   return {
     store,
+    mechanisms: () =>
+      Array.from(credentialIdsIn(state.security.credentials.rows), ({ mechanism }) => mechanism).toSorted(),
     set: (mechanism, password) => alter({ upsertions: [upsertionOf({ user: "app", mechanism, password })] }),
     remove: (mechanism) => alter({ deletions: [{ name: "app", mechanism }] }),
     accepted: Effect.filter(["old", "new", "other"], accepts)
@@ -53,24 +55,57 @@ it.effect(
     })
 )
 
-it.effect("credentials that a Kafka client sets stay independent, also if it sets both at once", () =>
+it.effect("PLAIN accepts only the password that was set last, and a deletion revives no older one", () =>
   Effect.gen(function* () {
-    const { set, remove, accepted } = yield* cluster()
-    yield* Effect.all([set(SHA_256, "new"), set(SHA_512, "other")], { concurrency: 2 })
-    assert.deepEqual(yield* accepted, ["new", "other"])
-    yield* remove(1)
-    assert.deepEqual(yield* accepted, ["other"])
+    for (const [first, last, lastId] of [
+      [SHA_256, SHA_512, 2],
+      [SHA_512, SHA_256, 1]
+    ]) {
+      const { set, remove, accepted, mechanisms } = yield* cluster([])
+      for (const mechanism of [first, last]) yield* set(mechanism, "old")
+      assert.deepEqual(yield* accepted, ["old"])
+      yield* set(last, "new")
+      assert.deepEqual([yield* accepted, mechanisms()], [["new"], [SHA_256, SHA_512]])
+      yield* remove(lastId)
+      assert.deepEqual([yield* accepted, mechanisms()], [[], [first]])
+      yield* set(first, "other")
+      assert.deepEqual(yield* accepted, ["other"])
+    }
   })
 )
 
+it.effect("credentials that a Kafka client sets stay independent, also if it sets both at once", () =>
+  Effect.gen(function* () {
+    for (const credentials of [OLD, []]) {
+      const { set, remove, accepted, mechanisms } = yield* cluster(credentials)
+      yield* Effect.all([set(SHA_256, "new"), set(SHA_512, "other")], { concurrency: 2 })
+      assert.deepEqual([yield* accepted, mechanisms()], [["other"], [SHA_256, SHA_512]])
+      yield* remove(1)
+      assert.deepEqual(yield* accepted, ["other"])
+    }
+  })
+)
+
+const imported = (credentials) => credentials.map((each) => ({ ...each, isSeparate: true }))
+
 it.effect("imported credentials, and the only credential of a user of 0.4.0, survive a change of the other", () =>
   Effect.gen(function* () {
-    const imported = OLD.map((each) => ({ ...each, isSeparate: true }))
-    for (const credentials of [imported, OLD.slice(0, 1)]) {
-      const { set, accepted } = yield* cluster(credentials)
+    for (const credentials of [imported(OLD), OLD.slice(0, 1)]) {
+      const { set, accepted, mechanisms } = yield* cluster(credentials)
+      assert.deepEqual(yield* accepted, ["old"])
       for (const password of ["other", "new"]) yield* set(SHA_512, password)
-      assert.deepEqual(yield* accepted, ["old", "new"])
+      assert.deepEqual([yield* accepted, mechanisms()], [["new"], [SHA_256, SHA_512]])
     }
-    assert.deepEqual(yield* (yield* cluster()).store(imported), ["unchanged"], "an import of 0.4.0 is repeated")
+    assert.deepEqual(yield* (yield* cluster()).store(imported(OLD)), ["unchanged"], "an import of 0.4.0 is repeated")
+  })
+)
+
+it.effect("PLAIN accepts neither of two different imported passwords, because either may be the older one", () =>
+  Effect.gen(function* () {
+    const [, newer] = credentialsOf({ user: "app", password: "new", iterations: 4_096 })
+    const { remove, accepted } = yield* cluster(imported([OLD[0], newer]))
+    assert.deepEqual(yield* accepted, [])
+    yield* remove(2)
+    assert.deepEqual(yield* accepted, [])
   })
 )

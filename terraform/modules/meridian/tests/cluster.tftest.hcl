@@ -89,7 +89,7 @@ run "other_clouds_join_the_quorum" {
   }
 
   assert {
-    condition     = yamldecode(output.topology).settings == { "allow.anonymous.http" = true, "allow.remote.anonymous.clients" = true, "cache.per.zone" = true, "num.partitions" = 12, "super.users" = "User:admin" }
+    condition     = yamldecode(output.topology).settings == { "allow.anonymous.http" = true, "allow.remote.anonymous.clients" = true, "cache.per.zone" = true, "num.partitions" = 12 }
     error_message = "Settings have lost their types, or ACLs lock plaintext clients out."
   }
 

@@ -85,9 +85,12 @@ describe("the status by placement", () => {
     assert.deepEqual(
       status.ifRegionLost.map(({ reads }) => [reads.why, reads.isUnchanged]),
       [
-        ["already unavailable: topic people", true],
-        ["topic claims would be unavailable; already unavailable: topic people", undefined],
-        ["already unavailable: topic people", true]
+        ["already unavailable: topic people; all other records can be read", true],
+        [
+          "topic claims would be unavailable; already unavailable: topic people; all other records can be read",
+          undefined
+        ],
+        ["already unavailable: topic people; all other records can be read", true]
       ]
     )
   })

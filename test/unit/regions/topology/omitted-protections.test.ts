@@ -68,13 +68,15 @@ describe("a reloaded file", () => {
 })
 
 describe("without a stated acl.mode", () => {
-  const start = ({ topology }, rows) => {
-    const log = Layer.succeed(FollowedLog, { tail: { state: { security: { acls: { rows: new Map(rows) } } } } })
+  const start = ({ topology }, rows, formatLevel = 6) => {
+    const state = { formatLevel, configsOf: () => new Map(), security: { acls: { rows: new Map(rows) } } }
+    const log = Layer.succeed(FollowedLog, { tail: { state } })
     const built = Effect.scoped(Layer.build(Layer.provide(StatedAclMode.layer(topology.settings), log)))
     return Effect.runSync(Effect.match(built, { onFailure: ({ message }) => message, onSuccess: () => "started" }))
   }
 
-  it("an agent starts only if the cluster has no ACLs", () => {
+  it("an agent joins a cluster of 0.4.0 only if it has no ACLs", () => {
+    assert.strictEqual(start(fileOf({}), [["acl", ""]], 7), "started")
     assert.strictEqual(start(fileOf({}), []), "started")
     for (const owner of ["", "mirror"]) assert.include(start(fileOf({}), [["acl", owner]]), "acl.mode: enforce")
     const stated = ["off", "shadow", "enforce"].map((mode) => fileOf({ settings: { "acl.mode": mode } }))

@@ -31,6 +31,16 @@ describe("a wrong topology", () => {
       (d) => (d.metadata.password = "x"),
       "metadata.password: no such field: the valid names are url, endpoints, home, secondary, regions, passwordCommand, migrate"
     ],
+    ...[
+      ["metadata.metadata.standby.required", (d) => (d.metadata["metadata.standby.required"] = false)],
+      ["metadata.standby.required", (d) => (d.metadata["standby.required"] = false)],
+      ["metadata.standby", (d) => (d.metadata.standby = { required: false })],
+      ["metadata.standby.required", (d) => (d["metadata.standby.required"] = false)]
+    ].map(([path, change]) => [
+      `a setting at ${String(path)}`,
+      change,
+      `${String(path)}: is a setting: move it under the top-level \`settings\`, with the name metadata.standby.required`
+    ]),
     ["a wrong type", (d) => (d.regions = "all"), 'regions: "all" is not allowed here: write a list of regions'],
     [
       "a home that is no region",
