@@ -1,18 +1,17 @@
 /**
- * Runs S3Proxy, a real S3 server that stores objects as files. It is one jar from Maven Central.
+ * Runs S3Proxy, a real S3 server that stores objects as files. Its jars come from Maven Central.
  *
  * It verifies signatures and checksums, and exactly one of several racing conditional writes wins. A stopped server
  * keeps its data, and can be restarted in the same folder.
  */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { cached, copyArtifact, javaMissing } from "../apache-kafka/installation.ts"
+import { cached, copyDependencies, hash, javaMissing } from "../apache-kafka/installation.ts"
 import { type Running, start, stop } from "../child-process.ts"
 import { freePort } from "../../support/free-ports.ts"
 import { until } from "../../support/until.ts"
 
-const version = "4.4.0"
-const artifact = `org.gaul:s3proxy:${version}:jar:jar-with-dependencies`
+const pom = join(import.meta.dirname, "s3proxy-pom.xml")
 const startDeadlineMs = 60_000
 const heapMiB = 384
 
@@ -29,14 +28,14 @@ export async function s3ProxyMissing(): Promise<string | undefined> {
   return await javaMissing("java")
 }
 
-/** Starts a server, and downloads the jar if it is not cached. */
+/** Starts a server, and downloads the jars if they are not cached. */
 export async function startS3Proxy(options: {
   readonly dir: string
   readonly port?: number
   /** The secret of the server's only access key. */
   readonly secretAccessKey?: string
 }): Promise<S3Proxy> {
-  const jar = await install()
+  const jars = await cached(`s3proxy-${hash([pom])}`, (target) => copyDependencies(pom, target))
   const port = options.port ?? (await freePort())
   const accessKeyId = "AKTEST"
   const { secretAccessKey = "secret-of-the-test" } = options
@@ -61,7 +60,8 @@ export async function startS3Proxy(options: {
       .join("")
   )
   const logFile = join(options.dir, "s3proxy.log")
-  const running = start("java", [`-Xmx${heapMiB}m`, "-XX:+UseSerialGC", "-jar", jar, "--properties", file], { logFile })
+  const java = [`-Xmx${heapMiB}m`, "-XX:+UseSerialGC", "-cp", `${jars}/*`]
+  const running = start("java", [...java, "org.gaul.s3proxy.Main", "--properties", file], { logFile })
   try {
     await until(`S3Proxy answers (see ${logFile})`, startDeadlineMs, () => answers(port, running, logFile))
   } catch (error) {
@@ -86,11 +86,4 @@ async function answers(port: number, running: Running, logFile: string): Promise
   } catch {
     return false
   }
-}
-
-async function install(): Promise<string> {
-  const folder = await cached(`s3proxy-${version}`, (target) => copyArtifact(artifact, target))
-  const jar = readdirSync(folder).find((name) => name.endsWith(".jar"))
-  if (jar === undefined) throw new Error(`${folder} holds no jar: delete it`)
-  return join(folder, jar)
 }

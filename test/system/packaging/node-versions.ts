@@ -15,7 +15,7 @@ import { installNode } from "../../peers/node.ts"
 import { until } from "../../support/until.ts"
 import { build, freePorts } from "../harness.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
-import { agentArguments } from "../../support/agent-process.ts"
+import { agentArguments, NO_AUTOMATIC_GUESTS } from "../../support/agent-process.ts"
 import { repository } from "../../support/repository.ts"
 
 const STEP_MS = 60_000
@@ -57,7 +57,13 @@ async function checkAgent(context: Context, launcher: string, version: string): 
   const node = version === process.versions.node ? process.execPath : await installNode(version)
   const dir = join(context.dir, version)
   const [port, httpPort] = [await freePorts(), await freePorts()]
-  const flags = { config: writeTopology(dir, port), region: "east", httpPort, peerPort: httpPort + 1, more: [] }
+  const flags = {
+    config: writeTopology(dir, port),
+    region: "east",
+    httpPort,
+    peerPort: httpPort + 1,
+    more: NO_AUTOMATIC_GUESTS
+  }
   const args = [launcher, ...agentArguments(flags)]
   const logFile = join(dir, "agent.log")
   const agent = start(node, args, { logFile })
