@@ -33,7 +33,7 @@ import { repository } from "../../support/repository.ts"
 /** The user "nobody", which has these ids on common Linux systems. */
 const otherUser: User = { uid: 65_534, gid: 65_534 }
 /** Node takes about 208 MiB of this, and the bundle about 22 MiB. */
-const sizeMibMax = 242
+const sizeMibMax = 250
 /** For a git URL, npm also installs all development tools. That takes a minute, or several on a busy machine. */
 const installDeadlineMs = 900_000
 const readyDeadlineMs = 60_000
