@@ -55,8 +55,10 @@ export const users: SystemTest = {
         assert.match(await command(["import", other, ...inDatabase]), /^0 created, 0 replaced, 2 unchanged, 0 kept$/m)
       }
       for (const user of KAFKA_USERS) {
-        for (const mechanism of [user.mechanism, "PLAIN"])
-          assert.equal(await errorsOfLogin(farPort, user, mechanism), "")
+        assert.equal(await errorsOfLogin(farPort, user, user.mechanism), "")
+        // An import does not show which of two different passwords is the newer one.
+        const isAmbiguous = KAFKA_USERS.some((other) => other.user === user.user && other.password !== user.password)
+        assert.match(await errorsOfLogin(farPort, user, "PLAIN"), isAmbiguous ? /Invalid username or password/ : /^$/)
       }
       for (const user of new Set(KAFKA_USERS.map((each) => each.user))) await command(["delete", user, ...asAdmin])
       say(`${1 + others.length} forms give the same users`)
