@@ -8,6 +8,7 @@ import { type Pack, type RunsInlined } from "#core/log/features/inline/format.ts
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -29,6 +30,8 @@ export interface Written extends Content {
   readonly segmentKey: string
   /** Whether a mirror wrote the record, at the offset that it has at the source. */
   readonly isCopy: boolean
+  /** True if a carry-over has appended the record. */
+  readonly isCarried: boolean
 }
 
 /** A producer's batch in a committed segment. */
@@ -166,7 +169,8 @@ export class Timeline {
           contents.push(content)
           if (result !== "accepted") continue
           const offset = isCopy ? cursor.offset : nextOffset++
-          if (offset >= baseOffset) records.set(offset, { ...content, segmentKey: key, isCopy })
+          if (offset >= baseOffset)
+            records.set(offset, { ...content, segmentKey: key, isCopy, isCarried: isCarriedBatch(bytes, at) })
         }
         if (isCopy) return
         const isSequenced = batches[number]!.producerId >= 0

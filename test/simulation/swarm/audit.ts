@@ -60,9 +60,13 @@ const judge = (model: Model, partitions: ReadonlyArray<Contents>): void => {
   // A late record is appended when it is carried over.
   for (const { record, written } of model.stored())
     record.isUnordered ||= record.isFirstAtSource === true && !written.isCopy
+  // After a forced promotion, it may repeat a record that an agent has written here, and compaction then keeps only that copy.
+  const carried = new Set(
+    model.stored().flatMap(({ record, offset, written }) => (written.isCarried ? `${offset} ${nameOf(record)}` : []))
+  )
   for (const contents of partitions) {
     checkDuplicates(model, contents)
-    checkOrder(model, contents, "meridian")
+    checkOrder(model, new Map([...contents].filter(([offset, name]) => !carried.has(`${offset} ${name}`))), "meridian")
   }
   const names = new Set(partitions.flatMap((contents) => [...contents.values()]))
   const isReadable = (record: SentRecord): boolean =>
