@@ -39,16 +39,20 @@ export const topicHandlers = Effect.gen(function* () {
         move: movesOf(log.state).find((move) => move.topicId === topicId) ?? null
       }
     }),
-    // A reserved name stays, because its mirror's next copy needs the restrictions.
+    // A reserved name stays, because its mirror's next copy needs the restrictions. A retired name stays
+    // retired, because its source may still own it.
     release: Effect.fnUntraced(function* ({ pattern, isDryRun }) {
       yield* Effect.mapError(log.barrier, unavailable)
       const matched = vacanciesOf(log.state).filter(
-        ({ kind, name }) => kind !== "reserved" && matchesGlob(pattern, name!)
+        (each) => each.kind !== "reserved" && restrictionsOf(each).size > 0 && matchesGlob(pattern, each.name!)
       )
-      const names = matched
-        .slice(0, programLimits.namesReleasedAtOnce)
-        .map((each) => ({ name: each.name!, restrictions: Object.fromEntries(restrictionsOf(each)) }))
-      const commands = isDryRun ? [] : names.map(({ name }) => buildVacancyChange(log.state, name, FREE))
+      const page = matched.slice(0, programLimits.namesReleasedAtOnce)
+      const names = page.map((each) => ({ name: each.name!, restrictions: Object.fromEntries(restrictionsOf(each)) }))
+      const commands = isDryRun
+        ? []
+        : page.map(({ kind, name }) =>
+            buildVacancyChange(log.state, name!, kind === "retired" ? { kind, name: name! } : FREE)
+          )
       const results = yield* Effect.mapError(Effect.forEach(commands, log.submit, { concurrency: 64 }), unavailable)
       if (results.some(({ result }) => result !== "configured"))
         return yield* unavailable("a name has changed meanwhile: run the command again")

@@ -49,4 +49,4 @@ export const reservedNamesProblem = (state: LogState, name: string): string | un
 }
 
 const releaseAdvice = (names: ReadonlyArray<string>, total?: number): string =>
-  `release names that no producer uses with \`meridian topic release\`. The oldest are ${namesText(names, total)}`
+  `release names that no producer uses with \`meridian topic release\`, after you have created and deleted those of deleted mirrors. The oldest are ${namesText(names, total)}`

@@ -90,6 +90,14 @@ describe("a name that the source owns", () => {
     assert.strictEqual(m.state.configs.reservationCount, 0)
   })
 
+  it("is not created automatically after its restrictions are released", () => {
+    const { m } = setUp({ settings, fields: { settings: { [PLACEMENT_CONFIG]: PINNED } } })
+    m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
+    assert.deepEqual([release(m, "ord*").matched, release(m, "ord*").matched], [1, 0])
+    assert.deepEqual([autoCreate(m, "orders"), create(m, "orders")], ["LEADER_NOT_AVAILABLE", "NONE"])
+    assert.isFalse(m.state.topicByName("orders")!.configs.has(PLACEMENT_CONFIG))
+  })
+
   it("counts towards a limit, above which a mirror copies no new name until others are released", () => {
     onTestFinished(changeLimits({ reservedNamesMax: 0 }))
     const { m } = setUp({ settings })
@@ -101,7 +109,7 @@ describe("a name that the source owns", () => {
     autoCreate(m, "refunds")
     m.pass(10_000)
     assert.isUndefined(m.endOf("refunds"))
-    assert.strictEqual(release(m, "orders").matched, 1)
+    assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
     m.until("the new topic is copied", () => m.endOf("refunds") === 0)
   })
 
@@ -113,7 +121,7 @@ describe("a name that the source owns", () => {
     m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
     for (const name of ["orders", "refunds"]) assert.strictEqual(autoCreate(m, name), "LEADER_NOT_AVAILABLE")
     assert.throws(() => m.apply(), /2 topic names of deleted mirrors.*orders/)
-    assert.strictEqual(release(m, "orders").matched, 1)
+    assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
     assert.isDefined(m.apply().applied)
   })
 

@@ -287,7 +287,8 @@ export class Model {
         return this.#configured(this.state.topicById(effect.topicId))
       case "configured":
         for (const name of this.requested.releases) {
-          if (effect.configs.length > 0 || effect.resource.name !== reservationResource(name).name) continue
+          if (effect.configs.some(([key]) => key !== "name") || effect.resource.name !== reservationResource(name).name)
+            continue
           this.#liftPin(name)
           this.#optOuts.delete(name)
         }
