@@ -116,6 +116,8 @@ export const regionLimits = {
   /** How often a starting agent checks whether its name has become free, if another process is using the name. */
   agentNameCheckMs: 250,
   topologyBytesMax: 1 * MiB,
+  /** How often the aliases of a YAML file may repeat one value. Nested aliases multiply. */
+  yamlAliasUsesMax: 1_000,
   /** The maximum length of each list in the topology: regions, buckets, bucket sets, and the zones of a region. */
   topologyListMax: 64
 } as const

@@ -123,6 +123,8 @@ const bundle = async (root, outdir, state) => {
       js: `${STAMP}${state}\nimport { createRequire as __meridianRequire } from "node:module"\nconst require = __meridianRequire(import.meta.url)`
     },
     metafile: true,
+    // The package's build for Node prints each file, with its passwords, if LOG_STREAM or LOG_TOKENS is set.
+    alias: { yaml: "./node_modules/yaml/browser/index.js" },
     logLevel: "silent"
   }
   try {

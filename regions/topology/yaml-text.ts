@@ -1,117 +1,129 @@
-/** Parses YAML 1.2, or JSON, which is a subset of it [pure]. Error messages include the line and column. */
-import { Result } from "effect"
-import { Yaml } from "effect/encoding"
+/**
+ * Parses YAML 1.2, or JSON, which is a subset of it [pure]. Error messages include the line and column. They never quote
+ * a value, which may be a password.
+ *
+ * A key is always its text. An unquoted value gets its type from `resolvePlain`, and tags are refused.
+ */
+import { type Document, type ErrorCode, isAlias, isMap, isScalar, LineCounter, parseDocument, visit } from "yaml"
+import type { Node, Scalar, YAMLMap } from "yaml"
+import { regionLimits } from "../limits.ts"
 
 type YamlValue = { readonly value: unknown } | { readonly problem: string }
 
-export const parseYaml = (text: string): YamlValue => {
+interface Mistake {
+  readonly offset: number
+  readonly reason: string
+}
+
+/** The library's own check of keys takes quadratic time, and does not name the key. */
+const OPTIONS = { schema: "failsafe", merge: true, stringKeys: true, uniqueKeys: false, prettyErrors: false } as const
+
+export const parseYaml = (written: string): YamlValue => {
+  const text = written.replaceAll(/\r\n?/g, "\n")
+  const problem = findMisleadingLine(text)
+  if (problem !== undefined) return { problem }
+  const lineCounter = new LineCounter()
+  const document = parseDocument(text, { ...OPTIONS, lineCounter })
+  const mistake = findSyntaxError(document, text) ?? resolveNodes(document)
+  if (mistake !== undefined) {
+    const { line, col } = lineCounter.linePos(mistake.offset)
+    return { problem: `this is neither YAML nor JSON: line ${line}, column ${col}: ${mistake.reason}` }
+  }
+  const maxAliasCount = regionLimits.yamlAliasUsesMax
+  try {
+    return { value: document.toJS({ maxAliasCount }) }
+  } catch (error) {
+    if (!(error instanceof ReferenceError)) return { problem: "the value of << must be a mapping, or a list of them" }
+    return { problem: `aliases repeat one value more than ${maxAliasCount} times: use fewer` }
+  }
+}
+
+/** Finds the mistakes that YAML would read as something else, or report in another place. */
+const findMisleadingLine = (text: string): string | undefined => {
   const fence = /^\s*(```|~~~)/.exec(text)
   if (fence !== null) {
     const line = fence[0].split("\n").length
-    return {
-      problem: `line ${line} is a Markdown code fence (${fence[1]}) that was copied with the text: remove it and the closing fence`
+    return `line ${line} is a Markdown code fence (${fence[1]}) that was copied with the text: remove it and the closing fence`
+  }
+  for (const [index, line] of text.split("\n").entries()) {
+    if (/^\s*\/\//.test(line)) return `line ${index + 1}: // does not start a comment in YAML: write #`
+    const plain = line.replaceAll(/"(?:[^"\\]|\\.)*"|'[^']*'/g, "").split(/(?:^|[ \t])#/)[0]!
+    if (/^[^{$]*\{[^$]*\$\{(env|file):/.test(plain)) {
+      return `line ${index + 1}: a reference between { and } needs quotes: write "\${env:NAME}"`
+    }
+    // YAML treats such a character as content, so it would silently become part of a name, a URL or a password.
+    if (/[^\S \t\uFEFF]/.test(plain)) {
+      return `line ${index + 1} has a no-break space or another Unicode space: write an ordinary space, or use quotes`
     }
   }
-  const comment = text.split("\n").findIndex((line) => /^\s*\/\//.test(line))
-  if (comment >= 0) return { problem: `line ${comment + 1}: // does not start a comment in YAML: write #` }
-  const unquoted = lineOfUnquotedReference(text)
-  if (unquoted !== undefined) {
-    return { problem: `line ${unquoted}: a reference between { and } needs quotes: write "\${env:NAME}"` }
-  }
-  // YAML treats such a character as content, so it would silently become part of a name, a URL or a password.
-  const spaced = text.split("\n").findIndex((line) => UNICODE_SPACE.test(withoutQuoted(line).split(/(?:^|[ \t])#/)[0]!))
-  if (spaced >= 0) {
-    return {
-      problem: `line ${spaced + 1} has a no-break space or another Unicode space: write an ordinary space, or use quotes`
+  return undefined
+}
+
+const TAGGED = "a value that starts with ! needs quotes"
+
+/** These replace the library's messages that quote a value, or that address a programmer. */
+const REASONS: Partial<Record<ErrorCode, string>> = {
+  BAD_DQ_ESCAPE: "this is not an escape sequence: write \\\\ for a backslash, or use single quotes",
+  BLOCK_AS_IMPLICIT_KEY:
+    "a value with a colon and a space needs quotes, and the keys of a mapping need the same indentation",
+  MULTIPLE_DOCS: "--- starts a second document: remove it",
+  NON_STRING_KEY: "a key must be text",
+  TAG_RESOLVE_FAILED: TAGGED
+}
+
+const findSyntaxError = ({ errors }: Document, text: string): Mistake | undefined => {
+  // YAML reserves some first characters, such as @, but the library reads such a value as text.
+  const error = errors.find(({ code }) => code !== "BAD_SCALAR_START")
+  if (error === undefined) return undefined
+  // The library reports an unclosed string at its end, which may be many lines below the mistake.
+  const quote = /^Missing closing (.)quote/.exec(error.message)?.[1]
+  const offset = quote === undefined ? error.pos[0] : text.lastIndexOf(quote, error.pos[0] - 1)
+  // The library's other messages quote the text only after a colon.
+  return { offset, reason: REASONS[error.code] ?? error.message.replace(/(?<=\w): .*/s, "") }
+}
+
+/** Gives the unquoted values their types, and returns the first node that is refused. */
+const resolveNodes = (document: Document): Mistake | undefined => {
+  const anchors = new Map<string, Node>()
+  let mistake: Mistake | undefined
+  visit(document, {
+    Node: (role, node, ancestors) => {
+      if (node.anchor !== undefined) anchors.set(node.anchor, node)
+      if (node.tag !== undefined) mistake = mistakeAt(node, TAGGED)
+      else if (isMap(node)) mistake = findWrongKey(node as YAMLMap<Scalar<string>>)
+      else if (isAlias(node)) {
+        // An alias inside its own anchor would make the value cyclic.
+        if (ancestors.includes(anchors.get(node.source) ?? document)) {
+          mistake = mistakeAt(node, "a value that starts with * needs quotes, unless it names an earlier anchor")
+        }
+      } else if (isScalar(node) && node.type === "PLAIN" && role !== "key") node.value = resolvePlain(node.source!)
+      return mistake && visit.BREAK
     }
-  }
-  const parsed = Yaml.parse(text.replaceAll(MISREAD_NUMBER, `$&${MARK}`))
-  if (Result.isSuccess(parsed)) return { value: unmark(parsed.success, new Map()) }
-  const reason = Result.getOrElse(Result.flip(Yaml.parse(text)), () => parsed.failure).message
-  const what =
-    text.length > SEARCHED_LENGTH_MAX
-      ? explain(reason)
-      : `${placeOf(text, reason)}: ${explain(reason).replace(/ at (line|flow offset) \d+$/, "")}`
-  return { problem: `this is neither YAML nor JSON: ${what}` }
+  })
+  return mistake
 }
 
-const UNICODE_SPACE = /[^\S \t\r\uFEFF]/
+const mistakeAt = (node: Node, reason: string): Mistake => ({ offset: node.range![0], reason })
 
-const withoutQuoted = (line: string): string => line.replaceAll(/"(?:[^"\\]|\\.)*"|'[^']*'/g, "")
-
-/**
- * In Meridian's files, `1_000` is a number and `007` is a string. YAML 1.2 has it the other way round. Such words get a
- * mark before parsing, which makes them strings. A word that is a whole scalar in quotes gets no mark.
- */
-const MISREAD_NUMBER = /(?<=^|[\s,[{])[+-]?(?:0\d+|[1-9]\d*(?:_\d+)+)(?:\.\d+)?(?=$|[\s,\]}:])/g
-const MARK = "\uFDD0"
-const MARKED_NUMBER = /^[+-]?[1-9][\d_.]*\uFDD0$/
-
-/** Removes the marks. An alias can put one object into many places, so `done` has the objects that were converted. */
-const unmark = (value: unknown, done: Map<object, unknown>): unknown => {
-  if (typeof value === "string") {
-    const plain = value.replaceAll(MARK, "")
-    return MARKED_NUMBER.test(value) ? Number(plain.replaceAll("_", "")) : plain
+const findWrongKey = ({ items }: YAMLMap<Scalar<string>>): Mistake | undefined => {
+  const seen = new Set<string>()
+  for (const { key, value } of items) {
+    // YAML reads `{ a:b }` as the key "a:b" without a value.
+    if (value === null) return mistakeAt(key, "a colon after a key needs a space behind it")
+    if (seen.has(key.value)) return mistakeAt(key, `Duplicate key '${key.value}'`)
+    seen.add(key.value)
   }
-  if (typeof value !== "object" || value === null) return value
-  return done.getOrInsertComputed(value, () =>
-    Array.isArray(value)
-      ? value.map((item) => unmark(item, done))
-      : Object.fromEntries(Object.entries(value).map(([key, item]) => [key.replaceAll(MARK, ""), unmark(item, done)]))
-  )
+  return undefined
 }
 
-/** Replaces the parser's messages that quote a value, which may be a password, or that address a programmer. */
-const explain = (reason: string): string =>
-  reason
-    .replace(/^Unsupported YAML tag .*/s, "a value that starts with ! needs quotes")
-    .replace(/^Unknown (YAML )?alias .*/s, "a value that starts with * needs quotes, unless it names an earlier anchor")
-    .replace(/^Flow mapping key .* has no value.*/s, "a colon after a key needs a space behind it")
-    .replace(/^Expected a single YAML document.*/s, "--- starts a second document: remove it")
+const NUMBER = /^([+-]?)(0x[\da-f]+|0o[0-7]+|(?:0|[1-9]\d*)(?:\.?\d*e[+-]?\d+)?|(?:0|[1-9]\d*)?\.\d+)$/i
 
-/** Returns the first line that has an unquoted reference between braces, which YAML may parse as something else. */
-const lineOfUnquotedReference = (text: string): number | undefined => {
-  if (!text.includes("${")) return undefined
-  const isUnquoted = (line: string): boolean => {
-    const plain = withoutQuoted(line)
-    const at = plain.search(/[#$]/)
-    return /^\$\{(env|file):/.test(plain.slice(at)) && plain.slice(0, at).includes("{")
-  }
-  const index = text.split("\n").findIndex(isUnquoted)
-  return index < 0 ? undefined : index + 1
-}
-
-/**
- * Locating a syntax error requires parsing the text again for each candidate position. The search is therefore skipped
- * for a text or a line that is longer than these limits.
- */
-const SEARCHED_LENGTH_MAX = 32 * 1024
-const COLUMNS_MAX = 200
-
-/**
- * Finds the line and column of a syntax error, which the parser does not report. It searches for the shortest prefix of
- * the text that fails with the same error.
- */
-const placeOf = (text: string, reason: string): string => {
-  const fails = (length: number): boolean => {
-    const parsed = Yaml.parse(text.slice(0, length))
-    return Result.isFailure(parsed) && parsed.failure.message === reason
-  }
-  const lines = text.split("\n")
-  const starts = [0]
-  for (const line of lines) starts.push(starts.at(-1)! + line.length + 1)
-  // Binary search: the number of the line with the error is greater than `valid`, and at most `bad`.
-  let valid = 0
-  let bad = lines.length
-  while (bad - valid > 1) {
-    const middle = Math.floor((valid + bad) / 2)
-    if (fails(starts[middle]!)) bad = middle
-    else valid = middle
-  }
-  const length = lines[valid]!.length
-  if (length > COLUMNS_MAX) return `line ${bad}`
-  // Search from the end, because a prefix that ends inside a quoted string fails too.
-  let column = length
-  while (column > 1 && fails(starts[valid]! + column - 1)) column--
-  return `line ${bad}, column ${Math.max(1, column)}`
+/** Unlike in YAML 1.2, `1_000` is a number and `007` is a string. An integer that would be rounded stays a string too. */
+const resolvePlain = (word: string): unknown => {
+  if (/^(null|~|)$/i.test(word)) return null
+  if (/^(true|false)$/i.test(word)) return word.toLowerCase() === "true"
+  if (/^([+-]?\.inf|\.nan)$/i.test(word)) return Number(word.replace(/\.inf/i, "Infinity"))
+  const [, sign, digits] = NUMBER.exec(word.replaceAll("_", "")) ?? []
+  if (digits === undefined || (/^\d+$/.test(digits) && !Number.isSafeInteger(Number(digits)))) return word
+  return sign === "-" ? -Number(digits) : Number(digits)
 }

@@ -72,6 +72,14 @@ describe("bundle", () => {
     assert.match(await failure(root), /core\/text\.ts:1: .*other\.ts/)
   })
 
+  it("does not print the YAML that it parses, whatever the environment says", async () => {
+    const root = sourceTree()
+    write(root, "core/text.ts", 'import { parse } from "yaml"\nexport const text = parse("{ a: b, password: c }").a\n')
+    await ensureBundle(root)
+    const env = { LOG_STREAM: "agents", LOG_TOKENS: "1" }
+    assert.strictEqual(spawnSync(process.execPath, [bundleFile(root)], { encoding: "utf8", env }).stdout, "b lazy\n")
+  })
+
   it("is built once, and again after an edit", async () => {
     const root = sourceTree()
     await ensureBundle(root)

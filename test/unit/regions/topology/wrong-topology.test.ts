@@ -389,9 +389,15 @@ describe("a wrong topology", () => {
   })
 
   it.each([
-    ["a: { b: 1\nc: 2\n", "line 2, column 1: Expected ','"],
-    ['a: x\nb: { c: "d", e: "f }\n', "line 2, column 17: Unterminated quoted scalar"],
-    ["a:\n  b: c: d\ne: 1\n", "line 2, column 7: Invalid colon in plain scalar"]
+    [
+      "a: { b: 1\nc: 2\n",
+      "line 2, column 1: Flow map in block collection must be sufficiently indented and end with a }"
+    ],
+    ['a: x\nb: { c: "d", e: "f }\n', 'line 2, column 17: Missing closing "quote'],
+    [
+      "a:\n  b: c: d\ne: 1\n",
+      "line 2, column 6: a value with a colon and a space needs quotes, and the keys of a mapping need the same indentation"
+    ]
   ])("says where %j is no YAML", (text, place) => {
     assert.strictEqual(problemsOf(text)[0], `: this is neither YAML nor JSON: ${place}`)
   })
