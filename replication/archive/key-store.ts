@@ -55,13 +55,14 @@ export const readCandidateKeys = Effect.fnUntraced(function* (
     for (const [{ name }, bytes] of yield* buckets.readCopies(key)) if (bytes) found.push({ bucket: name, key, bytes })
   }
   const keys = candidateKeysOf(custody, found)
-  if (keys.length > 0 || !custody.isShared()) return keys
+  if (!custody.isShared()) return keys
+  // The links are read even if the shares yield a key, because one changed share can yield a wrong one.
   for (const { key, bytes } of found) {
     const earlier = parseNumberedKey(key) ?? timeline
     if (earlier >= timeline) continue
     if (!known.has(earlier)) known.set(earlier, yield* readCandidateKeys(access, earlier, known))
     const linked = known.get(earlier)!.flatMap((each) => unseal(each, key, bytes) ?? [])
-    if (linked.length > 0) return linked
+    if (linked.length > 0) return [...linked, ...keys]
   }
-  return []
+  return keys
 })

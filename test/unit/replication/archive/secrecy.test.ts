@@ -2,6 +2,7 @@
  * Goal: access to one bucket is not enough to read the archive, to forge it or to disable it, and any two buckets can
  * rebuild the cluster. Method: the pure functions, and the real archiver and command (archive-world.ts).
  */
+import { createHash } from "node:crypto"
 import { assert, describe, it } from "vitest"
 import { deriveAllSets } from "#regions/active-bucket-sets.ts"
 import { declaredMembers } from "#regions/bucket-members.ts"
@@ -83,6 +84,26 @@ describe("with three buckets", () => {
     assert.include(w.rebuild(), STARTS)
     assert.deepEqual(usersOf(w), ["user ann", "user bob"])
     assert.isEmpty(w.stateOf().security.acls.rows)
+  })
+
+  it("a changed share that yields a wrong key does not hide the link to the right one", () => {
+    const w = start()
+    w.crash()
+    const end = w.cut("b3")
+    w.rebuild({ without: "b3" })
+    end()
+    // Adding 1 - x1/x2 to the first share adds 1 to the key, and needs no secret.
+    const [prime, toNumber] = [2n ** 521n - 1n, (bytes: Buffer) => BigInt(`0x${bytes.toString("hex")}`)]
+    const [x1, x2] = ["b1", "b2"].map((name) => 1n + toNumber(createHash("sha256").update(name).digest()))
+    const inverse = (x: bigint): bigint => (x === 1n ? x : prime - (((prime / x) * inverse(prime % x)) % prime))
+    const key = `${prefixOf(2, "keys")}share`
+    const changed = (toNumber(w.objects("b1").get(key)!) + (prime + x2! - x1!) * inverse(x2!)) % prime
+    w.set(key, Buffer.from(changed.toString(16).padStart(132, "0"), "hex"), ["b1"])
+    const shares = ["b1", "b2"].map((bucket) => ({ bucket, key, bytes: w.objects(bucket).get(key)! }))
+    assert.lengthOf(candidateKeysOf({ isShared: () => true, peerSecrets: () => [] }, shares), 1)
+    w.crash()
+    assert.include(w.rebuild(), STARTS)
+    assert.deepEqual(usersOf(w), ["user ann", "user bob"])
   })
 
   it("links that were added to one bucket do not delay a rebuild", () => {
