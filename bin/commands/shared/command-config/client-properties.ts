@@ -24,9 +24,11 @@ const NAME = /^[\w.-]+$/
 
 export class ClientProperties {
   readonly #values = new Map<string, string>()
+  readonly #text: string
   readonly #environment: NodeJS.ProcessEnv
 
   constructor(text: string, environment: NodeJS.ProcessEnv) {
+    this.#text = text
     this.#environment = environment
     const escaped = text.replace(LIBRDKAFKA_LINE, (line) => line.replaceAll("\\", "\\\\"))
     for (const line of parseLines(escaped)) {
@@ -57,6 +59,21 @@ export class ClientProperties {
 
   value(...names: ReadonlyArray<string>): string | undefined {
     return this.find(...names)?.value
+  }
+
+  /**
+   * Calls `open` with a password that both clients have: first as Java reads it, and if that throws, as librdkafka does.
+   * A missing password is empty.
+   */
+  withPassword<A>(names: ReadonlyArray<string>, open: (password: string) => A): A {
+    const { name, value = "" } = this.find(...names) ?? {}
+    try {
+      return open(value)
+    } catch (error) {
+      const literal = [...this.#text.matchAll(/^(.*?)=(.*\\.*)$/gm)].findLast((line) => line[1]!.trim() === name)
+      if (literal === undefined) throw error
+      return open(literal[2]!.trim())
+    }
   }
 
   /** Returns the property's value, which must be one of `words`, ignoring case. */

@@ -24,7 +24,7 @@ export const readCommandConfig = (file: string): Effect.Effect<ClientSecurity, C
 const securityOf = (properties: ClientProperties): ClientSecurity => {
   const protocol = properties.word(["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"], "security.protocol")
   if (protocol === undefined) {
-    if (!properties.names.some((name) => /(sasl|ssl|security)\./i.test(name))) return { protocol: "PLAINTEXT" }
+    if (!properties.names.some((name) => /^(sasl|ssl|security)\./i.test(name))) return { protocol: "PLAINTEXT" }
     throw new PropertyProblem(
       "security.protocol: is missing, so the other security properties would be ignored: set SASL_SSL or SSL"
     )

@@ -68,10 +68,13 @@ const providerAuthoritiesOf = (properties: ClientProperties): { readonly ca?: st
 
 const HEAD = /^[\w.$]+\s+(?:required|requisite|sufficient|optional)\b/i
 const OPTION = /\s*([\w.$-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s"'“”‘’;]+))/gy
+/** Matches a quoted value, which it captures, or a comment. */
+const QUOTED_OR_COMMENT = /("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')|(?<![^\s;"'])(?:\/\/.*|\/\*[^]*?\*\/)/g
 const ESCAPES: Readonly<Record<string, string>> = { a: "\u0007", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" }
 
 /** Parses the options of `sasl.jaas.config`: `MODULE FLAG name="value" …;`. */
-const jaasOptions = (config: string): ReadonlyMap<string, string> => {
+const jaasOptions = (written: string): ReadonlyMap<string, string> => {
+  const config = written.replace(QUOTED_OR_COMMENT, (_, quoted: string | undefined) => quoted ?? " ").trim()
   const head = HEAD.exec(config)?.[0]
   const rest = config.slice(head?.length)
   if (head === undefined || rest.replace(OPTION, "").trim() !== ";") {

@@ -65,11 +65,13 @@ const missingBeside = ({ name }: Property, missing: string): PropertyProblem =>
   new PropertyProblem(`${missing}: is missing: set it too, or remove ${name}`)
 
 const keyOf = (properties: ClientProperties, { name }: Property, store: KeyStore): KeyObject => {
-  const passphrase = properties.value("ssl.key.password", "ssl.keystore.password") ?? ""
   let keys: ReadonlyArray<KeyObject>
   try {
-    keys = store.keys(passphrase).map((key) => createPrivateKey({ key, passphrase }))
-  } catch {
+    keys = properties.withPassword(["ssl.key.password", "ssl.keystore.password"], (passphrase) =>
+      store.keys(passphrase).map((key) => createPrivateKey({ key, passphrase }))
+    )
+  } catch (error) {
+    if (error instanceof PropertyProblem) throw error
     throw new PropertyProblem(`${name}: its key cannot be read: set ssl.key.password to the key's password`)
   }
   if (keys.length === 1) return keys[0]!
@@ -90,10 +92,10 @@ const open = (properties: ClientProperties, source: Property, passwordName: stri
   const { name, value } = source
   const isFile = name.endsWith(".location")
   const bytes = isFile ? read(source) : Buffer.from(value)
-  const password = properties.value(passwordName) ?? ""
   try {
-    return openKeyStore(bytes, password)
-  } catch {
+    return properties.withPassword([passwordName], (password) => openKeyStore(bytes, password))
+  } catch (error) {
+    if (error instanceof PropertyProblem) throw error
     throw new PropertyProblem(
       isFile
         ? `${name}: ${value} cannot be opened as PEM, PKCS12 or JKS: check ${passwordName}, or convert it: ` +

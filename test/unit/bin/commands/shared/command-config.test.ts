@@ -98,6 +98,31 @@ it.effect.each(["pbes2", "3des"])("opens a PKCS #12 store whose password is not 
   })
 )
 
+it.effect("ignores the security properties of an application's other clients", () =>
+  Effect.gen(function* () {
+    assert.deepStrictEqual(yield* read("schema.registry.ssl.truststore.location=a.jks"), { protocol: "PLAINTEXT" })
+  })
+)
+
+it.effect.each([
+  `username="ann" password="a //b /*c*/"; // password="old"`,
+  `/* it's new */ username="ann"/* password="old" */ password='a //b /*c*/';/**/`
+])("skips the comments of a JAAS module: %s", (options) =>
+  Effect.gen(function* () {
+    const { sasl } = yield* read(PLAIN, `${JAAS} ${options}`)
+    assert.deepStrictEqual(sasl, { mechanism: "PLAIN", username: "ann", password: "a //b /*c*/" })
+  })
+)
+
+it.effect.each([String.raw`se\\cret`, String.raw`se\cret`])("reads a key's password with a backslash: %s", (written) =>
+  Effect.gen(function* () {
+    const options = { type: "pkcs8", format: "pem", cipher: "aes-128-cbc", passphrase: "se\\cret" } as const
+    const store = temporaryFile(String(createPrivateKey(key).export(options)) + cert)
+    const { tls } = yield* read(SSL, `ssl.keystore.location=${store}`, `ssl.key.password=${written}`)
+    assert.strictEqual(tls!.key, key)
+  })
+)
+
 it.effect("takes a token from a file", () =>
   Effect.gen(function* () {
     const { sasl } = yield* read(`${OAUTH}file://${temporaryFile("a.b.c\n")}`)
