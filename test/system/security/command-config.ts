@@ -22,6 +22,10 @@ for key in rsa ec; do
   keytool -importkeystore -srckeystore $key.p12 -srcstorepass of-store -srcalias client \\
     -destkeystore $key.jks -deststoretype JKS -deststorepass of-store -destkeypass of-key
 done
+cp ec.p12 with-secret.p12
+keytool -genseckey -alias secret -keyalg AES -keysize 128 -keystore with-secret.p12 -storepass of-store
+cp with-secret.p12 two-keys.p12
+keytool -genkeypair -alias second -keyalg EC -dname CN=second -keystore two-keys.p12 -storepass of-store
 keytool -importcert -noprompt -file p/tls/ca.crt -keystore trust.p12 -storepass of-store -storetype PKCS12
 keytool -importcert -noprompt -file p/tls/ca.crt -keystore trust.jks -storepass of-store -storetype JKS`
 
@@ -78,6 +82,8 @@ export const commandConfig: SystemTest = {
       [ssl, withStores("rsa", "jks"), answered],
       [ssl, withStores("ec", "jks"), answered],
       [ssl, withStores("ec", "p12"), answered],
+      [ssl, withStores("with-secret", "p12"), answered],
+      [ssl, withStores("two-keys", "p12"), /^2 .*several private keys/],
       [ssl, withStores("ec", "p12", "wrong"), /^2 .*check ssl.keystore.password/],
       [ssl, withStores("ec", "jks", "wrong"), /^2 .*check ssl.keystore.password/],
       [ssl, "", /^1 .*needs --command-config/],

@@ -4,9 +4,22 @@
  * The format is detected from the bytes, not from `ssl.keystore.type`: most files named .jks are PKCS12, and Java reads
  * those too.
  */
-import { X509Certificate } from "node:crypto"
+import { parsePKCS12, X509Certificate } from "node:crypto"
 import jks from "jks-js"
 import forge from "node-forge"
+import { PropertyProblem } from "./client-properties.ts"
+
+// Node has this function since 26.10, but its type definitions lack it.
+declare module "node:crypto" {
+  function parsePKCS12(
+    bundle: Buffer,
+    options: { passphrase: string }
+  ): {
+    privateKey: KeyObject | null
+    certificate: X509Certificate | null
+    additionalCertificates: Array<X509Certificate>
+  }
+}
 
 export interface KeyStore {
   readonly certificates: ReadonlyArray<X509Certificate>
@@ -50,10 +63,37 @@ const openJks = (bytes: Buffer, password: string): KeyStore => {
   }
 }
 
-/** node-forge decodes RSA keys and certificates, and returns those of other key types as raw ASN.1. */
+/**
+ * Neither parser reads every store. Node lacks RC2, which older versions of keytool and OpenSSL use, and sees only the
+ * first key. node-forge fails on a secret-key entry, and on AES with a password that is not ASCII.
+ */
 const openPkcs12 = (bytes: Buffer, password: string): KeyStore => {
+  try {
+    return openWithForge(bytes, password)
+  } catch {
+    const { privateKey, certificate, additionalCertificates } = parsePKCS12(bytes, { passphrase: password })
+    return {
+      certificates: [certificate ?? [], additionalCertificates].flat(),
+      keys: () => {
+        if (countKeys(bytes) > 1)
+          throw new PropertyProblem("the key store has several private keys: give a store with one")
+        return privateKey === null ? [] : [privateKey.export({ type: "pkcs8", format: "pem" }).toString()]
+      }
+    }
+  }
+}
+
+/** Counts the OIDs of encrypted keys, which are stored in clear text. Java's secret-key entries have that OID too. */
+const countKeys = (bytes: Buffer): number => {
+  const count = (bagType: string): number => bytes.toString("hex").split(`060b2a864886f70d010c0a01${bagType}`).length
+  const [encryptedKey, secret] = ["02", "05"]
+  return count(encryptedKey) - count(secret)
+}
+
+/** node-forge decodes RSA keys and certificates, and returns those of other key types as raw ASN.1. */
+const openWithForge = (bytes: Buffer, password: string): KeyStore => {
   const { asn1, pki } = forge
-  const { safeContents } = decryptPkcs12(bytes, password)
+  const { safeContents } = forge.pkcs12.pkcs12FromAsn1(asn1.fromDer(bytes.toString("binary")), password)
   const bags = safeContents.flatMap(({ safeBags }) => safeBags)
   const der = (value: forge.asn1.Asn1): Buffer => Buffer.from(asn1.toDer(value).getBytes(), "binary")
   const isCertificate = ({ type }: forge.pkcs12.Bag): boolean => type === pki.oids["certBag"]
@@ -65,25 +105,6 @@ const openPkcs12 = (bytes: Buffer, password: string): KeyStore => {
       bags
         .filter((bag) => !isCertificate(bag))
         .map((bag) => (bag.key ? pki.privateKeyToPem(bag.key) : pem("PRIVATE KEY", der(bag.asn1))))
-  }
-}
-
-/**
- * Decrypts a PKCS12 store. The store's MAC and its older ciphers derive their keys from the password in UTF-16. PBES2,
- * the default cipher scheme of OpenSSL 3, uses UTF-8. node-forge passes the same characters to both derivations, which
- * is correct only for an ASCII password. So if the MAC is valid but decryption fails, the store is read again with the
- * password's UTF-8 bytes and without the MAC.
- */
-const decryptPkcs12 = (bytes: Buffer, password: string): forge.pkcs12.Pkcs12Pfx => {
-  const parse = (): forge.asn1.Asn1 => forge.asn1.fromDer(bytes.toString("binary"))
-  try {
-    return forge.pkcs12.pkcs12FromAsn1(parse(), password)
-  } catch (error) {
-    const utf8 = Buffer.from(password).toString("binary")
-    if (utf8 === password || /\bMAC\b/.test(String(error))) throw error
-    const store = parse()
-    const [version, contents] = store.value as Array<forge.asn1.Asn1>
-    return forge.pkcs12.pkcs12FromAsn1({ ...store, value: [version!, contents!] }, utf8)
   }
 }
 

@@ -88,7 +88,7 @@ it.effect("trusts the certificates with hashed names in a directory, and no othe
   })
 )
 
-it.effect.each(["pbes2", "3des"])("opens a PKCS #12 store whose password is not ASCII: %s", (cipher) =>
+it.effect.each(["pbes2", "3des", "rc2"])("opens a PKCS #12 store whose password is not ASCII: %s", (cipher) =>
   Effect.gen(function* () {
     const store = fileURLToPath(new URL(`../../../../goldens/trust-stores/${cipher}.p12`, import.meta.url))
     const open = (password: string) =>
