@@ -114,8 +114,8 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       [mirrorSettings, ...topics.map(({ configs }) => configs)].every(
         (configs) => configs?.["meridian.placement"] === `local:${region}`
       ),
-    // If the buckets have an archive, the agents refuse the unrecovered database.
-    caughtBy: ["acknowledged-before-log", "healthy"]
+    // If the buckets have an archive, the agents refuse the unrecovered database, and never start.
+    caughtBy: ["acknowledged-before-log", "healthy", "liveness"]
   },
   {
     name: "lost-outputs-deleted",
