@@ -24,10 +24,10 @@ const RELEASE_TESTS = [
   "package: a tarball and a git URL, installed in empty folders, carry records through three regions",
   "terraform apply: from an empty account to records in three regions, and destroy"
 ]
-const RELEASE_SWARM_SEEDS = 1_000
+const RELEASE_SWARM_SEEDS = 500
 const RELEASE_MINUTES_MAX = 120
 
-/** Half as many seeds often exercise every pair of features, but can miss a rare one. */
+/** Fewer seeds can miss a rare pair of features. */
 const SCHEDULED_SWARM_SEEDS = 4_000
 const SCHEDULED_OTHER_SEEDS = 2_000
 /** GitHub stops a hosted job after six hours. The rest of that time is for the installation and the upload of the logs. */

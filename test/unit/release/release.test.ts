@@ -135,7 +135,7 @@ describe("a step of the release test", () => {
 
   it.each([
     ["ci", "10 passed, 1 failed, 0 skipped"],
-    ["seeds", "999 of 1000 seeds in 1.0 s"],
+    ["seeds", "499 of 500 seeds in 1.0 s"],
     ["mutations", "1 of 1 mutations were caught"]
   ])("%s fails if its runner reports %s", (name, output) => {
     assert.equal(judge(planOf([name]).steps[0]!, { exit: 0, output }).outcome, "failed")
