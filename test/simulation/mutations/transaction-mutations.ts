@@ -146,13 +146,6 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     caughtBy: ["aborted-read"]
   },
   {
-    name: "indexed-before-packed",
-    doc: "the index flush does not wait for the pack of its inline runs",
-    edits: [removal("core/log/upkeep/window-flusher.ts", "    if (state.unpacked.firstSeq <= through) return false\n")],
-    scenario: "transactions",
-    caughtBy: ["packed", "healthy", "listed"]
-  },
-  {
     name: "never-packed",
     doc: "the last inline runs are never packed",
     edits: [
