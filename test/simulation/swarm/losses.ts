@@ -143,6 +143,19 @@ export class Losses {
     }
   }
 
+  /**
+   * Is called with the output of a recovery. It cannot know that a topic from after the backup was pinned, so it aborts and
+   * lists a transaction whose records in that topic are in no available bucket.
+   */
+  abortsAccepted(printed: string): void {
+    if (!/is aborted: its records in recovered-.* are missing or ambiguous$/m.test(printed)) return
+    for (const { record, topicId } of this.#withoutOriginal) {
+      const { transaction, mustSurvive } = record
+      if (transaction?.outcome === "committed" && !mustSurvive && !this.namesInBackup.has(topicId))
+        transaction.outcome = "unknown"
+    }
+  }
+
   /** Is called with the output of a recovery, which lists the moved records by their offsets in the lost log. */
   movedLossesAccepted(printed: string): void {
     const lines = printed.matchAll(/^(\S+)\/(\d+) offsets (\d+) to (\d+) may not come back: .* moved out of a region/gm)

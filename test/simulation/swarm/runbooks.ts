@@ -186,6 +186,7 @@ const recover = (swarm: Swarm, flags: Omit<Command, "accept">): void => {
   const accepted = [...new Set(printed.split("\n")).intersection(new Set(dryRun.split("\n")))].join("\n")
   swarm.losses.gapsAccepted(accepted, flags.away)
   swarm.losses.movedLossesAccepted(accepted)
+  swarm.losses.abortsAccepted(accepted)
   swarm.losses.repetitionsAccepted(accepted)
   swarm.coverage.used.add(`metadata ${flags.command}`)
 }
