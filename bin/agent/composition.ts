@@ -14,6 +14,8 @@ import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { migrateLog } from "#core/log/migrate/migration.ts"
 import { raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
 import { type Role } from "#core/model/agent-profile.ts"
@@ -161,7 +163,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     ),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(DatabaseSecret.layer),
-    andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),
+    andThen(membership(parts).pipe(Layer.provide(setUpLog(parts)))),
     andThen(Layer.effectDiscard(parts.onJoined ?? Effect.void)),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveReopening.layer))),
     andThen(regionBlocks(parts)),
@@ -278,8 +280,13 @@ export const viewOptionsOf = ({ log }: Pick<AgentParts, "log">): NewestViewOptio
   pageRuns: log?.indexFlusher?.pageRuns
 })
 
-const setUpNewLog = ({ startsAtOldestFormat }: Parts) =>
-  Layer.effectDiscard(startsAtOldestFormat === true ? Effect.void : raiseFormatOfNewLog)
+/** Runs after all checks that can refuse the start, so that the old agents can still open the log after a refusal. */
+const setUpLog = ({ startsAtOldestFormat, settings }: Parts) =>
+  Layer.effectDiscard(
+    startsAtOldestFormat === true
+      ? Effect.void
+      : Effect.andThen(raiseFormatOfNewLog(FORMAT_LEVEL), migrateLog(settings.membershipTtlMs))
+  )
 
 const membership = (parts: Parts) => {
   const joined = Membership.layer(membershipOptionsOf(parts))

@@ -22,6 +22,7 @@ import { type ListenError } from "#core/ports/network.ts"
 import { StopTimeLeftMs } from "#core/runtime/stop-deadline.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
+import { type OldAgentsRunning } from "#core/log/migrate/migration.ts"
 import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
@@ -253,6 +254,7 @@ const explain = (
     | MetadataError
     | NameTaken
     | AgentGroupTooEarly
+    | OldAgentsRunning
     | AclModeMissing
     | MirrorsWouldStop
     | CommitLogError
@@ -264,6 +266,7 @@ const explain = (
     case "ListenError":
       return explainListenError(plan, error)
     case "NameTaken":
+    case "OldAgentsRunning":
     case "AclModeMissing":
     case "MirrorsWouldStop":
       return invalid(error.message)

@@ -358,6 +358,8 @@ export const logLimits = {
   formatLevelWaitMs: 12_000,
   formatLevelCheckMs: 50,
   formatPingsAtOnce: 16,
+  /** How often an agent that migrates an old log checks for running agents. */
+  migrationCheckMs: 250,
   /**
    * An agent that finds that the database has lost rows tries for `lossNoteMs` to record the loss in the database. The
    * sequencer checks for a recorded loss every `lossCheckMs`.

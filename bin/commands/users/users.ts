@@ -159,7 +159,9 @@ const openInDatabase = Effect.fnUntraced(function* (
     SystemEntropy.layer
   ])
   const context = yield* Effect.mapError(Layer.build(followed), explainLog)
-  const log = yield* Effect.mapError(Effect.provide(directLog, context), explainLog)
+  const log = yield* Effect.mapError(Effect.provide(directLog, context), (error) =>
+    error._tag === "LogNotMigrated" ? invalid(error.message) : explainLog(error)
+  )
   const entropy = Context.get(context, Entropy)
   const check = yield* Effect.cached(Effect.provide(refuseReplacedDatabase(topology), context))
   const archive = Effect.provide(archiveOwnChange(topology), context)

@@ -15,6 +15,9 @@
 /** The highest level that this version can read. */
 export const FORMAT_LEVEL = 7
 
+/** The level of the previous release. Agents run at no lower level, and migrate such a log first (core/log/migrate). */
+export const FORMAT_LEVEL_MIN = 6
+
 /** The level from which a cluster has each feature that several folders depend on. */
 export const FEATURE_LEVELS = {
   /** Producers expire by a clock of their own, and by the configured time. */

@@ -7,16 +7,17 @@
  * change's row is never trimmed, because it may lie between a deposed sequencer's last row and the row that fences that
  * sequencer (sequencer.ts).
  */
-import { Effect, Result } from "effect"
+import { Effect, Result, Schema } from "effect"
 import { type CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { assertCommand, type ResultOf } from "#core/log/format/command.ts"
-import { FEATURE_LEVELS, FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { needsMigration } from "#core/log/migrate/migration.ts"
 import { backoff } from "#core/log/retry.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
-import { type RaiseFormat, timeEffectOf } from "#core/log/features/control/feature.ts"
+import { timeEffectOf } from "#core/log/features/control/feature.ts"
 import { NEW_CLUSTER_DEFAULTS } from "#core/log/features/inline/inline-mode.ts"
 import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 
@@ -25,42 +26,59 @@ export interface SecurityLog extends Pick<CommitLog["Service"], "state" | "barri
   readonly submit: (command: ChangeSecurity) => Effect.Effect<ResultOf<ChangeSecurity>, CommitLogError>
 }
 
-export const directLog: Effect.Effect<SecurityLog, CommitLogError, FollowedLog> = Effect.gen(function* () {
-  const followed = yield* FollowedLog
-  const { state, ownBarrier } = followed.tail
-  // A new log gets only the level that users need, because its agents may be older than this command.
-  if (state.epoch === 0) yield* append(followed, { kind: "raise-format", level: FEATURE_LEVELS.security })
-  return { state, barrier: ownBarrier, submit: (command: ChangeSecurity) => append(followed, command) }
-})
+export class LogNotMigrated extends Schema.TaggedError<LogNotMigrated>()("LogNotMigrated", {
+  formatLevel: Schema.Number
+}) {
+  override get message(): string {
+    return (
+      `the commit log has format level ${this.formatLevel}: run this command with the version of the cluster's agents, ` +
+      "or stop them and start an agent of this version, which migrates the log"
+    )
+  }
+}
+
+export const directLog: Effect.Effect<SecurityLog, CommitLogError | LogNotMigrated, FollowedLog> = Effect.gen(
+  function* () {
+    const followed = yield* FollowedLog
+    const { state, ownBarrier } = followed.tail
+    // The agents of a new log may be of the previous release.
+    yield* raiseFormatOfNewLog(FORMAT_LEVEL_MIN)
+    if (needsMigration(state)) return yield* new LogNotMigrated({ formatLevel: state.formatLevel })
+    return { state, barrier: ownBarrier, submit: (command: ChangeSecurity) => append(followed, command) }
+  }
+)
 
 /**
- * Gives a new log the newest format level. An agent runs this before it joins the cluster and opens its ports, so a new
- * cluster has every feature from its first request on. The same entry stores the defaults that only new clusters have.
+ * Gives a new log its format level. An agent runs this before it joins the cluster and opens its ports, so a new cluster
+ * has every feature from its first request on. The entry for the newest level also stores the defaults that only new
+ * clusters have.
  *
  * A log is new if it has never had a sequencer. It then has no records, and nothing to roll back to. Any other log is
- * left to format-raiser.ts. So is a log that already has members, because only older agents join without this step.
+ * left to the migration and to format-raiser.ts. So is a log that already has members, because they may be older.
  */
-export const raiseFormatOfNewLog: Effect.Effect<void, CommitLogError, FollowedLog> = Effect.gen(function* () {
-  const { store, tail, writer, logClock } = yield* FollowedLog
-  const { state } = tail
-  const isDue = (): boolean => state.epoch === 0 && state.formatLevel < FORMAT_LEVEL
-  for (let attempt = 1; isDue(); attempt += 1) {
-    // The log is read after the members, so that it includes the entry of any member that has raised the level.
-    const members = yield* Effect.result(Effect.tap(store.agents, tail.ownBarrier))
-    if (tail.ended !== undefined) return yield* tail.ended
-    if (Result.isSuccess(members) && isDue()) {
-      if (members.success.length > 0) return
-      // The producer clock, which DescribeProducers reports, starts at the time that the log has when it leaves level 1.
-      const entry = checkedEntry(
-        state,
-        [timeEffectOf(logClock.nowMs()), { kind: "format-raised", level: FORMAT_LEVEL }, NEW_CLUSTER_DEFAULTS],
-        0
-      )
-      yield* writer.append(entry, { epoch: 0, isKept: true })
+export const raiseFormatOfNewLog = Effect.fnUntraced(
+  function* (level: number): Effect.fn.Return<void, CommitLogError, FollowedLog> {
+    const { store, tail, writer, logClock } = yield* FollowedLog
+    const { state } = tail
+    const defaults = level === FORMAT_LEVEL ? [NEW_CLUSTER_DEFAULTS] : []
+    const isDue = (): boolean => state.epoch === 0 && state.formatLevel < level
+    for (let attempt = 1; isDue(); attempt += 1) {
+      // The log is read after the members, so that it includes the entry of any member that has raised the level.
+      const members = yield* Effect.result(Effect.tap(store.agents, tail.ownBarrier))
+      if (tail.ended !== undefined) return yield* tail.ended
+      if (Result.isSuccess(members) && isDue()) {
+        if (members.success.length > 0) return
+        // The producer clock, which DescribeProducers reports, starts at the time that the log has when it leaves level 1.
+        const entry = checkedEntry(
+          state,
+          [timeEffectOf(logClock.nowMs()), { kind: "format-raised", level }, ...defaults],
+          0
+        )
+        yield* writer.append(entry, { epoch: 0, isKept: true })
+      }
+      if (isDue()) yield* backoff(attempt)
     }
-    if (isDue()) yield* backoff(attempt)
-  }
-}).pipe(
+  },
   Effect.timeoutOrElse({
     duration: logLimits.logStartMs,
     orElse: () =>
@@ -73,14 +91,14 @@ export const raiseFormatOfNewLog: Effect.Effect<void, CommitLogError, FollowedLo
  * left to change. A successful insert alone is not enough, because the slot may have been free only because an earlier
  * row was trimmed from it.
  */
-const append = <C extends ChangeSecurity | RaiseFormat>({ tail, writer }: FollowedLog["Service"], command: C) =>
+const append = ({ tail, writer }: FollowedLog["Service"], command: ChangeSecurity) =>
   Effect.gen(function* () {
     const { state } = tail
     assertCommand(command)
     for (;;) {
       yield* tail.ownBarrier
       const { results, effects } = decide(state, [command], { nowMs: state.timeMs })
-      if (effects.length === 0) return results[0] as ResultOf<C>
+      if (effects.length === 0) return results[0] as ResultOf<ChangeSecurity>
       const { outcome } = yield* writer.append(checkedEntry(state, effects, state.epoch), {
         epoch: state.epoch,
         isKept: true

@@ -88,6 +88,9 @@ export const METADATA_EVENTS = {
   "log.format_raised": info(
     "the commit log's format level was raised: agents of older versions can no longer join the cluster"
   ),
+  "log.migration_started": info("the commit log has an old format level: migrating it once no agent is running"),
+  "log.migration_waiting": info("the migration of the commit log waits for the memberships of old agents to expire"),
+  "log.migrated": info("the commit log was migrated"),
   "log.trimmed": debug("deleted old entries of the commit log"),
   "checkpoint.loaded": info("the agent caught up with the commit log by loading a checkpoint"),
   "checkpoint.skipped": warning("skipped a checkpoint because it covers commit log entries that the database has lost"),

@@ -19,17 +19,41 @@ import { startPlayground } from "../../system/harness.ts"
 import { until } from "../../support/until.ts"
 import { type Contents, readContents } from "../cluster-contents.ts"
 import { KafkaClient } from "../kafka-client.ts"
+import { produce } from "../requests.ts"
 
-const goldens = fileURLToPath(new URL("../../goldens/format-1", import.meta.url))
+const goldens = fileURLToPath(new URL("../../goldens", import.meta.url))
 const healDeadlineMs = 30_000
 
-export async function unpackReleasedData(kind: "sqlite" | "postgres", dir: string): Promise<Expected> {
-  await unpack(join(goldens, `${kind}.tar.zst`), dir)
-  return JSON.parse(readFileSync(join(goldens, `${kind}.json`), "utf8")) as Expected
+/** An idempotent producer that has written one batch with `sendBatch`. */
+export interface StoredProducer {
+  readonly producerId: number
+  readonly offset: number
+}
+
+type Stored = Expected & { readonly producers?: ReadonlyArray<StoredProducer> }
+
+export async function unpackReleasedData(
+  kind: "sqlite" | "postgres",
+  dir: string,
+  folder = "format-1"
+): Promise<Stored> {
+  await unpack(join(goldens, folder, `${kind}.tar.zst`), dir)
+  return JSON.parse(readFileSync(join(goldens, folder, `${kind}.json`), "utf8")) as Stored
+}
+
+/** Returns the offset of the batch. */
+export async function sendBatch(
+  client: KafkaClient,
+  producerId: number,
+  baseSequence: number,
+  timestampMs = Date.now()
+): Promise<number> {
+  const records = [{ key: null, value: Buffer.from(`producer ${producerId}`) }]
+  return await produce(client, "idempotent", { records, timestampMs, producerId, producerEpoch: 0, baseSequence })
 }
 
 /** Starts a playground on the unpacked data in `dir`, and fails on the first difference from the recorded contents. */
-export async function goOnWith(dir: string, { contents, members }: Expected): Promise<void> {
+export async function goOnWith(dir: string, { contents, members, producers = [] }: Stored): Promise<void> {
   const cluster = await startPlayground(dir)
   try {
     const clients = await Promise.all(cluster.bootstrap.map(connect))
@@ -49,7 +73,14 @@ export async function goOnWith(dir: string, { contents, members }: Expected): Pr
       assert.equal((await fetch(`http://127.0.0.1:${cluster.httpPort}/${path}`)).status, 200, path)
     }
     for (const member of members) assert.equal(await beat(clients[1]!, member), errorCodes.NONE, member.groupId)
+    for (const { producerId, offset } of producers) {
+      assert.equal(await sendBatch(clients[0]!, producerId, 0), offset, `the retry of producer ${producerId}`)
+    }
     await writeOn(clients, contents)
+    const endOffset = contents.topics["idempotent"]!.partitions[0]!.highWatermark + clients.length
+    for (const [index, { producerId }] of producers.entries()) {
+      assert.equal(await sendBatch(clients[0]!, producerId, 1), endOffset + index, `producer ${producerId} continues`)
+    }
     for (const client of clients) client.close()
     await until("what a bucket lacked is copied to it", healDeadlineMs, () => haveSameSegments(dir))
   } finally {

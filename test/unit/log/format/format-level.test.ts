@@ -136,7 +136,7 @@ describe("a new log", () => {
     Effect.gen(function* () {
       const { store } = yield* makeWorld
       const slow = { ...store, agents: Effect.delay(store.agents, 10) }
-      const starts = [1, 2, 3].map((seed) => levelAfter(raiseFormatOfNewLog, slow, seed))
+      const starts = [1, 2, 3].map((seed) => levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), slow, seed))
       const levels = yield* inTime(Effect.all(starts, { concurrency: "unbounded" }))
       assert.deepEqual(levels, [FORMAT_LEVEL, FORMAT_LEVEL, FORMAT_LEVEL])
       assert.lengthOf(yield* allRows(store), 2)
@@ -146,12 +146,12 @@ describe("a new log", () => {
   it.effect("gets the newest level after `meridian users` has created it, and despite a database error", () =>
     Effect.gen(function* () {
       const { store } = yield* makeWorld
-      assert.equal(yield* inTime(levelAfter(directLog, store, 1)), 3)
+      assert.equal(yield* inTime(levelAfter(directLog, store, 1)), 6)
       const errors = [
         new MetadataError({ reason: "Unavailable", outcome: "definite", operation: "agents", cause: "down" })
       ]
       const agents = Effect.suspend(() => (errors.length > 0 ? Effect.fail(errors.pop()) : store.agents))
-      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog, { ...store, agents })), FORMAT_LEVEL)
+      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), { ...store, agents })), FORMAT_LEVEL)
     })
   )
 
@@ -161,7 +161,7 @@ describe("a new log", () => {
       const check = Effect.map(FollowedLog.FollowedLog, ({ tail }) =>
         assert.closeTo(tail.state.producerTimeMs, NOW_MS, 1_000)
       )
-      yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog, check), (yield* makeWorld).store))
+      yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog(FORMAT_LEVEL), check), (yield* makeWorld).store))
     })
   )
 
@@ -170,7 +170,7 @@ describe("a new log", () => {
       const check = Effect.map(FollowedLog.FollowedLog, ({ tail: { state } }) =>
         assert.deepEqual([state, restored(encodeCheckpoint(state))].map(autoInlineChoiceOf), [true, true])
       )
-      yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog, check), (yield* makeWorld).store))
+      yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog(FORMAT_LEVEL), check), (yield* makeWorld).store))
     })
   )
 
@@ -178,7 +178,7 @@ describe("a new log", () => {
     Effect.gen(function* () {
       const { store } = yield* makeWorld
       const agents = Effect.succeed([memberOf("old", 1)])
-      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog, { ...store, agents })), 1)
+      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), { ...store, agents })), 1)
     })
   )
 
@@ -188,7 +188,7 @@ describe("a new log", () => {
       const world = yield* makeWorld
       const work = Effect.flatMap(agentOf(world), ({ log }) => log.submit({ kind: "allocate-producer-ids" }))
       yield* inTime(Effect.scoped(work))
-      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog, world.store)), 1)
+      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), world.store)), 1)
     })
   )
 })
