@@ -1,8 +1,8 @@
 /**
  * Chooses the leaders for one client [pure]. See docs/internals/decisions/0047-leaders-for-each-client.md.
  *
- * 1. The candidates are the brokers that serve the topic to the client's listener (client-view.ts), narrowed to those
- *    that suit the client. If a client needs a single leader, its unpinned topics follow one of its pinned topics.
+ * 1. The candidates are the brokers that serve the topic to the client's listener (client-view.ts).
+ *    If a client needs a single leader, its unpinned topics follow one of its pinned topics.
  * 2. One candidate is selected, if possible in the client's zone (leader-choice.ts). A producer that is spread over
  *    several broker ids gets one of its aliases (aliased-brokers.ts).
  * 3. The epoch is one that makes the client accept that leader (core/model/leader-epoch.ts).
@@ -21,10 +21,9 @@ import { brokersWithAliases, withAliasedLeader } from "./aliased-brokers.ts"
 import { type ClientView, type Leaders } from "./client-view.ts"
 import { LeaderChoice } from "./leader-choice.ts"
 import { readerNear } from "./routing.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface RouteSources {
-  readonly state: Pick<LogState, "configsOf" | "formatLevel">
+  readonly state: Pick<LogState, "configsOf">
   readonly directory: Pick<PeerDirectory["Service"], "self" | "members" | "risingEpoch">
   readonly viewOf: (listener: string) => ClientView
 }
@@ -35,33 +34,24 @@ export const makeRoutes = (
   topicIds: ReadonlyArray<string> = []
 ): Routes => {
   const { listener, client, apiVersion, brokerIds = 1 } = routed
-  const mayHaveOldAgents = !hasFeature(state, "leaderEpochs")
-  const epochKind = epochKindOf(client, apiVersion, mayHaveOldAgents)
+  const epochKind = epochKindOf(client, apiVersion)
   const epoch = { none: NO_EPOCH, log: LOG_EPOCH, high: HIGH_EPOCH, rising: directory.risingEpoch.current }[epochKind]
-  // An old agent would refuse the client's fetches. If all candidates are old, the client gets their epoch instead.
-  const avoidsOldAgents = mayHaveOldAgents && epoch !== LOG_EPOCH
   let choice: LeaderChoice | undefined
   const choiceNow = (): LeaderChoice =>
     choice?.view === viewOf(listener) ? choice : (choice = new LeaderChoice(viewOf(listener), routed))
 
   const regionOf = (topicId: string) => pinnedRegionOf(state.configsOf({ type: "topic", name: topicId }))
-  // An old agent would refuse the unpinned topics.
-  const follows = client.traits.has("needsSingleLeader") && !mayHaveOldAgents
+  const follows = client.traits.has("needsSingleLeader")
   const followed = follows ? followedRegionOf(viewOf(listener), topicIds.map(regionOf)) : undefined
 
-  const servingOf = (topicId: string): Leaders | undefined => {
+  const candidatesOf = (topicId: string): Leaders | undefined => {
     const region = regionOf(topicId) ?? followed
     return region === undefined ? viewOf(listener) : viewOf(listener).pinned.get(region)
-  }
-  const suitableOf = (serving: Leaders): Leaders => (avoidsOldAgents ? (serving.upgraded ?? serving) : serving)
-  const candidatesOf = (topicId: string): Leaders | undefined => {
-    const serving = servingOf(topicId)
-    return serving && suitableOf(serving)
   }
   const brokers: Routes["brokers"] = () => {
     const view = viewOf(listener)
     if (brokerIds === 1) return view.brokers
-    const candidateLists = [view, ...view.pinned.values()].map((serving) => choiceNow().nearOf(suitableOf(serving)))
+    const candidateLists = [view, ...view.pinned.values()].map((serving) => choiceNow().nearOf(serving))
     return brokersWithAliases(view.brokers, candidateLists, brokerIds)
   }
   const replicasOf: Routes["replicasOf"] = (topicId, partition) => {
@@ -76,10 +66,10 @@ export const makeRoutes = (
   }
 
   return {
-    key: () => `${epoch} ${avoidsOldAgents} ${follows} ${brokerIds} ${choiceNow().key()}`,
+    key: () => `${epoch} ${follows} ${brokerIds} ${choiceNow().key()}`,
     brokers,
     replicasOf,
-    leaderEpochOf: (topicId) => (avoidsOldAgents && servingOf(topicId)?.upgraded === undefined ? LOG_EPOCH : epoch),
+    leaderEpoch: epoch,
     readerNear: (reader) => {
       const candidates = candidatesOf(reader.topicId)
       // A consumer that has left its overloaded zone must not be sent back to it.

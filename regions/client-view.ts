@@ -34,8 +34,6 @@ export interface Leaders {
   readonly leaders: ReadonlyArray<Broker>
   readonly byZone: ReadonlyMap<string, ZoneLeaders>
   readonly replicasOf: ReplicasOf
-  /** The brokers among `leaders` that are known to accept leader epochs other than 0, if there are any. */
-  readonly upgraded?: Leaders | undefined
 }
 
 /** `leaders` are the brokers that serve these clients, for all topics that are not pinned. */
@@ -72,10 +70,8 @@ export interface ClientViewOptions extends Audience {
    * Whether an agent has only just joined. A region whose agents are all new is listed, but leads no partitions yet.
    */
   readonly isNew?: (agent: AgentRecord) => boolean
-  /** Whether an agent has the role `serve`, or roles are not in effect. */
+  /** Whether an agent has the role `serve`. */
   readonly isServing?: (agent: AgentRecord) => boolean
-  /** Whether an agent is known to accept leader epochs other than 0. */
-  readonly isUpgraded?: (agent: AgentRecord) => boolean
   /** The policies of all agents that may respond to these clients. An agent whose policy is unknown is absent. */
   readonly policies?: ReadonlyArray<ReportedPolicy & Pick<AgentRecord, "nodeId" | "region">>
   /** Returns the addresses that an agent has reported. */
@@ -85,7 +81,7 @@ export interface ClientViewOptions extends Audience {
 }
 
 export const clientViewOf = (options: ClientViewOptions): ClientView => {
-  const { clientsOf, self, isNew = () => false, isServing = () => true, isUpgraded = () => true } = options
+  const { clientsOf, self, isNew = () => false, isServing = () => true } = options
   const { policies = [{ ...self, ...NO_POLICY }] } = options
   const overloadedIds = new Set(policies.filter(({ isOverloaded }) => isOverloaded).map(({ nodeId }) => nodeId))
   const serving = options.agents.filter(isServing)
@@ -102,7 +98,7 @@ export const clientViewOf = (options: ClientViewOptions): ClientView => {
   const [leading, ...others] = isAway ? [reached[1]!, reached[0]!, ...reached.slice(2)] : reached
   const leaders = byNodeId(leading?.brokers ?? brokerOf(options, self, true))
   const named = others.flatMap(({ brokers }) => chosen(byNodeId(brokers), clientsOf))
-  const withReplicas = (brokers: ReadonlyArray<Broker>): Leaders => {
+  const leadersOf = (brokers: ReadonlyArray<Broker>): Leaders => {
     const known = new Set(brokers.map(({ agentId }) => agentId))
     const elsewhere = agents
       .filter(({ nodeId }) => !known.has(nodeId))
@@ -110,13 +106,6 @@ export const clientViewOf = (options: ClientViewOptions): ClientView => {
     const replicasOf = makeReplicasOf(brokers, elsewhere)
     const byZone = leadersByZone(brokers, ({ agentId }) => overloadedIds.has(agentId))
     return { leaders: brokers, byZone, replicasOf: isProduction(self) ? replicasOf : withoutOffline(replicasOf) }
-  }
-  const upgradedIds = new Set(
-    [self, ...agents, ...(options.pinnedAgents ?? [])].filter(isUpgraded).map(({ nodeId }) => nodeId)
-  )
-  const leadersOf = (brokers: ReadonlyArray<Broker>): Leaders => {
-    const upgraded = brokers.filter(({ agentId }) => upgradedIds.has(agentId))
-    return { ...withReplicas(brokers), upgraded: upgraded.length === 0 ? undefined : withReplicas(upgraded) }
   }
   const pinned = pinnedBrokersOf(options, isServing)
   const listed = [...leaders, ...named, ...pinned.flatMap(({ brokers }) => brokers)]

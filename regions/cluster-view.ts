@@ -13,14 +13,13 @@
 import { Effect, Layer, type Scope } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
-import { areRolesInEffect, hasRole, profileOf } from "#core/model/agent-profile.ts"
+import { hasRole } from "#core/model/agent-profile.ts"
 import { withoutAlias } from "#core/model/broker-aliases.ts"
 import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
-import { isRisingEpoch, NO_EPOCH } from "#core/model/leader-epoch.ts"
 import { type ReportedAddresses, requestAddresses } from "#core/peer/peer-addresses.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
-import { LeaderPolicy, NO_POLICY } from "#core/ports/leader-policy.ts"
+import { LeaderPolicy } from "#core/ports/leader-policy.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type ClientAddress, PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -139,7 +138,9 @@ const followAddresses = Effect.fnUntraced(function* (
   // Monotonic clocks drift, and stand still on a paused machine. So the agent compares epochs with each member in turn.
   let turn = self.nodeId
   const compareEpochs = Effect.suspend(() => {
-    const others = directory.members().filter((agent) => agent.session !== self.session && asked.isUpgraded(agent))
+    const others = directory
+      .members()
+      .filter((agent) => agent.session !== self.session && asked.policyOf(agent) !== undefined)
     return others.length === 0 ? Effect.void : request(others[turn++ % others.length]!)
   })
   yield* startBackgroundTask({ work: compareEpochs, pauseMs: regionLimits.epochCheckMs, pausesFirst: true })
@@ -206,7 +207,6 @@ const clientViews = ({
     const undrained = working.filter(({ region }) => region === self.region || !drained.has(region))
     // If only agents of drained regions are working, list them instead of listing no agent.
     const agents = undrained.length === 0 ? working : undrained
-    const hasRoles = areRolesInEffect(members)
     const servesPinned = (agent: AgentRecord): boolean =>
       pinned.includes(agent.region) &&
       (agent.nodeId === self.nodeId ? fenced === "no" || isPinnedOnly : asked.has(agent) && !lost.has(agent.session))
@@ -219,8 +219,7 @@ const clientViews = ({
       // The wait for `clientsHomeAfterMs` does not apply to a client that has already connected to an agent of its own
       // region.
       isNew: (agent) => clientsOf !== self.region && asked.isNew(agent),
-      isServing: (agent) => !hasRoles || hasRole(agent, "serve"),
-      isUpgraded: (agent) => asked.isUpgraded(agent),
+      isServing: (agent) => hasRole(agent, "serve"),
       policies: [self, ...members, ...pinnedOnly].flatMap((agent) => asked.policyOf(agent) ?? []),
       addressesOf: (agent) => asked.addressesOf(agent),
       self
@@ -265,12 +264,9 @@ class AskedAgents {
     return this.#responses.get(session)?.addresses ?? []
   }
 
-  /**
-   * An agent that has not responded counts as old only if its session has no profile. Otherwise it has no policy, so
-   * that an agent that is starting or unreachable does not turn the rules off and move every client.
-   */
+  /** An agent that is starting or unreachable has no policy, so that it does not turn the rules off and move every client. */
   policyOf(agent: AgentRecord) {
-    const policy = this.#responses.get(agent.session) ?? (profileOf(agent) === undefined ? NO_POLICY : undefined)
+    const policy = this.#responses.get(agent.session)
     return policy && { ...policy, nodeId: agent.nodeId, region: agent.region }
   }
 
@@ -279,10 +275,6 @@ class AskedAgents {
     if (known === undefined || known.isOverloaded === isOverloaded) return
     this.#responses.set(session, { ...known, isOverloaded })
     this.version += 1
-  }
-
-  isUpgraded({ session }: AgentRecord): boolean {
-    return isRisingEpoch(this.#responses.get(session)?.risingEpoch ?? NO_EPOCH)
   }
 
   isReached(agent: AgentRecord, clientsOf: string): boolean {

@@ -19,7 +19,7 @@
 import { Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LogCheck } from "#core/log/log-check.ts"
-import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
+import { hasRole } from "#core/model/agent-profile.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
@@ -149,7 +149,7 @@ const makeHelperSearch = Effect.gen(function* () {
     const near = others.filter(({ region }) => region === self.region)
     if (!isDrained && (yield* canAnyWork(links, near, turn))) return "region"
     // Any agent can take over the work of an agent that has no clients to redirect.
-    const hasClients = hasRole(self, "serve") || !areRolesInEffect(members())
+    const hasClients = hasRole(self, "serve")
     const reached = new Set(hasClients ? cluster.agentsFor(self.region) : others.map(({ nodeId }) => nodeId))
     // A failing agent may send its clients to a drained region. A drained agent must not send them to another drained
     // region.

@@ -6,8 +6,7 @@
  *   the database is unavailable.
  * - Only the database's clock decides which memberships have expired.
  * - An agent must stop if a later session has taken its name (`superseded`). That happens if the agent was frozen or
- *   cut off and did not renew its membership in time. It also happens if an agent of an older version starts with the
- *   same name.
+ *   cut off and did not renew its membership in time.
  *
  * The agent renews its membership at least three times per TTL, even while an earlier renewal hangs, so that one failed call
  * does not end the membership. After a database outage all memberships have expired. Agents that were listed before the

@@ -41,8 +41,6 @@ export const fetchLimits = {
   fetchSpanBlocksMax: 256,
   /** The most concurrent requests from one agent to the owners of blocks. Most of them wait for an owner's GET. */
   ownerRequestsInFlight: 128,
-  /** The most owners for which an agent remembers that they can respond with single runs. */
-  ownersTrackedMax: 1_024,
   /** Consumers at the tail are expected to read a segment within this time after its creation. */
   newSegmentMs: 10_000,
   /** An agent reads up to this many bytes that nobody needs, if that saves a GET. */

@@ -57,8 +57,6 @@ export class RunReader extends Context.Service<
     readonly read: <A>(run: RunRef, use: (bytes: Buffer) => A) => A | Effect.Effect<A, SegmentUnreadable>
     /** Returns the verified, stored bytes of some runs of a block for another agent, in the given order. */
     readonly serveRuns: Serve
-    /** Returns the stored bytes of a whole block for an agent of an older version, which verifies the runs. */
-    readonly serveBlock: Serve
     /** Caches the stored bytes of a block that this agent has written. The caller's reference ends. */
     readonly putWritten: (block: BlockAddress, bytes: Buffer) => void
     /** Records a read of a partition, and returns whether it continues an earlier read. */
@@ -109,7 +107,7 @@ const make = Effect.fnUntraced(function* ({
   })
   const owners = new OwnerReads({ peers, cache, limiter: peerLimiter, counters })
   const loads = new RunLoads({ buckets, owners, cache, policy, counters, nowMs, scope })
-  const ahead = new ReadAhead({ loads, owners, cache, policy, bucketLimiter, peerLimiter, counters })
+  const ahead = new ReadAhead({ loads, cache, policy, bucketLimiter, peerLimiter, counters })
   const sequential = new SequentialReads()
 
   const counted =
@@ -134,7 +132,6 @@ const make = Effect.fnUntraced(function* ({
       return cached === undefined ? loads.load(run, use) : use(cached)
     },
     serveRuns: counted(copyRunsFrom(buckets)),
-    serveBlock: counted(copyBlockFrom(buckets)),
     putWritten: (block, bytes) => {
       const key = blockKeyOf(block)
       cache.put(key, new CachedBlock(bytes, block.byteOffset))
@@ -170,16 +167,5 @@ const copyRunsFrom =
           else copyInto(target, 0, source)
         }
         return Effect.succeed(handOver(copies, hold))
-      })
-    )
-
-const copyBlockFrom =
-  (buckets: BucketReads): Serve =>
-  (block, runs, hold) =>
-    withHold((holdSource) =>
-      Effect.map(buckets.loadBlock(block, runs, holdSource), (whole) => {
-        const copy = bufferPool.allocate(block.byteLength)
-        whole.copyAsStored(copy)
-        return handOver(copy, hold)
       })
     )

@@ -94,7 +94,7 @@ export interface Pong {
   readonly tailSeq: number
   /** True if the agent is the sequencer of this epoch and is making progress. */
   readonly isActing: boolean
-  /** The nonce of the row at `tailSeq`. Older versions send UUID_ZERO. */
+  /** The nonce of the row at `tailSeq`. */
   readonly tailNonce: Uuid
   /** The highest format level that the agent can read (format-level.ts). */
   readonly formatLevel: number

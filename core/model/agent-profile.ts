@@ -6,10 +6,6 @@
  *
  *     production agent  12 random digits · version 8 · a digit of role bits · two digits of memory · 16 random digits
  *     in an agent group 12 random digits · version 9 · a digit of role bits · two digits of memory · the agent group
- *
- * Agents of older versions have version 4 sessions, and treat every session as opaque. They divide work among all
- * members, so roles take effect only once no such agent is left. Otherwise two agents could each consider the other
- * responsible for a task.
  */
 import { GiB, MiB } from "./byte-units.ts"
 import { type OwnerCandidate } from "./rendezvous.ts"
@@ -33,6 +29,9 @@ const PRODUCTION_VERSION = "8"
 const AGENT_GROUP_VERSION = "9"
 const STEPS_PER_DOUBLING = 8
 
+/** The profile of a session id that encodes none. */
+const DEFAULT_PROFILE: AgentProfile = { roles: ROLES, memoryBytes: GiB }
+
 export const sessionWith = (random: Uuid, { roles, memoryBytes, agentGroup }: AgentProfile): Uuid => {
   const bits = roles.reduce((all, role) => all | bitOf(role), 0)
   const steps = Math.min(Math.floor(STEPS_PER_DOUBLING * Math.log2(Math.max(1, memoryBytes / MiB))), 0xff)
@@ -42,9 +41,8 @@ export const sessionWith = (random: Uuid, { roles, memoryBytes, agentGroup }: Ag
     : withVersion(random, AGENT_GROUP_VERSION + digits + encodeAgentGroup(agentGroup))
 }
 
-/** Returns undefined for an agent of an older version. */
-export const profileOf = (agent: OwnerCandidate): AgentProfile | undefined => {
-  if (!hasProfile(agent)) return undefined
+export const profileOf = (agent: OwnerCandidate): AgentProfile => {
+  if (!hasProfile(agent)) return DEFAULT_PROFILE
   const steps = Number.parseInt(agent.session.slice(VERSION_DIGIT + 2, VERSION_DIGIT + 4), 16)
   const memoryBytes = Math.floor(2 ** (steps / STEPS_PER_DOUBLING)) * MiB
   return { roles: ROLES.filter((role) => hasRole(agent, role)), memoryBytes }
@@ -57,15 +55,11 @@ export const isProduction = ({ session }: OwnerCandidate): boolean => versionOf(
 export const agentGroupOf = (agent: OwnerCandidate): AgentGroup | undefined =>
   isProduction(agent) ? undefined : decodeAgentGroup(agent.session.slice(-AGENT_GROUP_DIGITS))
 
-/** An agent of an older version has all roles. */
 export const hasRole = (agent: OwnerCandidate, role: Role): boolean =>
   !hasProfile(agent) || (Number.parseInt(agent.session[VERSION_DIGIT + 1]!, 16) & bitOf(role)) !== 0
 
-/** Returns whether roles take effect in a cluster with these members. */
-export const areRolesInEffect = (members: ReadonlyArray<OwnerCandidate>): boolean => members.every(hasProfile)
-
 /**
- * Returns the candidates that perform a role. `members` is the whole cluster, which includes the candidates.
+ * Returns the candidates that perform a role.
  *
  * A missing pool of agents never stops any work. If no candidate has the role, the serving agents perform it, as they do
  * in a cluster without roles. Other agents, such as a dedicated sequencer, are the last resort. The agents of an agent
@@ -73,11 +67,9 @@ export const areRolesInEffect = (members: ReadonlyArray<OwnerCandidate>): boolea
  */
 export const agentsForRole = <Agent extends OwnerCandidate>(
   role: Role,
-  members: ReadonlyArray<Agent>,
-  candidates: ReadonlyArray<Agent> = members
+  candidates: ReadonlyArray<Agent>
 ): ReadonlyArray<Agent> => {
   const eligible = role === "serve" ? candidates : candidates.filter(isProduction)
-  if (!areRolesInEffect(members)) return eligible
   const having = eligible.filter((agent) => hasRole(agent, role))
   return having.length > 0 ? having : preferring(eligible, (agent) => hasRole(agent, "serve"))
 }
@@ -88,8 +80,8 @@ export const preferring = <Item>(items: ReadonlyArray<Item>, matches: (item: Ite
   return matching.length > 0 ? matching : items
 }
 
-/** Returns an agent's memory. An agent of an older version, or with less memory, counts as 1 GiB. */
-export const memoryOf = (agent: OwnerCandidate): number => Math.max(GiB, profileOf(agent)?.memoryBytes ?? 0)
+/** Returns an agent's memory. An agent with less memory counts as 1 GiB. */
+export const memoryOf = (agent: OwnerCandidate): number => Math.max(GiB, profileOf(agent).memoryBytes)
 
 /** Returns the memory of the smallest production agent, so that an agent group cannot lower production's limits. */
 export const smallestMemoryOf = (members: ReadonlyArray<OwnerCandidate>): number => {
@@ -112,13 +104,11 @@ export interface PlacedAgent extends OwnerCandidate {
  *
  * Returns the agents that do the background work of the sequencer's region, or of all regions if that region has no
  * members. The sequencer itself is included only if it is the only such agent, because producers wait for its thread.
- * While agents of an older version are members, the result is all members, among which those agents choose leaders too.
  */
 export const agentsNearDatabase = <Agent extends PlacedAgent>(
   members: ReadonlyArray<Agent>,
   sequencer: PlacedAgent | undefined
 ): ReadonlyArray<Agent> => {
-  if (!areRolesInEffect(members)) return members
   const near = preferring(members.filter(isProduction), ({ region }) => region === sequencer?.region)
-  return preferring(agentsForRole("background", members, near), ({ session }) => session !== sequencer?.session)
+  return preferring(agentsForRole("background", near), ({ session }) => session !== sequencer?.session)
 }

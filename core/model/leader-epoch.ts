@@ -25,13 +25,8 @@ export const HIGH_EPOCH = 2 ** 24
 
 export const isRisingEpoch = (epoch: number): boolean => epoch > HIGH_EPOCH
 
-/**
- * Agents before 0.4.0 accept only `LOG_EPOCH`, and a client never returns to a lower epoch. While such agents may run,
- * only the clients that certainly need another epoch get one.
- */
-export const epochKindOf = ({ traits }: Client, metadataVersion: number, mayHaveOldAgents: boolean): EpochKind => {
+export const epochKindOf = ({ traits }: Client, metadataVersion: number): EpochKind => {
   if (traits.has("needsRisingEpoch")) return "rising"
-  if (mayHaveOldAgents) return "log"
   if (traits.has("deadlocksInValidation")) return "none"
   if (traits.has("mayNeedRisingEpoch") && metadataVersion === RISING_EPOCH_METADATA_VERSION) return "rising"
   return traits.has("waitsForEpochOfOffset") ? "high" : "log"

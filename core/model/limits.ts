@@ -60,8 +60,6 @@ export const limits = {
   zoneBlockBytesMin: 64 * KiB,
   /** The most runs that one request to a block's owner may list. */
   peerRunsMax: 4_096,
-  /** The most runs that a request for a whole block may list. Agents of older versions refuse more. */
-  peerBlockRunsMax: 64,
   /** If the agent that owns a block has not returned it within this time, the block is read from a bucket. */
   peerBlockTimeoutMs: 1_500,
 

@@ -1,5 +1,5 @@
 /**
- * Serves runs to other agents, and whole blocks to agents of older versions.
+ * Serves runs to other agents.
  *
  * Invariants: at most `peerLimits.peerBlocksServed` requests are in progress, and responses that have not been written
  * to their sockets total at most `servedBytesMaxOf(cache.bytes)`. A request reserves the memory for its response
@@ -60,12 +60,10 @@ const makeBlockServer = (runs: RunReader["Service"]): BlockServer["Service"] => 
           )
         }
         served++
-        const { block, isWholeBlock } = wanted
-        const serve = isWholeBlock ? runs.serveBlock : runs.serveRuns
-        return reserve(budget, isWholeBlock ? block.byteLength : totalBytesOf(wanted.runs), hold).pipe(
-          Effect.andThen(serve(block, wanted.runs, hold)),
+        return reserve(budget, totalBytesOf(wanted.runs), hold).pipe(
+          Effect.andThen(runs.serveRuns(wanted.block, wanted.runs, hold)),
           Effect.match({
-            onSuccess: (bytes): Response => ({ errorCode: errorCodes.NONE, errorMessage: null, bytes, isWholeBlock }),
+            onSuccess: (bytes): Response => ({ errorCode: errorCodes.NONE, errorMessage: null, bytes }),
             onFailure: (error) => refusal(errorCodes.KAFKA_STORAGE_ERROR, error.message)
           }),
           Effect.timeoutOrElse({
@@ -97,7 +95,6 @@ const refusal = (errorCode: number, why: string): Response => ({
 interface Wanted {
   readonly block: BlockAddress
   readonly runs: ReadonlyArray<NeededRun>
-  readonly isWholeBlock: boolean
 }
 
 /**
@@ -105,9 +102,7 @@ interface Wanted {
  * the log.
  */
 const parseRequest = (request: Request): Wanted | undefined => {
-  const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, byteOffset, byteLength } = request
-  const isWholeBlock = request.onlyRuns.length === 0
-  const runs = isWholeBlock ? request.runs : request.onlyRuns
+  const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, byteOffset, byteLength, runs } = request
   const isPlace =
     isCount(createdAtMs) &&
     isCount(segmentBytes) &&
@@ -117,14 +112,12 @@ const parseRequest = (request: Request): Wanted | undefined => {
     byteLength <= limits.peerBlockBytesMax &&
     byteOffset + byteLength <= segmentBytes
   const isNamed = [bucketSet, ...ackedBuckets].every((name) => name.length <= limits.agentNameLengthMax)
-  const isBounded =
-    ackedBuckets.length <= peerLimits.peerBlockBucketsMax &&
-    runs.length <= (isWholeBlock ? limits.peerBlockRunsMax : limits.peerRunsMax)
+  const isBounded = ackedBuckets.length <= peerLimits.peerBlockBucketsMax && runs.length <= limits.peerRunsMax
   const isInside = (run: NeededRun): boolean =>
     run.byteLength >= 1 && run.byteOffset >= byteOffset && run.byteOffset + run.byteLength <= byteOffset + byteLength
   if (!isPlace || !isNamed || !isBounded || runs.length === 0 || !runs.every(isInside)) return undefined
   const isDistinct = new Set(runs.map((run) => run.byteOffset)).size === runs.length && totalBytesOf(runs) <= byteLength
-  if (!isWholeBlock && !isDistinct) return undefined
+  if (!isDistinct) return undefined
   const segment = { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes }
-  return { block: { segment, byteOffset, byteLength }, runs, isWholeBlock }
+  return { block: { segment, byteOffset, byteLength }, runs }
 }

@@ -2,8 +2,7 @@
  * Detects an outage of the database for the whole cluster (core/ports/database-outage.ts).
  *
  * An agent is *stalled* while its own writes to the database are overdue and no log entry arrives. A stalled agent pings
- * the agents of its last member list, and outage-rule.ts judges the responses. An agent of an older version
- * never reports that it is stalled, so no outage is confirmed while one responds.
+ * the agents of its last member list, and outage-rule.ts judges the responses.
  *
  * Every conclusion expires by the monotonic clock, so an agent that was frozen does not act on an old one.
  */

@@ -1,7 +1,6 @@
 /** Requests the client addresses of other agents, and serves this agent's own. */
 import { Effect } from "effect"
-import { NO_EPOCH } from "#core/model/leader-epoch.ts"
-import { type LeaderPolicy, NO_POLICY, type ReportedPolicy } from "#core/ports/leader-policy.ts"
+import { type LeaderPolicy, type ReportedPolicy } from "#core/ports/leader-policy.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type ClientAddress, type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
@@ -13,31 +12,23 @@ import { type PeerHandlers } from "./peer-session.ts"
 
 export interface ReportedAddresses extends ReportedPolicy {
   readonly addresses: ReadonlyArray<ClientAddress>
-  /** `NO_EPOCH` for an agent before 0.4.0. */
   readonly risingEpoch: number
 }
 
-const NOT_REPORTED: ReportedAddresses = { ...NO_POLICY, addresses: [], risingEpoch: NO_EPOCH }
-
-/**
- * Returns another agent's client addresses, or undefined if the agent does not respond. An agent of an older version
- * does not support the request, and has only the address that is in the database.
- */
+/** Returns another agent's client addresses, or undefined if the agent does not respond. */
 export const requestAddresses = (
   links: PeerLinks["Service"],
   agent: AgentRecord
 ): Effect.Effect<ReportedAddresses | undefined> =>
-  agent.peerPort === 0
-    ? Effect.succeed(NOT_REPORTED)
-    : links
-        .link(agent)
-        .request(PeerAddresses, {}, { timeoutMs: peerLimits.addressesTimeoutMs })
-        .pipe(
-          Effect.match({
-            onSuccess: (response) => ({ ...response, addresses: addressesIn(response) }),
-            onFailure: ({ reason }) => (reason === "Malformed" ? NOT_REPORTED : undefined)
-          })
-        )
+  links
+    .link(agent)
+    .request(PeerAddresses, {}, { timeoutMs: peerLimits.addressesTimeoutMs })
+    .pipe(
+      Effect.match({
+        onSuccess: (response) => ({ ...response, addresses: addressesIn(response) }),
+        onFailure: () => undefined
+      })
+    )
 
 export const makeAddressesHandler =
   ({ addresses, risingEpoch, met }: PeerDirectory["Service"], policy: LeaderPolicy): PeerHandlers["addresses"] =>

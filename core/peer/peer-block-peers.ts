@@ -11,7 +11,7 @@
  * run-reader.ts limits the number of requests and the total size of their responses.
  */
 import { Clock, Effect, Layer } from "effect"
-import { type BlockOwner, BlockPeers, BlockRequestFailed, type OwnerResponse } from "#core/fetch/cache/block-peers.ts"
+import { type BlockOwner, BlockPeers, BlockRequestFailed } from "#core/fetch/cache/block-peers.ts"
 import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/cache/blocks.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
@@ -72,9 +72,7 @@ const make = Effect.fnUntraced(function* ({
       })
       return request.pipe(
         Effect.mapError((error) => toBlockRequestFailed(owner, error)),
-        Effect.flatMap((response) =>
-          checkResponse(owner, response, response.isWholeBlock ? block.byteLength : totalBytesOf(runs))
-        ),
+        Effect.flatMap((response) => checkResponse(owner, response, totalBytesOf(runs))),
         Effect.tapError((error) => Effect.sync(() => (error.reason === "Unreachable" ? avoid(owner) : undefined)))
       )
     },
@@ -129,7 +127,7 @@ class Neighbours {
     const isNeighbour = ({ region, zone, name, peerPort }: AgentRecord): boolean =>
       region === self.region && (this.#scope === "region" || zone === self.zone) && name !== self.name && peerPort !== 0
     this.#members = members
-    this.#neighbours = agentsForRole("serve", members, [...members.filter(isNeighbour), self])
+    this.#neighbours = agentsForRole("serve", [...members.filter(isNeighbour), self])
     return this.#neighbours
   }
 }
@@ -142,8 +140,7 @@ const bodyOf = ({ segment, byteOffset, byteLength }: BlockAddress, runs: Readonl
   segmentBytes: segment.segmentBytes,
   byteOffset,
   byteLength,
-  runs: runs.slice(0, limits.peerBlockRunsMax),
-  onlyRuns: runs
+  runs
 })
 
 const toBlockRequestFailed = ({ name }: BlockOwner, error: PeerError): BlockRequestFailed =>
@@ -155,11 +152,11 @@ const toBlockRequestFailed = ({ name }: BlockOwner, error: PeerError): BlockRequ
 
 const checkResponse = (
   { name }: BlockOwner,
-  { errorCode, errorMessage, bytes, isWholeBlock }: ResponseOf<typeof PeerBlock>,
+  { errorCode, errorMessage, bytes }: ResponseOf<typeof PeerBlock>,
   byteLength: number
-): Effect.Effect<OwnerResponse, BlockRequestFailed> => {
+): Effect.Effect<Buffer, BlockRequestFailed> => {
   if (errorCode === errorCodes.NONE) {
-    if (bytes.length === byteLength) return Effect.succeed({ bytes, isWholeBlock })
+    if (bytes.length === byteLength) return Effect.succeed(bytes)
     const cause = `expected ${byteLength} bytes, got ${bytes.length}`
     return Effect.fail(new BlockRequestFailed({ reason: "Refused", owner: name, cause }))
   }

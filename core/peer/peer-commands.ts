@@ -41,8 +41,6 @@ export interface Survey<Result> {
   readonly missing: ReadonlyArray<MissingAgent>
 }
 
-export const OLDER_VERSION = "it runs an older version"
-
 /** Sends the request to every other agent that serves clients. `own` is this agent's result. */
 export const queryAllAgents = Effect.fnUntraced(function* <C extends Command, Action extends ActionOf<C>>(
   { directory, links }: Peers,
@@ -56,7 +54,7 @@ export const queryAllAgents = Effect.fnUntraced(function* <C extends Command, Ac
   const queryAgent = Effect.fnUntraced(function* (agent: AgentRecord) {
     const sent = yield* requestWithin(links, agent, { api: PeerCommand, request, waitMs: peerLimits.commandWaitMs })
     const lacks = (why: string): void => void missing.push({ agent: agent.name, why })
-    if (sent.kind !== "response") return lacks(sent.kind === "older" ? OLDER_VERSION : sent.why)
+    if (sent.kind !== "response") return lacks(sent.why)
     if (sent.response.errorMessage !== null) return lacks(sent.response.errorMessage)
     const result = parseJson(sent.response.result.toString())
     if (Schema.is(schema)(result)) responses.push({ agent, result })

@@ -40,5 +40,5 @@ const requestDenials = (links: PeerLinks["Service"], other: AgentRecord): Effect
   Effect.map(requestReport(links, other, authorizationLimits.reportWaitMs, PeerDenials), (response) => {
     const agent = other.name
     if (response.kind === "report") return { agent, ...(JSON.parse(response.report.toString()) as DenialReport) }
-    return { agent, why: response.kind === "older" ? "its version has no ACLs: it allows everything" : response.why }
+    return { agent, why: response.why }
   })

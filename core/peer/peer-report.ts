@@ -7,9 +7,10 @@ import { type PeerLinks, type PeerAddress } from "./peer-links.ts"
 import { type PeerHandlers } from "./peer-session.ts"
 import { type PeerDenials } from "./api/10010-peer-denials.ts"
 
-type NoResponse =
-  /** The agent is alive, but runs an older version that does not know the request. */
-  { readonly kind: "older" } | { readonly kind: "silent"; readonly why: string }
+interface NoResponse {
+  readonly kind: "silent"
+  readonly why: string
+}
 
 /** The report is empty while the agent is starting. */
 export type PeerReportResponse = { readonly kind: "report"; readonly report: Buffer } | NoResponse
@@ -39,8 +40,7 @@ export const requestWithin = <A extends Api>(
     .pipe(
       Effect.match({
         onSuccess: (response) => ({ kind: "response", response }) as const,
-        onFailure: ({ reason }): NoResponse =>
-          reason === "Malformed" ? { kind: "older" } : { kind: "silent", why: WHYS[reason] }
+        onFailure: ({ reason }): NoResponse => ({ kind: "silent", why: WHYS[reason] })
       }),
       Effect.timeoutOrElse({
         duration: waitMs,
@@ -55,6 +55,7 @@ const WHYS = {
   Closed: "it closed the connection",
   Foreign: "another process is listening at its address",
   Denied: "proof of membership fails between it and this agent: see their logs, and security.peers",
+  Malformed: "its response is malformed",
   Overloaded: "too many requests are waiting for it"
 } as const
 

@@ -19,9 +19,8 @@ interface WorkCheckResult {
 
 /**
  * Returns the agents that can do their work. Once one agent has confirmed that it can, the function waits only
- * `othersMs` for the other agents, because one of them may hang. An agent of an older version does not support the
- * request, and is assumed to be able to work. If there are many agents, only some are queried. The caller increments
- * `turn` to query different agents next time.
+ * `othersMs` for the other agents, because one of them may hang. If there are many agents, only some are queried.
+ * The caller increments `turn` to query different agents next time.
  */
 export const findWorkingAgents = (
   links: PeerLinks["Service"],
@@ -32,9 +31,7 @@ export const findWorkingAgents = (
     links
       .link(agent, "groups")
       .request(PeerWriteCheck, {}, { timeoutMs: peerLimits.writeCheckTimeoutMs })
-      .pipe(
-        Effect.match({ onSuccess: ({ isWriting }) => isWriting, onFailure: ({ reason }) => reason === "Malformed" })
-      )
+      .pipe(Effect.match({ onSuccess: ({ isWriting }) => isWriting, onFailure: () => false }))
   return Effect.gen(function* () {
     const asked = chosen(agents, turn)
     const able = new Set<AgentRecord>()

@@ -56,8 +56,8 @@ export interface Routes {
   readonly key: () => string
   /** Returns `ClusterView.brokers` for the client's listener, with the aliases that `brokerIds` needs. */
   readonly brokers: () => ReadonlyArray<Broker>
-  /** Returns the leader epoch that Metadata reports for the topic's partitions (core/model/leader-epoch.ts). */
-  readonly leaderEpochOf: (topicId: string) => number
+  /** The leader epoch that Metadata reports (core/model/leader-epoch.ts). */
+  readonly leaderEpoch: number
   /**
    * Returns the partition's replicas: its leader, followed by one agent of the `leaders` list from every other zone,
    * for the consumers in that zone. Java consumers read only from replicas, so `readerNear` returns one of these

@@ -18,7 +18,7 @@ export interface ReportedPolicy extends LeaderRules {
   readonly isOverloaded: boolean
 }
 
-/** The policy of an agent that is older than the rules. */
+/** The policy that turns all rules off. */
 export const NO_POLICY: ReportedPolicy = {
   keepsZones: false,
   spreadsClients: false,

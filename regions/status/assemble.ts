@@ -51,8 +51,7 @@ export interface AgentFacts {
   readonly zone: string
   readonly host: string
   readonly port: number
-  /** Undefined for an agent of an older version. */
-  readonly roles?: ReadonlyArray<Role> | undefined
+  readonly roles: ReadonlyArray<Role>
   /** Undefined for a production agent. */
   readonly agentGroup?: AgentGroup | undefined
   readonly response: AgentResponse
@@ -187,7 +186,7 @@ const sequencerOf = (
   const ofEpoch = reports.filter(({ report }) => report.sequencer.epoch === epoch)
   const acting = ofEpoch.find(({ report }) => report.sequencer.isActing)
   const response = agents.find(({ name }) => name === holder?.name)?.response
-  // The log's sequencer is still shown as the sequencer if it sends no report because it runs an older version, or if
+  // The log's sequencer is still shown as the sequencer if its report is unknown, or if
   // it has been silent only briefly, because a busy agent may respond late.
   const isTrusted =
     response?.kind === "unknown" ||
@@ -231,12 +230,10 @@ const databaseOf = (
     server: server ?? null,
     regions: regions.includes(undefined) ? [] : [...new Set(regions.filter((region) => region !== undefined))],
     since: isAnswering ? null : sinceOf(nowMs, silentForMs),
-    // The agent that reaches the database may run an older version, which reports no survival goal.
     survival: survival ?? own.survival ?? null
   }
 }
 
-/** Agents of older versions test only reads. If only they reach the database, it is assumed to commit. */
 const isCommitting = (own: AgentReport, reports: ReadonlyArray<Reporter>, sequencer: SequencerStatus): boolean => {
   const acting = reports.find(({ name }) => name === sequencer.agent)?.report
   if (acting?.sequencer.isFailing === true || (acting ?? own).database.refusedWhy !== undefined) return false

@@ -15,8 +15,7 @@ import { isBucketsOnly, type NamedRegion } from "../topology/agent-regions.ts"
 import { type MissingRole, type RolesStatus } from "./overview.ts"
 
 export interface RoleFacts {
-  /** `roles` is undefined for an agent of an older version. */
-  readonly members: ReadonlyArray<{ readonly region: string; readonly roles?: ReadonlyArray<Role> | undefined }>
+  readonly members: ReadonlyArray<{ readonly region: string; readonly roles: ReadonlyArray<Role> }>
   readonly regions: ReadonlyArray<NamedRegion>
   readonly sequencerRegion: string | undefined
   readonly hasMirrors: boolean
@@ -24,11 +23,10 @@ export interface RoleFacts {
 
 export const rolesStatusOf = (facts: RoleFacts): RolesStatus => {
   const { members } = facts
-  if (members.every(({ roles = ROLES }) => roles.length === ROLES.length)) return { state: "unused", missing: [] }
-  if (members.some(({ roles }) => roles === undefined)) return { state: "waiting", missing: [] }
+  if (members.every(({ roles }) => roles.length === ROLES.length)) return { state: "unused", missing: [] }
   const isMissing = ({ role, region }: MissingRole): boolean => {
     const candidates = members.filter((member) => region === null || member.region === region)
-    return candidates.length > 0 && !candidates.some(({ roles = ROLES }) => roles.includes(role))
+    return candidates.length > 0 && !candidates.some(({ roles }) => roles.includes(role))
   }
   return { state: "active", missing: neededRolesOf(facts).filter(isMissing) }
 }

@@ -8,9 +8,8 @@ import { statusLimits } from "./limits.ts"
 
 export interface OtherTopology {
   readonly agent: string
-  /** Undefined if the agent did not respond, or if its version reports no digest (`isOlder`). */
+  /** Undefined if the agent did not respond, or is starting. */
   readonly digest: string | undefined
-  readonly isOlder: boolean
 }
 
 export const fetchOtherTopologies = (
@@ -21,19 +20,15 @@ export const fetchOtherTopologies = (
     directory.allAgents().filter(({ session }) => session !== directory.self.session),
     (agent) =>
       Effect.map(requestReport(links, agent, statusLimits.statusReportTimeoutMs), (response): OtherTopology => {
-        const report = response.kind === "report" ? response.report : undefined
-        // An agent that is starting sends an empty report.
-        const isSilent = response.kind === "silent" || report?.length === 0
-        const digest = report === undefined ? undefined : decodeReport(report)?.topology?.digest
-        return { agent: agent.name, digest, isOlder: digest === undefined && !isSilent }
+        const report = response.kind === "report" ? decodeReport(response.report) : undefined
+        return { agent: agent.name, digest: report?.topology?.digest }
       }),
     { concurrency: statusLimits.statusAgentsMax }
   )
 
 /**
  * Returns a check of whether all live agents report this topology digest. Once the check has returned true, it always
- * returns true, so that an agent that later stops responding does not delay the caller. Agents of versions that report
- * no digest are assumed to agree.
+ * returns true, so that an agent that later stops responding does not delay the caller.
  */
 export const topologyAgreement = (
   directory: PeerDirectory["Service"],
@@ -42,9 +37,7 @@ export const topologyAgreement = (
 ): Effect.Effect<boolean> => {
   let isAgreed = false
   return Effect.gen(function* () {
-    isAgreed ||= (yield* fetchOtherTopologies(directory, links)).every(
-      (other) => other.isOlder || other.digest === digest
-    )
+    isAgreed ||= (yield* fetchOtherTopologies(directory, links)).every((other) => other.digest === digest)
     return isAgreed
   })
 }

@@ -35,19 +35,18 @@ export interface Overview {
   readonly ifRegionLost: ReadonlyArray<RegionLoss>
   readonly sequencer: SequencerStatus
   readonly database: DatabaseStatus
-  /** Older agents omit this field. */
-  readonly roles?: RolesStatus
+  readonly roles: RolesStatus
   readonly traffic: Traffic
   /** The number of client connections to all agents. */
   readonly connections: number
   /** The production agents and their traffic, by region. */
   readonly regions: ReadonlyArray<RegionStatus>
-  /** The agent groups that have agents, by name. Older agents omit this field. */
-  readonly agentGroups?: ReadonlyArray<AgentGroupStatus>
+  /** The agent groups that have agents, by name. */
+  readonly agentGroups: ReadonlyArray<AgentGroupStatus>
   readonly buckets: ReadonlyArray<BucketStatus>
-  /** `quorum`, and the other placements that are in use. Older agents omit this field and the next. */
-  readonly placements?: ReadonlyArray<PlacementStatus>
-  readonly moves?: Shortened<MoveStatus>
+  /** `quorum`, and the other placements that are in use. */
+  readonly placements: ReadonlyArray<PlacementStatus>
+  readonly moves: Shortened<MoveStatus>
   /** The traffic from the production agents of each region to the buckets of each region. */
   readonly ways: ReadonlyArray<WayStatus>
 }
@@ -55,10 +54,9 @@ export interface Overview {
 export interface RolesStatus {
   /**
    * - `unused`: every agent has all roles.
-   * - `waiting`: roles have no effect yet, because agents of an older version are members.
    * - `active`: agents do the work of their roles.
    */
-  readonly state: "unused" | "waiting" | "active"
+  readonly state: "unused" | "active"
   /** The roles that other agents perform, because no agent has them where they are needed. */
   readonly missing: ReadonlyArray<MissingRole>
 }
@@ -88,7 +86,7 @@ export interface StatusProblem {
   readonly text: string
   readonly why: string | null
   readonly since: string | null
-  /** The affected topics, for the kinds `placement`, `records` and `mirror`. Older agents omit this field. */
+  /** The affected topics, for the kinds `placement`, `records` and `mirror`. */
   readonly topics?: Shortened<string>
 }
 
@@ -96,7 +94,7 @@ export interface RegionLoss {
   readonly region: string
   /** The region has neither a live agent nor a reachable bucket, so the forecast describes the current state. */
   readonly isLost: boolean
-  /** The region has no live agent, but its buckets may still work. Older agents omit this field. */
+  /** The region has no live agent, but its buckets may still work. Agents of 0.4.0 omit this field. */
   readonly isDown?: boolean
   /**
    * `isUnknown` means that writes might continue: `goOn` is false only because Meridian cannot tell whether the
@@ -118,7 +116,7 @@ export interface RegionLoss {
     readonly isByPlacement?: true
     readonly isUnchanged?: true
   }
-  /** Absent for a region with buckets only. Older agents omit this field. */
+  /** Absent for a region with buckets only. Agents of 0.4.0 omit this field. */
   readonly clients?: ClientFailover
   /** The regions in which the sequencer may run. There are several if the choice cannot be predicted. */
   readonly sequencerRegions: ReadonlyArray<string>
@@ -149,12 +147,12 @@ export interface SequencerStatus {
 export interface DatabaseStatus {
   readonly kind: "sqlite" | "postgres" | "memory"
   readonly isAnswering: boolean
-  /** False if no agent's writes complete, or if the sequencer's do not. Older agents omit this field and the next two. */
-  readonly isCommitting?: boolean
+  /** False if no agent's writes complete, or if the sequencer's do not. */
+  readonly isCommitting: boolean
   /** Whether PostgreSQL's commits wait for a standby in another region. Null if it needs none, and for other databases. */
-  readonly standby?: "synchronous" | "missing" | "unknown" | null
+  readonly standby: "synchronous" | "missing" | "unknown" | null
   /** The region of PostgreSQL's primary, if it is known. */
-  readonly primaryRegion?: string | null
+  readonly primaryRegion: string | null
   /**
    * The latency of the last database query of the agent that assembled the status. If that agent cannot reach the
    * database, the value comes from another agent.
@@ -167,8 +165,8 @@ export interface DatabaseStatus {
   readonly regions: ReadonlyArray<string>
   /** The time of the database's last response, if it is not responding now. */
   readonly since: string | null
-  /** Null unless the database is CockroachDB. Older agents omit this field. */
-  readonly survival?: DatabaseSurvivalStatus | null
+  /** Null unless the database is CockroachDB. */
+  readonly survival: DatabaseSurvivalStatus | null
 }
 
 /**
@@ -190,13 +188,13 @@ export interface DatabaseSurvivalStatus {
 export interface RegionStatus extends Traffic {
   readonly name: string
   readonly isHome: boolean
-  /** The topology has `agents: false` for this region, so having no agents is normal. Older agents omit this field. */
-  readonly isBucketsOnly?: boolean
+  /** The topology has `agents: false` for this region, so having no agents is normal. */
+  readonly isBucketsOnly: boolean
   /** `meridian region drain` has taken the region out of service, and its clients are redirected to other regions. */
   readonly isDrained: boolean
   readonly connections: number
-  /** How many of `connections` are idle, and belong to clients that other agents serve. Older agents omit this field. */
-  readonly unusedConnections?: number
+  /** How many of `connections` are idle, and belong to clients that other agents serve. */
+  readonly unusedConnections: number
   readonly agents: ReadonlyArray<AgentStatus>
 }
 
@@ -218,14 +216,13 @@ export interface AgentStatus {
    * - `fenced`: its clients are redirected to other agents.
    * - `silent`: it is a member of the cluster, but does not respond.
    * - `gone`: it is not a member any more. `why` is set if it is known to have failed.
-   * - `unknown`: it runs an older version, which sends no report.
+   * - `unknown`: it was not queried, or its report is unreadable.
    */
   readonly state: "ready" | "not-ready" | "fenced" | "starting" | "silent" | "gone" | "unknown"
   readonly why: string | null
   /** The time at which the agent became `silent` or `gone`. */
   readonly since: string | null
-  /** Null if the agent runs an older version, and so does all work. Older agents omit this field. */
-  readonly roles?: ReadonlyArray<Role> | null
+  readonly roles: ReadonlyArray<Role>
   readonly isSequencer: boolean
   readonly version: string | null
   readonly startedAt: string | null
@@ -235,8 +232,7 @@ export interface AgentStatus {
 /** Whether clients can use the agent, or soon will be able to. */
 export const isLive = ({ state }: Pick<AgentStatus, "state">): boolean => state !== "silent" && state !== "gone"
 
-/** Whether the agent has the role `serve`, as every agent of an older version does. */
-export const isServing = ({ roles }: Pick<AgentStatus, "roles">): boolean => roles?.includes("serve") ?? true
+export const isServing = ({ roles }: Pick<AgentStatus, "roles">): boolean => roles.includes("serve")
 
 export interface BucketStatus {
   readonly name: string
@@ -308,8 +304,8 @@ export interface PlacementStatus extends Traffic {
 /** A topic whose existing records are being brought to its new placement. */
 export interface MoveStatus {
   readonly topic: string
-  /** A live topic may have the name of a deleted one. Older agents omit this field. */
-  readonly isDeleted?: boolean
+  /** A live topic may have the name of a deleted one. */
+  readonly isDeleted: boolean
   readonly placement: string
   /** `paused` means that the topic is deleted, and `cleaning` that only old copies remain to be deleted. */
   readonly phase: "copying" | "paused" | "cleaning"

@@ -69,7 +69,7 @@ export const readsText = ({ reads }: Pick<RegionLoss, "reads">): string => {
 export const clientsText = ({ clients }: Pick<RegionLoss, "clients">): string | undefined =>
   clients?.goOn === true ? "its clients fail over" : undefined
 
-/** An older agent reports only `isLost`. */
+/** An agent of 0.4.0 reports only `isLost`. */
 export const isDown = (loss: Pick<RegionLoss, "isDown" | "isLost">): boolean => loss.isDown ?? loss.isLost
 
 /** Says that the clients of a region which is down have no agent to go to. */

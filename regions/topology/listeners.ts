@@ -38,9 +38,8 @@ export interface ClientListener {
 }
 
 /**
- * The port that is stored in an agent's database row if the agent has no plaintext listener. Agents of older versions
- * advertise the row's port to their clients, so the row must never contain the port of a listener that is not
- * plaintext.
+ * The port that is stored in an agent's database row if the agent has no plaintext listener. Other agents
+ * take the row's port for a plaintext one.
  */
 export const NO_PLAINTEXT_PORT = 0
 

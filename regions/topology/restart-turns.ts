@@ -76,14 +76,10 @@ interface RestartState {
   readonly waits?: boolean
 }
 
-/**
- * Queries whether an agent serves clients and whether it is waiting to restart. Agents of an older version never
- * restart by themselves, so they are treated as serving.
- */
+/** Queries whether an agent serves clients and whether it is waiting to restart. */
 const queryRestartState = (links: PeerLinks["Service"], agent: AgentRecord): Effect.Effect<RestartState> =>
   Effect.map(requestReport(links, agent, statusLimits.statusReportTimeoutMs), (response) => {
-    if (response.kind !== "report") return { serves: response.kind === "older" }
-    if (response.report.length === 0) return { serves: false }
+    if (response.kind !== "report" || response.report.length === 0) return { serves: false }
     const report = decodeReport(response.report)
     if (report === undefined) return { serves: true }
     return { serves: report.notReady.length === 0, waits: report.topology?.waiting === true }

@@ -139,8 +139,8 @@ const acceptsWrites = ({ quorum, incarnationOf }: Upkeep, bucket: string): boole
   quorum.buckets().some(({ name, writes }) => name === bucket && writes === "healthy")
 
 /**
- * Whether every live agent has this agent's topology. The result is false if an agent does not respond, or runs an
- * older version. Agents that serve only pinned topics count too, because a new bucket can change their local set.
+ * Whether every live agent has this agent's topology. The result is false if an agent does not respond.
+ * Agents that serve only pinned topics count too, because a new bucket can change their local set.
  *
  * The cached list of agents can lack those that have just restarted with a new topology, so the database must confirm
  * it. This agent must be a member too. Otherwise the others may have agreed on a new topology without it.

@@ -37,7 +37,6 @@ import { type IncarnationOf } from "./incarnation.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { WALK_REQUESTED } from "#replication/scrub/background-scrub.ts"
 import { readEvacuationProgress } from "./evacuation.ts"
-import { fetchOtherTopologies } from "#regions/status/other-topologies.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { abandonRegion } from "./abandon-command.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
@@ -101,7 +100,6 @@ const changeRegion = Effect.fnUntraced(function* (
   if (action === "drain" && "isBucketsOnly" in kind) {
     return yield* invalid(`${region} has buckets only, and no clients to redirect: evacuate it instead`)
   }
-  if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
   // Another agent may have made a change a moment ago.
   yield* Effect.mapError(log.barrier, unavailable)
   const whyNeeded = (): string | undefined => (action === "evacuate" ? onlyCopiesText(log.state, region) : undefined)
@@ -151,16 +149,6 @@ const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: stri
   return { drained: [...drained], rest }
 })
 
-/**
- * Refuses an evacuation while agents of an older version run. Those agents would keep the region's buckets in their
- * quorum, and would not search for the segments that the other buckets lack.
- */
-const refuseWithOlderAgents = Effect.fnUntraced(function* ({ directory, links }: Cluster) {
-  const others = yield* fetchOtherTopologies(directory, links)
-  const older = others.flatMap(({ agent, isOlder }) => (isOlder ? [agent] : []))
-  if (older.length > 0) yield* invalid(`${older.join(", ")}: these agents run an older version: upgrade them first`)
-})
-
 const onlyCopiesText = (state: LogState, region: string): string | undefined => {
   const why = atRiskNeedOf(state, region) ?? localNeedOf(state, region)
   if (why === undefined) return undefined
@@ -176,7 +164,7 @@ const refuseWithLateRecords = (state: LogState, region: string): Effect.Effect<v
   const why = localNeedOf(state, region)
   if (why === undefined) return Effect.void
   const restore = `Do not shut it down, and run \`meridian region restore ${region}\` first`
-  // The CLI interprets `invalid` as the response of an older agent that does not support `watch`.
+  // The program of 0.4.0 takes `invalid` to mean that the agent does not support `watch`.
   return Effect.fail(
     unavailable(`${region} received records after its evacuation started. ${restore}. It is needed because ${why}`)
   )

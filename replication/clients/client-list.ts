@@ -26,8 +26,8 @@ export interface ClientGroup extends Traffic {
   readonly produceLatencyMs: number | null
   /** Null unless the agents have seen that the application's own settings limit one of its producers. */
   readonly limit: OwnLimit | null
-  /** Whether the client id names a zone that the region does not have. Older agents omit this field. */
-  readonly hasUnknownZone?: boolean
+  /** Whether the client id names a zone that the region does not have. */
+  readonly hasUnknownZone: boolean
   /** The ids of the known defects that the application or its operator must work around. */
   readonly defects: ReadonlyArray<string>
   /** The ids of the known defects that agents work around. */

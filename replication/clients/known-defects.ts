@@ -101,8 +101,7 @@ export const KNOWN_DEFECTS: ReadonlyArray<KnownDefect> = [
     affects: "producers",
     isAvoided: true,
     problem: "A `send` to several leaders can report success although it omitted partitions, as it does on Kafka",
-    advice:
-      "Agents report one leader for all partitions. While agents of 0.3.0 run, check that the result lists every partition"
+    advice: "Agents report one leader for all partitions"
   },
   {
     id: "librdkafka-ignored-leader",

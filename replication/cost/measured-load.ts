@@ -79,8 +79,7 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
       bytes: difference.sum("meridian_segment_bytes_sum")
     })
     placements.push(...placedWrites(difference, agents.at(-1)!))
-    for (const [place, count] of agentCountsOf(reading, region))
-      alive.set(place, Math.max(count, alive.get(place) ?? 0))
+    for (const [place, count] of agentCountsOf(reading)) alive.set(place, Math.max(count, alive.get(place) ?? 0))
   }
   const unseen = [...alive].flatMap(([region, count]) => {
     const queried = agents.filter((agent) => agent.region === region).length
@@ -106,11 +105,10 @@ const placedWrites = (difference: Difference, all: Measured["agents"][number]): 
   return [{ placement: QUORUM_PLACEMENT, region, segments: rest("segments"), bytes: rest("bytes") }, ...others]
 }
 
-/** Returns the number of agents by region. An agent of an older version counts only the agents of its own region. */
-const agentCountsOf = ({ samples }: Reading, ownRegion: string): ReadonlyArray<readonly [string, number]> => {
+/** Returns the number of agents by region. */
+const agentCountsOf = ({ samples }: Reading): ReadonlyArray<readonly [string, number]> => {
   const members = samples.filter(({ name }) => name === "meridian_members")
-  const counts = members.length > 0 ? members : samples.filter(({ name }) => name === "meridian_agents_alive")
-  return counts.map(({ labels, value }) => [labels["member_region"] ?? ownRegion, value])
+  return members.map(({ labels, value }) => [labels["member_region"]!, value])
 }
 
 const bucketLoads = (difference: Difference, agentRegion: string): ReadonlyArray<BucketLoad> => {

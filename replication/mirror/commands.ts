@@ -388,8 +388,7 @@ const recordKeys: Act<"record-key-check"> = Effect.fnUntraced(function* (cluster
 const restart: Act<"restart"> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
   const mirror = yield* findMirror(cluster, args)
-  // Older programs omit the argument, and their `delete --delete-topics` sends this request after a pause.
-  if (!(args.isWithoutSource ?? mirror.isPaused)) yield* requireSource(cluster, mirror)
+  if (!args.isWithoutSource) yield* requireSource(cluster, mirror)
   const ids = new Set(args.topicIds)
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
   const { name } = mirror.document

@@ -93,7 +93,7 @@ export const MirrorCommand = declareCommand("mirror", {
     result: Schema.Struct({
       preview: reportWith<SourcePreview>("topics", "problems"),
       applied: Schema.optional(MirrorSummary),
-      /** Only a dry run without problems has this field. Older agents omit it. */
+      /** Only a dry run without problems has this field. */
       throughput: Schema.optional(reportWith<ThroughputForecast>("producers", "gaps"))
     })
   },
@@ -161,11 +161,10 @@ export const MirrorCommand = declareCommand("mirror", {
   /** Without topic ids, the request only checks the source. */
   restart: {
     ...alters,
-    arguments: Schema.Struct({ ...mirror, topicIds: Texts, isWithoutSource: Schema.optional(Schema.Boolean) }),
+    arguments: Schema.Struct({ ...mirror, topicIds: Texts, isWithoutSource: off }),
     result: Schema.Unknown
   },
-  /** Older agents respond with null. */
-  delete: { ...alters, reportsOnce: true, arguments: Schema.Struct(mirror), result: Schema.NullOr(EndedFeeds) },
+  delete: { ...alters, reportsOnce: true, arguments: Schema.Struct(mirror), result: EndedFeeds },
   /** `deletesTopics` means that the program would first delete the mirror topics with `restart`. */
   "delete-preview": { ...reads, arguments: Schema.Struct({ ...mirror, deletesTopics: off }), result: EndedFeeds },
 

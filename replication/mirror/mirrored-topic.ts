@@ -31,7 +31,7 @@ export const offsetsByPlace = (offsets: ReadonlyArray<PartitionOffset>): Readonl
 /** Returns the agents that copy the topic's partitions. A pinned topic has none while its region is down. */
 export const copiersOf = (topic: Topic, members: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> => {
   const candidates = members.filter(({ region }) => !isForeignTopic(topic, region))
-  return agentsForRole("mirror", members, candidates)
+  return agentsForRole("mirror", candidates)
 }
 
 export const isSealed = (topic: Topic): boolean => ownershipOf(topic).kind === "sealed"

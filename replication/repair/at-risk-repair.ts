@@ -120,7 +120,7 @@ const findOverdue = (repairer: Repairer): ReadonlyArray<SegmentAtRisk> => {
   if (atRisk.size === 0) return []
   const members = peers.members()
   const neighbours = members.filter(({ region }) => region === peers.self.region)
-  const repairers = agentsForRole("background", members, neighbours)
+  const repairers = agentsForRole("background", neighbours)
   return [...atRisk.values()].filter(({ segmentId, region }) => {
     const delayMs = region === peers.self.region ? repairLimits.atRiskOriginDelayMs : repairLimits.atRiskDelayMs
     const isDue = nowMs - repairer.seenAtMs.get(segmentId)! >= delayMs && !pauses.isPaused(segmentId, nowMs)

@@ -8,8 +8,7 @@
  * Segment ids are random, so the agents divide them into ranges of equal size. Each agent then reads only its own part
  * of the table `missing_copies`, which has half a million rows after an outage of an hour at 1 GB/s.
  */
-import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
-import { isOwner } from "#core/model/rendezvous.ts"
+import { agentsForRole, preferring } from "#core/model/agent-profile.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentRecord, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -41,18 +40,11 @@ interface RepairShare {
 
 /**
  * Returns the share of `self`, or undefined if it is not one of the repairers. The repairers must be in the same order
- * on all agents. Agents of older versions divide the segments by hashing, so all agents do that while one is a member.
+ * on all agents.
  */
-export const shareOf = (
-  self: AgentRecord,
-  repairers: ReadonlyArray<AgentRecord>,
-  members: ReadonlyArray<AgentRecord>
-): RepairShare | undefined => {
+export const shareOf = (self: AgentRecord, repairers: ReadonlyArray<AgentRecord>): RepairShare | undefined => {
   const index = repairers.findIndex(({ session }) => session === self.session)
   if (index < 0) return undefined
-  if (!areRolesInEffect(members)) {
-    return { firstId: UUID_ZERO, lastId: idOf(IDS - 1n), includes: (segmentId) => isOwner(self, repairers, segmentId) }
-  }
   const startOf = (share: number): bigint => (IDS * BigInt(share)) / BigInt(repairers.length)
   const [firstId, lastId] = [idOf(startOf(index)), idOf(startOf(index + 1) - 1n)]
   return { firstId, lastId, includes: (segmentId) => segmentId >= firstId && segmentId <= lastId }
@@ -73,13 +65,12 @@ export const repairersOf = (
   agents: ReadonlyArray<AgentRecord>
 ): ReadonlyArray<AgentRecord> => {
   const near = agents.filter(({ region }) => region === target.region)
-  if (near.length > 0) return agentsForRole("background", agents, near)
+  if (near.length > 0) return agentsForRole("background", near)
   const regionOf = new Map(place.buckets.map(({ name, region }) => [name, region]))
   const sets = [...place.bucketSets.values()].map(allBucketsOf).filter((buckets) => buckets.includes(target.name))
   const regions = new Set(sets.flat().map((name) => regionOf.get(name)))
   return agentsForRole(
     "background",
-    agents,
     preferring(agents, ({ region }) => regions.has(region))
   )
 }

@@ -204,7 +204,7 @@ const readRowsAfter = Effect.fnUntraced(function* (
   const bucket = target.name
   const mine: Array<MissingCopy> = []
   const members = peers.members()
-  const share = shareOf(peers.self, repairersOf(target, repairer, members), members)
+  const share = shareOf(peers.self, repairersOf(target, repairer, members))
   if (share === undefined) return { mine, last: undefined }
   // The copies of a local set wait until an agent of its region can repair them.
   const mayRepair = (row: MissingCopy): boolean => !isForeignSet(addressOf(row)?.bucketSet ?? "", peers.self.region)

@@ -5,7 +5,7 @@
  * about the membership duplicate work or delay it, but the log keeps the result correct.
  */
 import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
-import { agentsForRole, agentsNearDatabase, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
+import { agentsForRole, agentsNearDatabase, preferring } from "#core/model/agent-profile.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
 import { isForeignSet, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -26,18 +26,13 @@ export const rewritersOf = ({ directory, namePrefixes }: Cluster, region?: strin
   const members = directory.members()
   const candidates = preferring(members, (agent) => agent.region === region)
   const named = candidates.filter(({ name }) => namePrefixes.some((prefix) => name.startsWith(prefix)))
-  return named.length > 0 ? named : agentsForRole("background", members, candidates)
+  return named.length > 0 ? named : agentsForRole("background", candidates)
 }
 
-/**
- * Returns the agents that share the planning and the steps of rewrites. Agents of an older version expect a single
- * leader, so there is only one while such an agent is a member.
- */
+/** Returns the agents that share the planning and the steps of rewrites. */
 export const leadersOf = (context: Cluster & Pick<RewriteContext, "log">): ReadonlyArray<AgentRecord> => {
   const { holder } = context.log.state
-  return areRolesInEffect(context.directory.members())
-    ? agentsNearDatabase(rewritersOf(context, holder?.region), holder)
-    : [ownerAmong(rewritersOf(context), seedOf("rewrites"))!]
+  return agentsNearDatabase(rewritersOf(context, holder?.region), holder)
 }
 
 /**

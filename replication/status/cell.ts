@@ -29,7 +29,6 @@ export const cellOf = (content: Content): Cell => (typeof content === "string" ?
 
 export const NONE: Cell = { text: "-", tone: "quiet" }
 export const UNKNOWN: Cell = { text: "unknown", tone: "unknown" }
-export const OLDER_AGENT: Cell = { ...UNKNOWN, text: "unknown, because the agent that responded runs an older version" }
 
 export const exactText = (count: number): string => count.toLocaleString("en-US")
 

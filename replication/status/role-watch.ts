@@ -15,35 +15,32 @@ import { rolesStatusOf } from "#regions/status/missing-roles.ts"
 import { type NamedRegion } from "#regions/topology/agent-regions.ts"
 import { mirrorsOf } from "../mirror/mirrors-in-log.ts"
 
-/** A missing role, or `waiting` while agents of an older version keep roles from taking effect. */
-type Finding = Role | "waiting"
-
 /** Runs until the scope closes. */
 export const watchRoles = Effect.fnUntraced(function* (regions: ReadonlyArray<NamedRegion>) {
   const { self, allMembers } = yield* PeerDirectory
   const { state } = yield* CommitLog
-  const find = (): ReadonlySet<Finding> => {
+  const find = (): ReadonlySet<Role> => {
     const status = rolesStatusOf({
       members: allMembers()
         .filter(isProduction)
-        .map((agent) => ({ region: agent.region, roles: profileOf(agent)?.roles })),
+        .map((agent) => ({ region: agent.region, roles: profileOf(agent).roles })),
       regions,
       sequencerRegion: state.holder?.region,
       hasMirrors: mirrorsOf(state).length > 0
     })
     const own = status.missing.filter(({ region }) => region === null || region === self.region)
-    return new Set(status.state === "waiting" ? ["waiting"] : own.map(({ role }) => role))
+    return new Set(own.map(({ role }) => role))
   }
-  const reported = new Set<Finding>()
-  let previous: ReadonlySet<Finding> = new Set()
+  const reported = new Set<Role>()
+  let previous: ReadonlySet<Role> = new Set()
   const check = Effect.gen(function* () {
     const found = find()
-    for (const finding of ["waiting", ...ROLES] as const) {
-      const isFound = found.has(finding)
-      if (isFound !== previous.has(finding) || isFound === reported.has(finding)) continue
-      if (isFound) reported.add(finding)
-      else reported.delete(finding)
-      yield* logChange(finding, isFound)
+    for (const role of ROLES) {
+      const isFound = found.has(role)
+      if (isFound !== previous.has(role) || isFound === reported.has(role)) continue
+      if (isFound) reported.add(role)
+      else reported.delete(role)
+      yield* logEvent(isFound ? "role.missing" : "role.no_longer_missing", { role })
     }
     previous = found
   })
@@ -52,8 +49,3 @@ export const watchRoles = Effect.fnUntraced(function* (regions: ReadonlyArray<Na
   )
   yield* startBackgroundTask({ work: check, pauseMs: statusLimits.rolesCheckMs, pausesFirst: true })
 })
-
-const logChange = (finding: Finding, isFound: boolean): Effect.Effect<void> =>
-  finding === "waiting"
-    ? logEvent(isFound ? "roles.ignored" : "roles.no_longer_ignored")
-    : logEvent(isFound ? "role.missing" : "role.no_longer_missing", { role: finding })

@@ -198,7 +198,7 @@ const factsOf =
     zone,
     host,
     port,
-    roles: profileOf({ session })?.roles,
+    roles: profileOf({ session }).roles,
     agentGroup: agentGroupOf({ session }),
     response
   })
@@ -215,7 +215,6 @@ const queryAgent = Effect.fnUntraced(function* (
     return { kind: "silent", why: response.why, forMs: nowMs - sinceMs }
   }
   silentSinceMs.delete(agent.session)
-  if (response.kind === "older") return { kind: "unknown" }
   if (response.report.length === 0) return { kind: "starting" }
   const report = decodeReport(response.report)
   return report === undefined ? { kind: "unknown" } : { kind: "report", report }

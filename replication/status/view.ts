@@ -3,7 +3,7 @@
  * and the page (bin/status/page/blocks.ts) render the same blocks.
  *
  * - A view runs in the browser too, so it must not import Node's modules or Effect.
- * - The status may come from an older agent, so a view must accept that a newer field is absent.
+ * - The status may come from the previous release, so a view must accept that a new field is absent.
  * - A value that is not known is shown as `UNKNOWN`, and never as zero or with the tone `good`.
  * - A view escapes nothing. Both renderers treat every string as plain text.
  */

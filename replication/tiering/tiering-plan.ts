@@ -41,7 +41,7 @@ export const tieringAgentsOf = (
     return agents.filter(({ region }) => regions.has(region))
   }
   const nearest = [within(set.buckets), within(set.moves.to)].find(({ length }) => length > 0)
-  return agentsForRole("background", agents, nearest ?? agents.filter(({ region }) => !isForeignSet(set.name, region)))
+  return agentsForRole("background", nearest ?? agents.filter(({ region }) => !isForeignSet(set.name, region)))
 }
 
 /**

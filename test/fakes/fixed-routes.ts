@@ -7,7 +7,7 @@ export const fixedRoutes = (
   replicasOf: Routes["replicasOf"]
 ): Pick<ClusterView["Service"], "brokers" | "routesFor" | "replicasOf"> => ({
   brokers,
-  routesFor: () => ({ key: () => "", brokers, leaderEpochOf: () => 0, replicasOf, readerNear: () => undefined }),
+  routesFor: () => ({ key: () => "", brokers, leaderEpoch: 0, replicasOf, readerNear: () => undefined }),
   replicasOf: (_listener, topicId, partition) => replicasOf(topicId, partition)
 })
 

@@ -50,7 +50,7 @@ const CLUSTER = "fuzz"
 const SELF = { name: "self", session: "5".repeat(32), nodeId: 5, region: "r", zone: "z" }
 const REGISTRY = makeRegistry<Api>(peerApis)
 
-const frameOf = <A extends Api>(api: A, body: object, version = 0): Buffer =>
+const frameOf = <A extends Api>(api: A, body: object, version = api.versionMin): Buffer =>
   Buffer.concat(encodeRequest({ api, version, correlationId: 0, clientId: "x", body: body as never }).chunks).subarray(
     4
   )

@@ -1,4 +1,5 @@
-/** Status documents of a playground with three regions, for the tests of the status page. By default, they have only the fields of an older agent. */
+/** Status documents of a playground with three regions, for the tests of the status page. */
+import { ROLES } from "#core/model/agent-profile.ts"
 import { type AgentStatus, type BucketStatus } from "#regions/status/overview.ts"
 import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type MirrorPlan, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
@@ -22,6 +23,43 @@ interface West {
   readonly bucket?: Partial<BucketStatus>
 }
 
+export const sampleTransactions = (openIds: ReadonlyArray<string>): NonNullable<ClusterStatus["transactions"]> => ({
+  isEnabled: true,
+  transactionalIds: openIds.length,
+  committedPerSecond: 0,
+  abortedPerSecond: 0,
+  timeouts: 0,
+  open: {
+    total: openIds.length,
+    shown: openIds.map((transactionalId) => ({ transactionalId, since: SINCE, timeoutMs: 60_000, partitions: 3 }))
+  },
+  stableOffsetLag: null
+})
+
+/** The sections of a cluster that uses none of their features. */
+export const IDLE_SECTIONS = {
+  archive: {
+    mode: "on",
+    archivedSeq: 1,
+    lagMs: 0,
+    baseLagMs: 0,
+    repairLagMs: 0,
+    hasUnarchivedChange: false,
+    failure: null
+  },
+  clients: { applications: { total: 0, shown: [] }, defects: [], gaps: [] },
+  events: { since: SINCE, shown: [] },
+  format: { level: 7, levelMax: 7 },
+  isAutoInlineRecommended: false,
+  limits: { nearest: null, all: [], agentsUnknown: 0 },
+  mirrors: [],
+  peerProof: { state: "automatic", clientsLogIn: false, obstacles: [] },
+  produceLatency: { requestsPerSecond: null, p50Ms: null, p99Ms: null, regions: [], agentsUnknown: 0 },
+  shareGroups: { total: 0, shown: [] },
+  snapshots: [],
+  transactions: sampleTransactions([])
+} as const
+
 export const sampleStatus = (west: West = {}, changes: Partial<ClusterStatus> = {}): ClusterStatus => ({
   cluster: "playground",
   state: changes.problems === undefined ? "healthy" : "degraded",
@@ -38,7 +76,11 @@ export const sampleStatus = (west: West = {}, changes: Partial<ClusterStatus> = 
   ways: REGIONS.flatMap((from) => REGIONS.map((to) => ({ from, to, isOpen: true, ...traffic(100) }))),
   topics: { total: 0, shown: [] },
   groups: { total: 0, shown: [] },
-  transactions: sampleTransactions([]),
+  roles: { state: "unused", missing: [] },
+  agentGroups: [],
+  placements: [],
+  moves: { total: 0, shown: [] },
+  ...IDLE_SECTIONS,
   ...changes
 })
 
@@ -58,6 +100,7 @@ const regionOf = (name: string, { isDrained = false, agent }: West): ClusterStat
     why: null,
     since: null,
     isSequencer: name === REGIONS[0],
+    roles: ROLES,
     connections: 4
   } as const
   const agents = [{ ...identity, ...condition, ...agent }]
@@ -128,8 +171,7 @@ export const sampleTopics = (count: number, consumer = "billing"): ClusterStatus
 
 const LATENCY = { requestsPerSecond: 40, p50Ms: 76, p99Ms: 215 }
 
-/** The sections that older agents omit. */
-export const NEWER_SECTIONS: Partial<ClusterStatus> = {
+export const BUSY_SECTIONS: Partial<ClusterStatus> = {
   produceLatency: { ...LATENCY, agentsUnknown: 0, regions: REGIONS.map((region) => ({ region, ...LATENCY })) },
   events: {
     since: SINCE,
@@ -153,21 +195,8 @@ export const NEWER_SECTIONS: Partial<ClusterStatus> = {
     hasUnarchivedChange: false,
     failure: null
   },
-  format: { level: 5, levelMax: 6 }
+  format: { level: 6, levelMax: 7 }
 }
-
-export const sampleTransactions = (openIds: ReadonlyArray<string>): NonNullable<ClusterStatus["transactions"]> => ({
-  isEnabled: true,
-  transactionalIds: openIds.length,
-  committedPerSecond: 0,
-  abortedPerSecond: 0,
-  timeouts: 0,
-  open: {
-    total: openIds.length,
-    shown: openIds.map((transactionalId) => ({ transactionalId, since: SINCE, timeoutMs: 60_000, partitions: 3 }))
-  },
-  stableOffsetLag: null
-})
 
 /** Returns the plan of a mirror with 200 applications. Every second topic still has a producer at the source. */
 export const samplePlan = (topicCount: number): MirrorPlan => {

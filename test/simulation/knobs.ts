@@ -48,7 +48,6 @@ const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   requestsInFlightPerConnection: [1, 2],
   blockReadsInFlight: [1, 2],
   peerBlockBytesMax: [300],
-  peerBlockRunsMax: [1],
   peerBlockTimeoutMs: [30, 200],
   peerBlockAvoidMs: [50],
   peerBlocksServed: [1],

@@ -77,13 +77,10 @@ const PLANNING_FLAGS = [
 export const flagProblem = (flags: CostFlags): string | undefined => {
   const { from, produceMibPerSecond: produced } = flags
   const inRange: ReadonlyArray<readonly [flag: string, value: number | undefined, min: number, max: number]> = [
-    ["--seconds", flags.seconds, 1, programLimits.costMeasuredSecondsMax],
     ["--produce-mib-per-second", produced, 0, 1e9],
     ["--agents", flags.agents, 1, 100_000],
     ["--partitions", flags.partitions, 1, 10_000_000],
     ["--consumers-fanout", flags.consumersFanout, 0, 1e6],
-    ["--flush-interval-ms", flags.flushIntervalMs, 1, 60_000],
-    ["--retention-hours", flags.retentionHours, 0, 1e6],
     ["--database-disk-gib", flags.databaseDiskGib, 20, 65_536],
     ["--cross-zone-share", flags.crossZoneShare, 0, 1]
   ]

@@ -2,7 +2,7 @@
 import { Flag } from "effect/cli"
 import { programLimits } from "../../limits.ts"
 import { command, listedIn } from "../shared/command.ts"
-import { config, defaulted, duration, olderSpelling, optional, text, toggle } from "../shared/common-flags.ts"
+import { config, defaulted, duration, optional, text, toggle } from "../shared/common-flags.ts"
 
 const HOUR_MS = 3_600_000
 
@@ -89,16 +89,13 @@ export const cost = command("cost", {
     compareKafka: toggle(
       "compare-kafka",
       "For a planned load: also price it on a Kafka cluster in each region, with MirrorMaker 2"
-    ),
-    seconds: olderSpelling(Flag.Int("seconds"), "for"),
-    flushIntervalMs: olderSpelling(Flag.Int("flush-interval-ms"), "flush-interval"),
-    retentionHours: olderSpelling(Flag.Finite("retention-hours"), "retention")
+    )
   },
   run: async ({ forMs, intervalMs, retentionMs, ...flags }) =>
     (await import("./cost.ts")).run({
       ...flags,
-      seconds: flags.seconds ?? forMs / 1_000,
-      flushIntervalMs: flags.flushIntervalMs ?? intervalMs,
-      retentionHours: flags.retentionHours ?? retentionMs / HOUR_MS
+      seconds: forMs / 1_000,
+      flushIntervalMs: intervalMs,
+      retentionHours: retentionMs / HOUR_MS
     })
 }).pipe(listedIn("prepare", 5))

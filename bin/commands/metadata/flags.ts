@@ -1,7 +1,7 @@
 /** The flags and help of `meridian metadata`. */
 import { Flag } from "effect/cli"
 import { command, commandGroup, listedIn } from "../shared/command.ts"
-import { config, dryRun, olderSpelling, repeated, text, toggle, topologyFile } from "../shared/common-flags.ts"
+import { config, dryRun, repeated, toggle, topologyFile } from "../shared/common-flags.ts"
 
 const load = () => import("./metadata.ts")
 
@@ -107,10 +107,9 @@ const sql = command("sql", {
     ),
     config: topologyFile(
       "Topology file that supplies the regions in CockroachDB statements (default: us-east-1, us-west-2 and eu-west-1)"
-    ),
-    topology: olderSpelling(text("topology"), "config")
+    )
   },
-  run: async (flags) => (await load()).sql(flags.dialect, flags.topology ?? flags.config)
+  run: async (flags) => (await load()).sql(flags.dialect, flags.config)
 })
 
 export const metadata = commandGroup("metadata", "Manages and checks the metadata database", [

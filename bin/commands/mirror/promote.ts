@@ -74,14 +74,10 @@ interface PromotionDetail extends Detail {
   readonly firstSnapshot?: Snapshot | undefined
 }
 
-/** Only agents of older versions omit `warnings`. */
-const OLDER_AGENT =
-  "the agent runs an older version, which does not check the source for active clients or the mirror topics for missed tombstones"
-
 const EARLIEST_START = `for up to ${LOST_STARTS_DAYS} days from now, share groups without a start offset start at the earliest offset of`
 
 export const promotionText = (promotion: Promotion, detail: PromotionDetail = { verbose: false }): string => {
-  const { pending, promoted, groups, forecasts = [], earliestStartTopics = [], warnings = [OLDER_AGENT] } = promotion
+  const { pending, promoted, groups, forecasts = [], earliestStartTopics = [], warnings } = promotion
   const { status } = detail
   const short = (lines: Lines): Lines => shortened(lines, detail)
   const noteworthyFirst = pending.toSorted((left, right) => Number(isReady(left)) - Number(isReady(right)))

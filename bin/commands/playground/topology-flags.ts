@@ -9,7 +9,7 @@ import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
 import { overrideOfFlag } from "#core/config/setting-sources.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { hasSasl, hasTls, SECURITY_PROTOCOLS, type SecurityProtocol } from "#core/security/security-protocol.ts"
+import { hasTls, SECURITY_PROTOCOLS, type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { httpExposure, kafkaExposure } from "#regions/topology/exposure.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION, SHORTCUTS } from "./plan.ts"
@@ -18,9 +18,6 @@ import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION, SHORTCUTS } fro
 export const PLAYGROUND_TLS = { certificate: "tls/agent.crt", key: "tls/agent.key", ca: "tls/ca.crt" } as const
 
 export type TopologyFlags = Pick<PlaygroundOptions, "listeners" | "settings" | "portBase" | "realistic">
-
-/** Storing users requires the newest log format, and a playground has no older agents to wait for. */
-const USERS_AT_ONCE = "format.upgrade.delay.ms=1000"
 
 type Edited = { readonly text: string } | { readonly problem: string }
 
@@ -38,8 +35,7 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
       value: `{ certificate: ${certificate}, key: ${key}, ca: ${ca} }`
     })
   }
-  const implied = [...ports.keys()].some(hasSasl) ? [USERS_AT_ONCE] : []
-  for (const written of [...implied, ...flags.settings]) {
+  for (const written of flags.settings) {
     const parsed = overrideOfFlag(written)
     if ("message" in parsed) return { problem: problemText(parsed) }
     edited = withField(edited, { section: "settings", name: parsed.name, value: JSON.stringify(parsed.value) })

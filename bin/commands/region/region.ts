@@ -124,13 +124,11 @@ export const followCopies = Effect.fnUntraced(function* (
       if (rest === undefined) return yield* failed(`${region} was restored in the meantime, so it is not evacuated`)
       yield* showProgress(rest.length === 0 ? evacuatedText(region) : restText(rest))
       if (rest.length === 0) return
-    } else if (response.failure.exitCode === 2) return yield* failed(OLDER)
+    } else if (response.failure.exitCode === 2) return yield* response.failure
     else if (++failures >= programLimits.regionFailuresMax) return yield* response.failure
     yield* Effect.sleep(programLimits.regionCheckMs)
   }
 })
-
-const OLDER = "the agent runs an older version, which cannot report progress: see `meridian status`"
 
 const evacuatedText = (region: string): string =>
   `${region} is evacuated: the other regions have all records. It can be shut down and removed from the topology`

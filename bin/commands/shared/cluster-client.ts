@@ -112,7 +112,7 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
         unsuccessful.delete(address)
         if (FINAL.has(errorCode)) return Effect.succeed(response)
         const why = `reports: ${errorMessage ?? `error ${errorCode}`}`
-        const mayHaveRun = errorCode === errorCodes.REQUEST_TIMED_OUT || OLDER_TIMEOUT.test(why)
+        const mayHaveRun = errorCode === errorCodes.REQUEST_TIMED_OUT
         return Effect.fail<Failure>({ why, mayHaveRun })
       }),
       Effect.tapError((failure) => Effect.sync(() => unsuccessful.set(address, failure)))
@@ -156,9 +156,6 @@ type Attempts = Map<Address, Failure>
 const RUNNING: Failure = { why: "has not responded", mayHaveRun: true }
 
 const UNREACHABLE = "cannot be reached"
-
-/** Older agents report a timeout with these words, and without an error code of its own. */
-const OLDER_TIMEOUT = /did not (end in|finish within) \d+ ms$/
 
 const OLDER_AGENT = "the agent runs an older version, which does not know this request: upgrade the agents first"
 

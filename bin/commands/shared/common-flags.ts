@@ -42,10 +42,6 @@ export const repeated = (name: string, form: string, description: string) =>
 export const argument = (name: string, description: string) =>
   Argument.String(name).pipe(Argument.withDescription(description))
 
-/** Keeps a released flag working after `replacement` has superseded it. If both are given, the older one applies. */
-export const olderSpelling = <A>(flag: Flag.Flag<A>, replacement: string) =>
-  optional(flag, `Older spelling of --${replacement}`)
-
 const UNITS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
 
 /** Writes a duration as a flag accepts it, in the largest unit that is exact. */

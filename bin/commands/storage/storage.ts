@@ -35,8 +35,7 @@ export const undelete = Effect.fnUntraced(function* ({ topic, as, id, ...flags }
 export const storageText = (status: StorageStatus): string => {
   const topics = status.topics.toSorted((left, right) => right.bytes - left.bytes)
   const skipped = new Set(status.mergeLimit?.skippedTopics)
-  // Agents of older versions report no placements.
-  const { placements = [], moves = [] } = status as Partial<StorageStatus>
+  const { placements, moves } = status
   const isPlaced = placements.some(({ placement }) => placement !== "quorum")
   const live = topics
     .filter(({ untilMs }) => untilMs === undefined)
@@ -110,11 +109,7 @@ const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string
     : [`${bucketSet} has no live segments`]
 }
 
-/** Agents of older versions report no shared bytes. */
-const noteLines = ({
-  topics,
-  sharedBytes = 0
-}: Pick<StorageStatus, "topics"> & Partial<StorageStatus>): ReadonlyArray<string> => [
+const noteLines = ({ topics, sharedBytes }: StorageStatus): ReadonlyArray<string> => [
   ...topics.flatMap(({ name, lostBytes, untilMs }) =>
     lostBytes === undefined
       ? []
@@ -147,7 +142,6 @@ const summaryOf = ({ topics, sets, freeing, delayMs, backlog }: StorageStatus): 
   ]
 }
 
-/** Agents of older versions report no backlog. */
 const backlogLines = (backlog: Backlog | undefined): ReadonlyArray<string> => {
   if (backlog === undefined || backlog.rangesMs === 0) return []
   const late = backlog.lateMs > 0 ? `; the oldest check has been due for ${durationText(backlog.lateMs)}` : ""

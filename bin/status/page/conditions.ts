@@ -21,7 +21,7 @@ export const regionCondition = (region: RegionStatus, { buckets, time }: Pick<Ov
   const areBucketsGood = down.length === 0 && !isFilling
   const workingText = isFilling ? "bucket filling" : "bucket in use"
   const bucketText = down.length > 0 ? "bucket down" : own.length === 0 ? "no bucket" : workingText
-  if (region.isBucketsOnly === true) {
+  if (region.isBucketsOnly) {
     const tone = areBucketsGood ? "good" : down.length === own.length ? "bad" : "warning"
     return { tone, text: `buckets only, ${bucketText}` }
   }

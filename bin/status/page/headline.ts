@@ -57,7 +57,7 @@ const topicsHeadline = (
  */
 const incompleteHeadline = ({ regions }: Overview): Headline | undefined => {
   const unconfirmed = regions
-    .filter((region) => region.isBucketsOnly !== true && !region.isDrained && !hasReadyAgent(region))
+    .filter((region) => !region.isBucketsOnly && !region.isDrained && !hasReadyAgent(region))
     .map(({ name }) => name)
   if (unconfirmed.length === 0) return undefined
   const lead = `No agent in ${anyOf(unconfirmed)} has reported that it is ready.`
@@ -66,7 +66,7 @@ const incompleteHeadline = ({ regions }: Overview): Headline | undefined => {
 
 const healthyHeadline = (status: Overview): Headline => {
   const { regions } = status
-  const areAllServing = regions.length > 1 && regions.every(({ isBucketsOnly }) => isBucketsOnly !== true)
+  const areAllServing = regions.length > 1 && regions.every(({ isBucketsOnly }) => !isBucketsOnly)
   const title = areAllServing ? `All ${numberText(regions.length)} regions are serving.` : "The cluster is healthy."
   return { tone: "good", problem: "", title, lead: forecastOf(status) }
 }

@@ -84,7 +84,7 @@ export const describePartition = (routes: Routes, topicId: string, partitionInde
     errorCode: leader === NO_REPLICAS.leader ? errorCodes.LEADER_NOT_AVAILABLE : errorCodes.NONE,
     partitionIndex,
     leaderId: leader,
-    leaderEpoch: routes.leaderEpochOf(topicId),
+    leaderEpoch: routes.leaderEpoch,
     replicaNodes: nodeIds,
     isrNodes: inSync,
     offlineReplicas: offline

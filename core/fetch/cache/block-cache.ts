@@ -138,14 +138,14 @@ export class BlockCache<Block extends Cacheable> {
   }
 
   /**
-   * Returns whether reading a block ahead would evict only idle blocks. `bytesAhead` is the size of the blocks of the
-   * same kind that are already being read ahead.
+   * Returns whether reading a block ahead would evict only idle blocks. `bytesAhead` is the size of the blocks
+   * that are already being read ahead.
    */
-  hasRoomAhead(bytes: number, kind: BlockKind, bytesAhead: number): boolean {
+  hasRoomAhead(bytes: number, bytesAhead: number): boolean {
     const nowMs = this.#nowMs()
     const idleOf = (some: BlockKind, enough: number): number => idleBytes(this.#blocks[some], nowMs, enough)
-    const overShare = this.#bytes[kind] + bytesAhead + bytes - this.#shareOf(kind)
-    if (kind !== "own" && overShare > idleOf(kind, overShare)) return false
+    const overShare = this.#bytes.awaited + bytesAhead + bytes - this.awaitedBytesMax
+    if (overShare > idleOf("awaited", overShare)) return false
     const excess = this.heldBytes + this.#reservedBytes + bytes - this.capacityBytes
     return excess <= idleOf("own", excess) + idleOf("remote", excess) + idleOf("awaited", excess)
   }

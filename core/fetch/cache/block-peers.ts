@@ -8,13 +8,6 @@ import { Context, type Effect, Schema } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type BlockAddress, type NeededRun } from "./blocks.ts"
 
-export interface OwnerResponse {
-  /** The stored bytes of the runs in the order of the request, or of the whole block. It is an ordinary buffer. */
-  readonly bytes: Buffer
-  /** True if the owner is of an older version, which can only send whole blocks. */
-  readonly isWholeBlock: boolean
-}
-
 /** The agent that provides a block for its region: the segment's author, or else an agent that reads it from a bucket. */
 export interface BlockOwner {
   readonly name: string
@@ -46,12 +39,15 @@ export class BlockPeers extends Context.Service<
     readonly ownerOf: (block: BlockAddress) => BlockOwner | undefined
     /** Returns the number of agents among which large blocks are divided. */
     readonly ownerCount: () => number
-    /** Requests distinct runs of one block from its owner. Only the length of the result is checked. */
+    /**
+     * Requests distinct runs of one block from its owner. Returns their stored bytes in the order of the request, in an
+     * ordinary buffer. Only the length of the result is checked.
+     */
     readonly requestRuns: (
       owner: BlockOwner,
       block: BlockAddress,
       runs: ReadonlyArray<NeededRun>
-    ) => Effect.Effect<OwnerResponse, BlockRequestFailed>
+    ) => Effect.Effect<Buffer, BlockRequestFailed>
     /** Reports that the owner returned corrupt bytes. This agent then sends that owner no requests for a while. */
     readonly distrust: (owner: BlockOwner) => void
     /** The session, region and zone of this agent. */

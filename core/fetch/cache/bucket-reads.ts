@@ -99,26 +99,6 @@ export class BucketReads {
     return Effect.as(loading, request.loaded)
   }
 
-  /** Loads a whole block. If one of the runs is corrupt in the cached block, the block is read again. */
-  loadBlock(
-    block: BlockAddress,
-    runs: ReadonlyArray<NeededRun>,
-    hold: Hold
-  ): Effect.Effect<CachedBlock, SegmentUnreadable> {
-    return Effect.uninterruptibleMask((restore) => {
-      const { cache, counters } = this.#parts
-      const key = blockKeyOf(block)
-      const cached = cache.useBlock(key)
-      if (cached !== undefined) {
-        if (runs.every((run) => cached.verify(run))) return Effect.succeed(holdBlock(cached, hold))
-        counters.runsCorrupt++
-        cache.delete(key)
-      }
-      const { read, start } = this.#findRead(block, runs, "own")
-      return Effect.andThen(start, restore(read.shared.join(hold)))
-    })
-  }
-
   /**
    * Adds the runs to the read of a whole block, which is created if none is in flight. The caller must run `start`
    * without interruption.

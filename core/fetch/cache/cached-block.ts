@@ -93,13 +93,6 @@ export class CachedBlock {
     const stamped = this.#stamped.get(run.byteOffset)
     if (stamped !== undefined) unstampRun(target, stamped.run, stamped.heads)
   }
-
-  /** Copies the stored form of the whole block into `target`, which must have the block's length. */
-  copyAsStored(target: Buffer): void {
-    copyInto(target, 0, this.bytes)
-    const copy = new CachedBlock(target, this.#byteOffset)
-    for (const { run, heads } of this.#stamped.values()) unstampRun(copy.view(run), run, heads)
-  }
 }
 
 export const isFromLog = (run: NeededRun): run is RunRef => "segment" in run

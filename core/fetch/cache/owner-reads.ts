@@ -2,21 +2,14 @@
  * Requests runs from the owner of their block, verifies them and caches them.
  *
  * Invariant: bytes from another agent are verified against the log in the same way as bytes from a bucket.
- *
- * An owner of an older version responds with the whole block. The agent caches that block, so that it need not request
- * the block again for other runs.
  */
 import { Effect } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
-import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type Hold } from "#core/server/request.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { type BlockOwner, type BlockPeers, type OwnerResponse } from "./block-peers.ts"
-import { type BlockAddress, blockKeyOf, totalBytesOf } from "./blocks.ts"
-import { CachedBlock } from "./cached-block.ts"
-import { fetchLimits } from "../limits.ts"
+import { type BlockOwner, type BlockPeers } from "./block-peers.ts"
+import { type BlockAddress, totalBytesOf } from "./blocks.ts"
 import { type ReadCache, type ReadCounters } from "./read-cache.ts"
 import { type ReadLimiter } from "./read-limiter.ts"
 import { isRunValid } from "../run-bytes.ts"
@@ -30,8 +23,6 @@ export interface OwnerReadsParts {
 
 export class OwnerReads {
   readonly #parts: OwnerReadsParts
-  /** The sessions that are known to respond with only the runs. Any other owner may send a whole block. */
-  readonly #sendsRuns = new BoundedMap<Uuid, true>(fetchLimits.ownersTrackedMax)
 
   constructor(parts: OwnerReadsParts) {
     this.#parts = parts
@@ -40,11 +31,6 @@ export class OwnerReads {
   /** Returns the agent to request the block's runs from, or undefined if this agent should read them itself. */
   ownerOf(block: BlockAddress): BlockOwner | undefined {
     return block.byteLength > limits.peerBlockBytesMax ? undefined : this.#parts.peers.ownerOf(block)
-  }
-
-  /** Returns the memory that a response from this owner may need. */
-  responseBytesOf(owner: BlockOwner, block: BlockAddress, runs: ReadonlyArray<RunRef>): number {
-    return this.#sendsRuns.has(owner.session) ? totalBytesOf(runs) : block.byteLength
   }
 
   /** Returns the stamped bytes of each run, or undefined if the request fails or a run is corrupt. */
@@ -57,17 +43,14 @@ export class OwnerReads {
   ): Effect.fn.Return<ReadonlyArray<Buffer> | undefined> {
     const { peers, limiter, counters } = this.#parts
     const request = Effect.suspend(() => peers.requestRuns(owner, block, runs))
-    const result = yield* Effect.result(limiter.run(this.responseBytesOf(owner, block, runs), request))
+    const result = yield* Effect.result(limiter.run(totalBytesOf(runs), request))
     if (result._tag === "Failure") {
       counters.peerReadsFailed++
       yield* logEvent("peer.block_read_failed", { why: result.failure.message })
       return undefined
     }
-    const response = result.success
-    if (!response.isWholeBlock) this.#sendsRuns.set(owner.session, true)
-    const stamped = response.isWholeBlock
-      ? this.#acceptBlock(response, block, runs)
-      : this.#acceptRuns(response, runs, hold)
+    const bytes = result.success
+    const stamped = this.#acceptRuns(bytes, runs, hold)
     if (stamped === undefined) {
       counters.peerReadsCorrupt++
       peers.distrust(owner)
@@ -75,28 +58,15 @@ export class OwnerReads {
       return undefined
     }
     counters.peerReads++
-    counters.peerReadBytes += response.bytes.length
-    if (owner.zone !== peers.zone) counters.peerReadBytesOtherZone += response.bytes.length
+    counters.peerReadBytes += bytes.length
+    if (owner.zone !== peers.zone) counters.peerReadBytesOtherZone += bytes.length
     return stamped
   })
 
-  #acceptRuns({ bytes }: OwnerResponse, runs: ReadonlyArray<RunRef>, hold: Hold): ReadonlyArray<Buffer> | undefined {
+  #acceptRuns(bytes: Buffer, runs: ReadonlyArray<RunRef>, hold: Hold): ReadonlyArray<Buffer> | undefined {
     let at = 0
     const stored = runs.map((run) => bytes.subarray(at, (at += run.byteLength)))
     if (!runs.every((run, index) => isRunValid(stored[index]!, run))) return undefined
     return runs.map((run, index) => this.#parts.cache.putRun(run, stored[index]!, hold))
-  }
-
-  #acceptBlock(
-    { bytes }: OwnerResponse,
-    address: BlockAddress,
-    runs: ReadonlyArray<RunRef>
-  ): ReadonlyArray<Buffer> | undefined {
-    const { cache } = this.#parts
-    const key = blockKeyOf(address)
-    const block = new CachedBlock(bytes, address.byteOffset)
-    if (!runs.every((run) => block.verify(run))) return undefined
-    if (!cache.has(key)) cache.put(key, block, "remote")
-    return runs.map((run) => cache.useRunInBlock(key, block, run)!)
   }
 }

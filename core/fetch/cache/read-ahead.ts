@@ -5,10 +5,8 @@
 import { Effect } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { type BlockKind } from "./block-cache.ts"
 import { blockKeyOf, blockOf, isLongRun, totalBytesOf } from "./blocks.ts"
 import { fetchLimits } from "../limits.ts"
-import { type OwnerReads } from "./owner-reads.ts"
 import { type ReadCache, type ReadCounters } from "./read-cache.ts"
 import { type ReadLimiter } from "./read-limiter.ts"
 import { type ReadPolicy } from "./read-policy.ts"
@@ -19,7 +17,6 @@ export type RunsOfBlock = ReadonlyArray<RunRef>
 
 export interface ReadAheadParts {
   readonly loads: RunLoads
-  readonly owners: OwnerReads
   readonly cache: ReadCache
   readonly policy: ReadPolicy
   readonly bucketLimiter: ReadLimiter
@@ -30,7 +27,6 @@ export interface ReadAheadParts {
 /** What a prefetch will probably add to the cache, and the limiter that its read has to pass. */
 interface Footprint {
   readonly bytes: number
-  readonly kind: BlockKind
   readonly limiter: ReadLimiter
 }
 
@@ -38,7 +34,7 @@ export class ReadAhead {
   readonly #parts: ReadAheadParts
   /** The number of loads in flight that were started for a prefetch, and the bytes that prefetches are loading. */
   #loadCount = 0
-  readonly #bytes: Record<BlockKind, number> = { own: 0, remote: 0, awaited: 0 }
+  #bytes = 0
 
   constructor(parts: ReadAheadParts) {
     this.#parts = parts
@@ -67,40 +63,34 @@ export class ReadAhead {
     const newLoads = loads.canJoin(runs[0]!) ? 0 : 1
     const footprint = this.#footprintOf(runs, newLoads > 0)
     if (this.#loadCount + newLoads > fetchLimits.blocksAheadInFlight || !this.#hasRoom(footprint)) return undefined
-    const { bytes, kind } = footprint
+    const { bytes } = footprint
     counters.blocksAhead += newLoads
     this.#loadCount += newLoads
-    this.#bytes[kind] += bytes
+    this.#bytes += bytes
     return loads.loadInBackground(runs, () => {
       this.#loadCount -= newLoads
-      this.#bytes[kind] -= bytes
+      this.#bytes -= bytes
     })
   }
 
   #footprintOf(runs: RunsOfBlock, isNewLoad: boolean): Footprint {
-    const { loads, owners, cache, policy, bucketLimiter, peerLimiter } = this.#parts
+    const { loads, cache, policy, bucketLimiter, peerLimiter } = this.#parts
     const first = runs[0]!
     const block = blockOf(first)
     // The runs of a cached block only have to be verified.
-    if (cache.has(blockKeyOf(block))) return { bytes: 0, kind: "awaited", limiter: bucketLimiter }
+    if (cache.has(blockKeyOf(block))) return { bytes: 0, limiter: bucketLimiter }
     const runBytes = totalBytesOf(runs)
     const owner = loads.ownerOf(first)
     const limiter = owner === undefined ? bucketLimiter : peerLimiter
-    const isWhole =
-      owner === undefined ? policy.expectsWhole(block, runBytes) : owners.responseBytesOf(owner, block, runs) > runBytes
-    if (!isWhole || isLongRun(first)) return { bytes: runBytes, kind: "awaited", limiter }
-    return { bytes: isNewLoad ? block.byteLength : 0, kind: owner === undefined ? "awaited" : "remote", limiter }
+    const isWhole = owner === undefined && policy.expectsWhole(block, runBytes)
+    if (!isWhole || isLongRun(first)) return { bytes: runBytes, limiter }
+    return { bytes: isNewLoad ? block.byteLength : 0, limiter }
   }
 
-  #hasRoom({ bytes, kind, limiter }: Footprint): boolean {
+  #hasRoom({ bytes, limiter }: Footprint): boolean {
     const { cache } = this.#parts
-    const { own, remote, awaited } = this.#bytes
     if (bytes === 0) return true
-    return (
-      own + remote + awaited < cache.capacityBytes / 3 &&
-      limiter.canStart(bytes) &&
-      cache.hasRoomAhead(bytes, kind, this.#bytes[kind])
-    )
+    return this.#bytes < cache.capacityBytes / 3 && limiter.canStart(bytes) && cache.hasRoomAhead(bytes, this.#bytes)
   }
 }
 

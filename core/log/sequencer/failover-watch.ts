@@ -5,9 +5,8 @@
  * epochs.
  *
  * Invariant: a sequencer that cannot append, for whatever reason, stops sending heartbeats and reports in its ping
- * responses that it is not acting, so that it is replaced. Older versions may continue to send heartbeats and to report
- * that they are acting. But if the database also rejects their membership renewals, their membership expires, and they
- * are replaced despite their heartbeats.
+ * responses that it is not acting, so that it is replaced. If the database rejects its membership renewals, its
+ * membership expires, and it is replaced even if it still sends heartbeats.
  */
 import { type Clock, Effect, Random } from "effect"
 import { limits } from "#core/model/limits.ts"
@@ -221,7 +220,7 @@ const hasExited = (state: State): boolean => {
 const successorOf = (state: State, presence: Presence, nowMs: number): EpochHolder | undefined => {
   const { peers, quiet, sequencer, epochSinceMs } = state
   if (peers.isFenced()) return successorOnLeaving(successorsOf(state))
-  if (agentRankOf(peers, peers.self, true) === 0) return undefined
+  if (agentRankOf(peers, peers.self) === 0) return undefined
   quiet.check(nowMs)
   const successor = preferredSuccessor(successorsOf(state), presence, { nowMs, epochSinceMs })
   if (successor === undefined) quiet.notDue()

@@ -10,7 +10,7 @@
  */
 import { logLimits } from "#core/log/limits.ts"
 import { type LogMember } from "#core/log/log-peers.ts"
-import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
+import { hasRole } from "#core/model/agent-profile.ts"
 import { agentRankOf, lastRankOf, maySequence, rankOf, type RegionPreference } from "./region-preference.ts"
 import { type EpochHolder } from "#core/log/state/base-state.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
@@ -57,7 +57,6 @@ export const hasBetterNeighbour = (
   failed: EpochHolder | undefined
 ): boolean =>
   !hasRole(self, "sequence") &&
-  areRolesInEffect(members) &&
   members.some(
     (member) => member.region === self.region && member.session !== failed?.session && hasRole(member, "sequence")
   )
@@ -113,8 +112,7 @@ export const preferredSuccessor = (
   presence: Presence,
   { nowMs, epochSinceMs }: { readonly nowMs: number; readonly epochSinceMs: number }
 ): EpochHolder | undefined => {
-  const hasRoles = areRolesInEffect(members)
-  const rank = (member: LogMember): number => agentRankOf(preference, member, hasRoles)
+  const rank = (member: LogMember): number => agentRankOf(preference, member)
   const [successor] = members
     .filter((member) => maySequence(preference, member))
     .filter((member) => {
@@ -136,11 +134,10 @@ export const successorOnLeaving = ({
   preference,
   lost
 }: Successors): EpochHolder | undefined => {
-  const hasRoles = areRolesInEffect(members)
   const rank = (member: LogMember): number =>
     (isResponsive(member) ? 0 : 24) +
     (lost.hasLostAgain(member.session) ? 12 : 0) +
-    2 * agentRankOf(preference, member, hasRoles) +
+    2 * agentRankOf(preference, member) +
     (member.region === self.region ? 0 : 1)
   const [successor] = members
     .filter((member) => member.session !== self.session && maySequence(preference, member))
@@ -172,7 +169,7 @@ export class RecentTakeovers {
     const before = this.holder
     this.holder = next === undefined ? undefined : { is: next, sinceMs: nowMs }
     if (before === undefined || next === undefined || before.is.session === exitedSession) return
-    const isPreferred = agentRankOf(this.preference, next, true) < agentRankOf(this.preference, before.is, true)
+    const isPreferred = agentRankOf(this.preference, next) < agentRankOf(this.preference, before.is)
     const isHandover =
       isPreferred && nowMs - before.sinceMs >= logLimits.sequencerHomeAfterMs - logLimits.sequencerSilentMs
     if (!isHandover)
@@ -231,7 +228,7 @@ export class LostEpochs {
     const before = this.holder
     this.holder = next === undefined ? undefined : { is: next, sinceMs: nowMs }
     if (before === undefined || next === undefined || next.session === before.is.session) return
-    if (agentRankOf(this.preference, next, true) < agentRankOf(this.preference, before.is, true)) return
+    if (agentRankOf(this.preference, next) < agentRankOf(this.preference, before.is)) return
     const { session } = before.is
     // Subtract the last seconds of the lost epoch. During that time the sequencer had already failed, but the other
     // agents had not noticed yet.

@@ -26,9 +26,9 @@ export interface RegionPreference {
 export const maySequence = ({ bucketsOnlyRegions = [] }: RegionPreference, agent: PlacedAgent): boolean =>
   isProduction(agent) && !bucketsOnlyRegions.includes(agent.region)
 
-/** Ranks an agent by its region and then, if roles are in effect, by its role. A lower rank is better. */
-export const agentRankOf = (preference: RegionPreference, agent: PlacedAgent, hasRoles: boolean): number =>
-  2 * rankOf(preference, agent.region) + (hasRoles && !hasRole(agent, "sequence") ? 1 : 0)
+/** Ranks an agent by its region and then by its role. A lower rank is better. */
+export const agentRankOf = (preference: RegionPreference, agent: PlacedAgent): number =>
+  2 * rankOf(preference, agent.region) + (hasRole(agent, "sequence") ? 0 : 1)
 
 /** A lower rank is better. The best region has rank 0, and ranks have no gaps. */
 export const rankOf = (preference: RegionPreference, region: string): number => {

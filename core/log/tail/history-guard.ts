@@ -8,7 +8,6 @@
 import { Deferred, Effect, type Scope } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -125,9 +124,7 @@ export const isHistoryIntact = Effect.fnUntraced(function* (
   )
   yield* Effect.all([catchUp, checkHole, tail.checkLosses], { concurrency: "unbounded", discard: true })
   if (state.seq < reportedSeq) tail.stop(lossError(state))
-  const isOther = ends.some(
-    ({ tailSeq, tailNonce }) => tailSeq === state.seq && tailNonce !== state.nonce && tailNonce !== UUID_ZERO
-  )
+  const isOther = ends.some(({ tailSeq, tailNonce }) => tailSeq === state.seq && tailNonce !== state.nonce)
   return tail.ended === undefined && !isOther
 })
 

@@ -14,7 +14,7 @@ import { type Clock, Effect, Latch, Semaphore } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogMember, type LogPeers, type UpkeepTask } from "#core/log/log-peers.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { agentsNearDatabase, areRolesInEffect } from "#core/model/agent-profile.ts"
+import { agentsNearDatabase } from "#core/model/agent-profile.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -109,9 +109,7 @@ export class Delegation {
   /** Returns the delegates that are not suspended, and forgets the agents that have left. */
   private available(): ReadonlyArray<Delegate> {
     const { self, members } = this.parts.peers
-    // An agent of an older version cannot perform tasks, and its presence makes agents in any region count as near.
-    const near = areRolesInEffect(members()) ? agentsNearDatabase(members(), self) : []
-    const delegates = near
+    const delegates = agentsNearDatabase(members(), self)
       .filter(({ session }) => session !== self.session)
       .map((member) => this.delegates.get(member.session) ?? { member, tasks: 0, lastTurn: 0, suspendedUntilMs: 0 })
     this.delegates = new Map(delegates.map((delegate) => [delegate.member.session, delegate]))

@@ -1,10 +1,10 @@
 /**
- * 10000 PeerHello, versions 0-1, flexible: exchanges the identities of two agents.
+ * 10000 PeerHello, version 1, flexible: exchanges the identities of two agents.
  *
  *     request  => cluster_id name session node_id region zone secret challenge
  *     response => error_code error_message name session node_id region zone challenge lack
  *
- * This is the first request on a connection after ApiVersions. `secret` is always null. From version 1 on, if both
+ * This is the first request on a connection after ApiVersions. `secret` is always null. If both
  * agents have a secret, they exchange challenges and PeerProof follows. `lack` describes the credential that the client
  * is missing, if any. A server that requires proof of membership refuses such a client.
  */
@@ -13,7 +13,7 @@ import { api, bytes, int16, int32, string, uuid } from "#core/protocol/schema.ts
 export const PeerHello = api({
   key: 10_000,
   name: "PeerHello",
-  versions: "0-1",
+  versions: "1",
   flexible: "0+",
   request: {
     clusterId: string(),
@@ -23,7 +23,7 @@ export const PeerHello = api({
     region: string(),
     zone: string(),
     secret: bytes({ nullable: true }),
-    challenge: bytes("1+", { nullable: true, default: null, ignorable: true })
+    challenge: bytes({ nullable: true, default: null })
   },
   response: {
     errorCode: int16(),
@@ -33,7 +33,7 @@ export const PeerHello = api({
     nodeId: int32({ entity: "brokerId" }),
     region: string(),
     zone: string(),
-    challenge: bytes("1+", { nullable: true, default: null, ignorable: true }),
-    lack: string("1+", { nullable: true, default: null, ignorable: true })
+    challenge: bytes({ nullable: true, default: null }),
+    lack: string({ nullable: true, default: null })
   }
 })

@@ -1,14 +1,12 @@
 /**
- * 10004 PeerBlock, versions 0-1, flexible: returns bytes of one block of a segment, exactly as the buckets store them.
+ * 10004 PeerBlock, version 1, flexible: returns bytes of one block of a segment, exactly as the buckets store them.
  *
  *     request  => segment_id created_at_ms bucket_set [acked_buckets] segment_bytes byte_offset byte_length
- *                 [runs] [only_runs]
- *       runs, only_runs => byte_offset byte_length crc
+ *                 [runs]
+ *       runs => byte_offset byte_length crc
  *     response => error_code error_message bytes is_whole_block
  *
- * In version 0, the response contains the whole block, and `runs` lists some runs that the sender needs. From version 1
- * on, the response contains the runs in `only_runs`, in that order and without gaps. A sender fills in both lists,
- * because the version is negotiated when it connects.
+ * The response contains the requested runs, in that order and without gaps. `is_whole_block` is always false.
  *
  * Byte offsets are relative to the segment. Both the block's owner and the sender verify the runs' CRCs. The owner reads
  * from its cache or from a bucket, and never proxies the request to a third agent. A response with
@@ -17,12 +15,10 @@
  */
 import { api, array, bool, bytes, int16, int32, int64, string, uint32, uuid } from "#core/protocol/schema.ts"
 
-const RUN = { byteOffset: int64(), byteLength: int32(), crc: uint32() }
-
 export const PeerBlock = api({
   key: 10_004,
   name: "PeerBlock",
-  versions: "0-1",
+  versions: "1",
   flexible: "0+",
   request: {
     segmentId: uuid(),
@@ -32,13 +28,12 @@ export const PeerBlock = api({
     segmentBytes: int64(),
     byteOffset: int64(),
     byteLength: int32(),
-    runs: array("0", { ignorable: true }, RUN),
-    onlyRuns: array("1+", { ignorable: true }, RUN)
+    runs: array({ byteOffset: int64(), byteLength: int32(), crc: uint32() })
   },
   response: {
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
     bytes: bytes(),
-    isWholeBlock: bool("1+", { default: true })
+    isWholeBlock: bool({ default: false })
   }
 })

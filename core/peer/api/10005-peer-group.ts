@@ -9,8 +9,7 @@
  * response may take minutes, and does not wait for earlier responses. NOT_COORDINATOR means that nothing was done,
  * because the receiver is not the coordinator in this `epoch` or a later one. The sender has already checked the
  * permissions of `principal`. Agents without authentication send no principal. Only TxnOffsetCommit uses `seen_seq`.
- * Agents without transactions do not send the tag, and skip it. Only offset commits have an `origin`, and agents
- * before 0.4.0 neither send nor read it. `seq` is the last row that the coordinator has applied. Agents of 0.4.0 omit it.
+ * Only offset commits have an `origin`. `seq` is the last row that the coordinator has applied. Agents of 0.4.0 omit it.
  */
 import { api, bytes, int16, int32, int64, string, struct } from "#core/protocol/schema.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"

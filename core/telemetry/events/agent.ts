@@ -55,8 +55,6 @@ export const AGENT_EVENTS = {
   "region.undrained": info("this region is back in service: its clients are no longer redirected"),
   "role.missing": warning("no agent has a role that this region or the cluster needs: other agents do that work"),
   "role.no_longer_missing": info("a role is no longer missing"),
-  "roles.ignored": warning("agents of an older version are running: all agents do all work, regardless of their roles"),
-  "roles.no_longer_ignored": info("agents of an older version no longer keep roles from taking effect"),
   "region.distances_changed": info("the order of the other regions by measured latency has changed"),
   "topology.weakness": warning("the topology file describes a setup with a known risk"),
   "topology.changed": info("the topology file has changed: the agent restarts to apply it"),

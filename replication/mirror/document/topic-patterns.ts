@@ -23,9 +23,7 @@ export const isIncluded = (patterns: Patterns | undefined, name: string): boolea
 }
 
 /**
- * In the patterns of a command, this prefix marks an exclusion. No topic name contains the prefix, so an older agent
- * refuses such a pattern. If exclusions were a separate list, an older agent would ignore that list and act on the
- * excluded topics.
+ * In the patterns of a command, this prefix marks an exclusion. No topic name contains the prefix.
  */
 export const EXCLUDING = "!"
 

@@ -20,7 +20,7 @@ export interface MirrorPlan {
   readonly warnings?: ReadonlyArray<string>
   /** The topics that need attention come first. */
   readonly topics: Shortened<TopicPlan>
-  /** The cluster status and older agents omit this field. */
+  /** The cluster status omits this field. */
   readonly throughput?: ThroughputForecast
 }
 

@@ -38,15 +38,12 @@ import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
 export interface PromotionOptions extends Omit<DrainOptions, "since"> {
   /**
-   * Undefined for commands of older versions, which do not send the source's earlier state with each request. The agent
-   * then waits for the quiet period itself.
+   * Without the source's earlier state, the agent waits for the quiet period itself.
    */
   readonly since: DrainOptions["since"] | undefined
 }
 
-/** Older agents omit the optional fields. */
-export interface Promotion
-  extends Pick<Drained, "groups" | "watch" | "recentWrites">, Partial<Pick<Drained, "warnings">> {
+export interface Promotion extends Pick<Drained, "groups" | "watch" | "recentWrites" | "warnings"> {
   /** The topics that are not promoted yet. */
   readonly pending: ReadonlyArray<{
     readonly topic: string

@@ -57,8 +57,8 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly atMs: number
   readonly topics: ReadonlyArray<TopicStatus>
   readonly promoted: ReadonlyArray<string>
-  /** The promoted topics that are fed back to the source. Older agents omit this field. */
-  readonly fedBack?: ReadonlyArray<FedTopicStatus>
+  /** The promoted topics that are fed back to the source. */
+  readonly fedBack: ReadonlyArray<FedTopicStatus>
   /** Present if a name has, or may have, an independent topic in each cluster. */
   readonly nameConflicts?: NameConflicts | undefined
   /** Present if topics lack abandoned records that the source may still have. */

@@ -92,7 +92,7 @@ export class Cluster {
   /** Returns the agents that perform a role in the region. */
   agentsFor(role: Role, region: Region): ReadonlyArray<Agent> {
     const key = `${role} ${region}`
-    if (!this.performers.has(key)) this.performers.set(key, agentsForRole(role, this.agents, this.agentsIn(region)))
+    if (!this.performers.has(key)) this.performers.set(key, agentsForRole(role, this.agentsIn(region)))
     return this.performers.get(key)!
   }
 

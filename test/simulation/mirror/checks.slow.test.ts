@@ -10,7 +10,7 @@ import { MIRROR_CLIENT_HOST } from "#core/model/mirror-config.ts"
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { type Send, deleteMirror, showStatus } from "../../../bin/commands/mirror/mirror.ts"
-import { type PromoteFlags, promoteTopics, promotionText } from "../../../bin/commands/mirror/promote.ts"
+import { type PromoteFlags, promoteTopics } from "../../../bin/commands/mirror/promote.ts"
 import { previewText } from "../../../bin/commands/mirror/text.ts"
 import { verifyTopics } from "../../../bin/commands/mirror/verify.ts"
 import { WantsJson } from "../../../bin/commands/shared/output.ts"
@@ -171,7 +171,7 @@ describe("a promotion", () => {
     assertEnds(promote(m, { allowActiveClients: true }), 0, /orders is writable here, from offset 12 on/)
   })
 
-  it("keeps the quiet period for a command of an older version, which sends no baseline", () => {
+  it("keeps the quiet period for a request that sends no baseline", () => {
     const { m, orders } = withOrders(10)
     const writeOn = (): void => {
       m.write(orders, 1)
@@ -179,17 +179,6 @@ describe("a promotion", () => {
     }
     writeOn()
     assert.match(m.ask("promote").refusals.join(), /has received records/)
-  })
-
-  it("warns if an agent of an older version has not watched the source", () => {
-    const answer = {
-      pending: [{ topic: "orders", behind: 0, isTransactional: false }],
-      refusals: [],
-      promoted: [],
-      groups: []
-    }
-    assert.match(promotionText(answer), /warnings:\n +the agent runs an older version, which does not check/)
-    assert.notInclude(promotionText({ ...answer, warnings: [] }), "older version")
   })
 
   it("leaves out excluded topics, and shortens long lists", () => {

@@ -5,7 +5,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "all-agents-advertised",
     doc: "the metadata lists agents that do not have the role serve",
-    edits: [{ file: "regions/cluster-view.ts", find: "!hasRoles || hasRole(", replace: "hasRoles || hasRole(" }],
+    edits: [{ file: "regions/cluster-view.ts", find: 'hasRole(agent, "serve")', replace: "true" }],
     scenario: "pools",
     caughtBy: ["roles"]
   },
@@ -15,8 +15,8 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/log/sequencer/failover-watch.ts",
-        find: "agentRankOf(peers, peers.self, true) === 0",
-        replace: "agentRankOf(peers, peers.self, false) === 0"
+        find: "agentRankOf(peers, peers.self) === 0",
+        replace: "agentRankOf(peers, peers.self) < 2"
       }
     ],
     scenario: "pools",
@@ -28,7 +28,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "replication/repair/repair-plan.ts",
-        find: 'return agentsForRole("background", agents, near)',
+        find: 'return agentsForRole("background", near)',
         replace: "return near"
       }
     ],
@@ -41,7 +41,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "replication/mirror/mirrored-topic.ts",
-        find: 'agentsForRole("mirror", members, candidates)',
+        find: 'agentsForRole("mirror", candidates)',
         replace: "candidates"
       }
     ],

@@ -14,7 +14,7 @@ import { type Page, startChromium } from "../../peers/chromium.ts"
 import {
   BUCKET_DOWN,
   drainStatus,
-  NEWER_SECTIONS,
+  BUSY_SECTIONS,
   outageStatus,
   samplePlan,
   sampleStatus,
@@ -45,7 +45,7 @@ export const statusPageStates: SystemTest = {
   needs: ["chromium"],
   deadlineMs: 120_000,
   run: async ({ dir, onEnd }) => {
-    const tables = { topics: sampleTopics(35, MARKUP), groups: { total: 2, shown: groups }, ...NEWER_SECTIONS }
+    const tables = { topics: sampleTopics(35, MARKUP), groups: { total: 2, shown: groups }, ...BUSY_SECTIONS }
     let status: ClusterStatus = sampleStatus(
       {},
       {

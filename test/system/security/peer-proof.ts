@@ -115,7 +115,7 @@ async function requireStrangersRefused({ agents, bootstrap }: VersionCluster): P
       [await KafkaClient.connectTls(peerPort, TEST_AUTHORITY.identity("shop")), /not authenticated/],
       [await KafkaClient.connectTls(peerPort, TEST_AUTHORITY.identity("agent-x")), /has no secret/]
     ] as const) {
-      const { errorCode, errorMessage } = await stranger.request(PeerHello, 0, hello)
+      const { errorCode, errorMessage } = await stranger.request(PeerHello, 1, hello)
       stranger.close()
       assert.match(String(errorMessage), expected)
       assert.equal(errorCode, errorCodes.CLUSTER_AUTHORIZATION_FAILED)
@@ -126,7 +126,7 @@ async function requireStrangersRefused({ agents, bootstrap }: VersionCluster): P
 async function requireTokenNeeded(context: Context, { httpPort, config }: VersionedAgent): Promise<void> {
   const address = `127.0.0.1:${httpPort}`
   assert.equal((await fetch(`http://${address}/metrics`)).status, 401)
-  const cost = await meridian("cost", "--config", config, "--from", address, "--seconds", "1", "--price-as", "s3")
+  const cost = await meridian("cost", "--config", config, "--from", address, "--for", "1s", "--price-as", "s3")
   assert.equal(cost.code, 0, cost.stderr)
   const browser = await startChromium(context.dir)
   context.onEnd(browser.close)

@@ -64,7 +64,9 @@ it.effect("a cached Metadata response is not sent to a client with other routes"
     const routesFor = ({ epoch }) => ({
       key: () => `${epoch}`,
       brokers: () => brokers,
-      leaderEpochOf: () => epoch,
+      get leaderEpoch() {
+        return epoch
+      },
       replicasOf: () => NO_REPLICAS
     })
     const cluster = { brokers: () => brokers, leaderOf: () => brokers[0], routesFor }

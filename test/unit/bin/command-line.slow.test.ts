@@ -174,20 +174,20 @@ describe("a topology file", () => {
 
   it("with one wrong field: one line that names field, value and fix", () =>
     assertRefused(
-      ["topology", "check", topologyFile(TOPOLOGY.replace("r1, url", "r9, url"))],
+      ["topology", "check", "--config", topologyFile(TOPOLOGY.replace("r1, url", "r9, url"))],
       "buckets[0].region",
       "r9"
     ))
 
   it("with several: all are listed", async () => {
-    const { exitCode, stderr } = await run("topology", "check", topologyFile("cluster: 5\nregoins: []\n"))
+    const { exitCode, stderr } = await run("topology", "check", "--config", topologyFile("cluster: 5\nregoins: []\n"))
     assert.strictEqual(exitCode, 2)
     for (const field of ["cluster", "regoins", "buckets", "metadata"]) assert.include(stderr, `${field}:`)
     assert.notMatch(stderr, /^ +at /m, "no stack trace")
   })
 
   it("that is valid is summarized, exit code 0", async () => {
-    const { exitCode, stdout } = await run("topology", "check", topologyFile(TOPOLOGY))
+    const { exitCode, stdout } = await run("topology", "check", "--config", topologyFile(TOPOLOGY))
     assert.strictEqual(exitCode, 0)
     assert.include(stdout, "1 region, 1 bucket; quorum writes 1 of 1")
     const asJson = await run("topology", "check", "--config", topologyFile(TOPOLOGY), "--json")
@@ -329,7 +329,7 @@ describe("metadata commands", () => {
 
   it("print all statements, each ended by a semicolon at a line's end, with the topology's regions", async () => {
     const file = topologyOn("postgres://app@db/orders")
-    const { exitCode, stdout } = await run("metadata", "sql", "--dialect", "cockroachdb", "--topology", file)
+    const { exitCode, stdout } = await run("metadata", "sql", "--dialect", "cockroachdb", "--config", file)
     assert.strictEqual(exitCode, 0)
     const statements = stdout.split(";\n")
     assert.strictEqual(statements.pop(), "")

@@ -158,13 +158,9 @@ describe("the buffers of a response to another agent", () => {
         yield* withLimits({ getWorthBytes: 100 })
         yield* TestClock.adjust(2 * fetchLimits.newSegmentMs)
         const [block, sparse] = [blockOf(FIRST.runs[0]!), [FIRST.runs[0]!, FIRST.runs[2]!]]
-        for (const [serve, requested, sent] of [
-          [reader.serveRuns, sparse, sparse],
-          [reader.serveRuns, FIRST.runs, FIRST.runs],
-          [reader.serveBlock, sparse, FIRST.runs]
-        ] as const) {
+        for (const sent of [sparse, FIRST.runs]) {
           yield* withHold((hold) =>
-            Effect.map(serve(block, requested, hold), (bytes) => {
+            Effect.map(reader.serveRuns(block, sent, hold), (bytes) => {
               assert.isTrue(bytes.equals(Buffer.concat(sent.map(storedOf))))
               assert.strictEqual(allocatedBytes(), (sent.length * BLOCK_BYTES) / 4)
             })

@@ -53,7 +53,7 @@ export interface AgentOptions {
   readonly indexFlusher?: Partial<IndexFlusherOptions>
   readonly formatUpgradeDelayMs?: number
   readonly pipelineDepth?: number
-  /** Without a profile, the agent counts as an agent of an older version. */
+  /** Without a profile, the agent has all roles. */
   readonly profile?: AgentProfile
   /** Overrides the world's store. */
   readonly store?: Store

@@ -33,8 +33,8 @@ describe("a session id", () => {
     }
   })
 
-  it("of an older version has no profile, and stands for all roles", () => {
-    assert.isUndefined(profileOf({ session: RANDOM }))
+  it("without a profile stands for all roles", () => {
+    assert.deepEqual(profileOf({ session: RANDOM }).roles, ROLES)
     for (const role of ROLES) assert.isTrue(hasRole({ session: RANDOM }, role))
   })
 })
@@ -43,22 +43,17 @@ const SERVER = memberOf(1, "east", ["serve"])
 const SEQUENCER = memberOf(2, "east", ["sequence"])
 const WORKER = memberOf(3, "east", ["background"])
 const FAR_WORKER = memberOf(4, "west", ["background"])
-const OLDER = memberOf(5, "west", "older")
 
 describe("a role", () => {
-  const performing = (members, candidates?) => nodeIdsOf(agentsForRole("background", members, candidates))
+  const performing = (candidates) => nodeIdsOf(agentsForRole("background", candidates))
 
   it("is performed by the candidates that have it", () => {
     assert.deepStrictEqual(performing([SERVER, SEQUENCER, WORKER, FAR_WORKER]), [3, 4])
   })
 
   it("falls back to the serving candidates, and then to all candidates", () => {
-    assert.deepStrictEqual(performing([SERVER, SEQUENCER, FAR_WORKER], [SERVER, SEQUENCER]), [1])
-    assert.deepStrictEqual(performing([SEQUENCER, FAR_WORKER], [SEQUENCER]), [2])
-  })
-
-  it("is performed by all candidates while any member runs an older version", () => {
-    assert.deepStrictEqual(performing([SERVER, WORKER, OLDER], [SERVER, WORKER]), [1, 3])
+    assert.deepStrictEqual(performing([SERVER, SEQUENCER]), [1])
+    assert.deepStrictEqual(performing([SEQUENCER]), [2])
   })
 })
 
@@ -82,9 +77,5 @@ describe("the leaders of background work", () => {
     const [first, second] = [memberOf(6, "east", ROLES), memberOf(7, "east", ROLES)]
     assert.deepStrictEqual(leading([first, second, FAR_WORKER], first), [7])
     assert.deepStrictEqual(leading([first, FAR_WORKER], first), [6])
-  })
-
-  it("are all members while any member runs an older version", () => {
-    assert.deepStrictEqual(leading([SERVER, WORKER, OLDER], SERVER), [1, 3, 5])
   })
 })

@@ -18,7 +18,7 @@ import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { encodeRequest, encodeResponse } from "#core/protocol/frame.ts"
 import { decodeBody, encodeBody } from "#core/protocol/message-codec.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
-import { type Api, type Message } from "#core/protocol/schema.ts"
+import { type Api } from "#core/protocol/schema.ts"
 import { decodedForm, messagesOf, randomMessage } from "../protocol/random-message.ts"
 import { CLIENT, CLUSTER } from "./peer-world.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
@@ -28,8 +28,6 @@ import { seededRandom } from "../../support/seeded-random.ts"
 const SEED = 1_311
 const ROUNDS = scaled(10)
 const PRIVATE: ReadonlyArray<Api> = [PeerHello, PeerSubmit, PeerEntries, PeerPing, PeerBlock]
-
-const encode = (message: Message, value: object): Buffer => Buffer.concat(encodeBody(message, 0, value as never).chunks)
 
 describe("private APIs", () => {
   it("have keys that Kafka has not, and are advertised in every version", () => {
@@ -54,17 +52,20 @@ describe("private APIs", () => {
       it(`${api.name}: a random ${direction} comes back as it was, and is refused where it is cut (seed ${SEED})`, () => {
         const random = seededRandom(SEED + api.key)
         for (let round = 0; round < ROUNDS; round++) {
-          const value = randomMessage(message.fields, 0, random)
-          const bytes = encode(message, value)
-          assert.deepStrictEqual(decodeBody(message, 0, bytes), decodedForm(message.fields, 0, value) as never)
+          const value = randomMessage(message.fields, api.versionMin, random)
+          const bytes = Buffer.concat(encodeBody(message, api.versionMin, value as never).chunks)
+          assert.deepStrictEqual(
+            decodeBody(message, api.versionMin, bytes),
+            decodedForm(message.fields, api.versionMin, value) as never
+          )
           for (let end = 0; end < bytes.length; end++) {
-            assert.throws(() => decodeBody(message, 0, bytes.subarray(0, end)), ProtocolError)
+            assert.throws(() => decodeBody(message, api.versionMin, bytes.subarray(0, end)), ProtocolError)
           }
           for (let at = 0; at < bytes.length; at++) {
             const bent = Buffer.from(bytes)
             bent[at] = bent[at]! ^ (1 << Math.floor(random() * 8))
             try {
-              decodeBody(message, 0, bent)
+              decodeBody(message, api.versionMin, bent)
             } catch (error) {
               assert.instanceOf(error, ProtocolError)
             }
@@ -75,31 +76,15 @@ describe("private APIs", () => {
   }
 })
 
-describe("a ping between versions", () => {
-  it("tells the newest row's nonce and the format level from version 1 on; who answers in version 0 reads level 1", () => {
-    const told = {
-      epoch: 2,
-      tailSeq: 3,
-      isActing: true,
-      tailNonce: "ab".repeat(16),
-      formatLevel: 7,
-      stalledMs: 4,
-      groupsSeq: 1
-    }
-    const answerIn = (version: number) =>
-      decodeBody(PeerPing.response, version, Buffer.concat(encodeBody(PeerPing.response, version, told).chunks))
-    assert.deepStrictEqual(answerIn(1), told)
-    assert.deepStrictEqual(answerIn(0), { ...told, tailNonce: "0".repeat(32), formatLevel: 1 })
-  })
-})
-
-describe("bytes of version 0", () => {
+describe("the bytes that 0.4.0 exchanges", () => {
   const request = <A extends Api>(api: A, body: object): string =>
-    Buffer.concat(encodeRequest({ api, version: 0, correlationId: 7, clientId: "a", body: body as never }).chunks)
+    Buffer.concat(
+      encodeRequest({ api, version: api.versionMin, correlationId: 7, clientId: "a", body: body as never }).chunks
+    )
       .subarray(4)
       .toString("hex")
   const response = <A extends Api>(api: A, body: object): string =>
-    Buffer.concat(encodeResponse({ api, version: 0, correlationId: 7, body: body as never }).chunks)
+    Buffer.concat(encodeResponse({ api, version: api.versionMin, correlationId: 7, body: body as never }).chunks)
       .subarray(4)
       .toString("hex")
   const session = "11111111111111111111111111111111"
@@ -109,11 +94,11 @@ describe("bytes of version 0", () => {
     const hello = { clusterId: "c", ...identity, secret: null }
     assert.strictEqual(
       request(PeerHello, hello),
-      `271000000000000700016100${"0263"}${"026e"}${session}00000002${"0272"}${"027a"}${"00"}00`
+      `271000010000000700016100${"0263"}${"026e"}${session}00000002${"0272"}${"027a"}${"00"}${"00"}00`
     )
     assert.strictEqual(
       response(PeerHello, { errorCode: 104, errorMessage: "no", ...identity }),
-      `0000000700${"0068"}${"036e6f"}${"026e"}${session}00000002${"0272"}${"027a"}00`
+      `0000000700${"0068"}${"036e6f"}${"026e"}${session}00000002${"0272"}${"027a"}${"00"}${"00"}00`
     )
   })
 
@@ -171,15 +156,14 @@ describe("bytes of version 0", () => {
     const block = { segmentId, createdAtMs: 3, bucketSet: "q", ackedBuckets: ["x"], segmentBytes: 9, byteOffset: 4 }
     const runs = [{ byteOffset: 4, byteLength: 2, crc: 0xfedcba98 }]
     assert.strictEqual(
-      request(PeerBlock, { ...block, byteLength: 5, runs, onlyRuns: runs }),
-      `271400000000000700016100${segmentId}${"0000000000000003"}${"0271"}${"020278"}${"0000000000000009"}` +
+      request(PeerBlock, { ...block, byteLength: 5, runs }),
+      `271400010000000700016100${segmentId}${"0000000000000003"}${"0271"}${"020278"}${"0000000000000009"}` +
         `${"0000000000000004"}${"00000005"}02${"0000000000000004"}${"00000002"}${"fedcba98"}00${"00"}`
     )
     assert.strictEqual(
       response(PeerBlock, { errorCode: 0, errorMessage: null, bytes: Buffer.from("aabb", "hex") }),
-      `0000000700${"0000"}${"00"}${"03aabb"}00`
+      `0000000700${"0000"}${"00"}${"03aabb"}${"00"}00`
     )
-    assert.isTrue(decodeBody(PeerBlock.response, 0, Buffer.from("00000003aabb00", "hex")).isWholeBlock)
   })
 })
 

@@ -75,7 +75,7 @@ describe("bounds", () => {
         }),
         network.layer
       )
-      yield* greedy.request(PeerHello, 0, { clusterId: CLUSTER, ...CLIENT, secret: null })
+      yield* greedy.request(PeerHello, 1, { clusterId: CLUSTER, ...CLIENT, secret: null })
       const count = limits.peerRequestsInFlight + 50
       const fibers = yield* Effect.forEach(
         Array.from({ length: count }, (_, index) => index),

@@ -6,8 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { PeerGroup } from "#core/peer/api/10005-peer-group.ts"
-import { PeerError } from "#core/peer/peer-error.ts"
-import { make, type PeerLinks } from "#core/peer/peer-links.ts"
+import { make } from "#core/peer/peer-links.ts"
 import { requestReport, makeReportHandler } from "#core/peer/peer-report.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { agentAt, CLIENT, CLUSTER, HeldHandlers, listenOnLoopback, loopback, SERVER } from "./peer-world.ts"
@@ -50,20 +49,6 @@ describe("what another agent says of itself", () => {
       const answer = yield* requestReport(links, { ...agentAt(SERVER, 1), session: "9".repeat(32) }, 5_000)
       assert.deepStrictEqual(answer, { kind: "silent", why: "its port is closed: the process has exited" })
     }).pipe(Effect.provide(loopback))
-  )
-
-  it.effect("is not asked of an older version, which is there all the same", () =>
-    Effect.gen(function* () {
-      const error = new PeerError({
-        reason: "Malformed",
-        outcome: "definite",
-        peer: "older",
-        operation: "PeerReport",
-        cause: "the agents have no common version of this API"
-      })
-      const links = { link: () => ({ request: () => Effect.fail(error) }) } as unknown as PeerLinks["Service"]
-      assert.deepStrictEqual(yield* requestReport(links, agentAt(SERVER, 1), 5_000), { kind: "older" })
-    })
   )
 
   it.effect("is empty while the agent starts", () =>

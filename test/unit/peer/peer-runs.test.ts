@@ -182,18 +182,6 @@ describe("an owner", () => {
     return { store, reader: agents[1]!, runs: segment.runs }
   })
 
-  it.effect("that can only send whole blocks is asked once for each block", () =>
-    Effect.gen(function* () {
-      const { store, reader, runs } = yield* withOwner(({ server }) => (request, from, hold) => {
-        const version0 = { ...request, runs: request.onlyRuns.slice(0, limits.peerBlockRunsMax), onlyRuns: [] }
-        return server.block(version0, from, hold)
-      })
-      yield* readAll(runs.slice(2), () => reader)
-      yield* readAll(runs, () => reader)
-      assert.deepEqual([reader.runs.counters.peerReads, store.reads.length], [1, 1])
-    })
-  )
-
   it.effect("that sends one corrupt run among many is not believed", () =>
     Effect.gen(function* () {
       const { store, reader, runs } = yield* withOwner(
@@ -223,8 +211,8 @@ describe("an owner", () => {
           crc: 0
         }))
       ]
-      for (const onlyRuns of lists) {
-        const request = { ...segment, ...range, runs: [], onlyRuns }
+      for (const runs of lists) {
+        const request = { ...segment, ...range, runs }
         const response = yield* owner!.server.block(request, undefined as never, () => {})
         assert.equal(response.errorCode, errorCodes.INVALID_REQUEST)
       }

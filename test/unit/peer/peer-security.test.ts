@@ -148,26 +148,20 @@ it.effect("no handler sees a client that goes on without a proof, or with that o
     const handlers = new HeldHandlers()
     const port = yield* serve({ mode: "require", ...secret("old") }, handlers)
     const client = { ...CLIENT, challenge: newChallenge() }
-    const greet = Effect.fnUntraced(function* (version: number) {
+    const greet = Effect.fnUntraced(function* () {
       const { request } = yield* connectClient({ host: "127.0.0.1", port, clientId: "test" })
-      const { challenge } = yield* request(PeerHello, version, { clusterId: CLUSTER, secret: null, ...client })
+      const { challenge } = yield* request(PeerHello, 1, { clusterId: CLUSTER, secret: null, ...client })
       const own = () =>
         computeProof("old", "client", { clusterId: CLUSTER, client, server: { ...SERVER, challenge: challenge! } })
       const prove = (proof: Buffer) => request(PeerProof, 0, { proofs: [{ proof }] })
-      return { own, prove, ping: request(PeerPing, 0, { shard: 0 }) }
+      return { own, prove, ping: request(PeerPing, 1, { shard: 0 }) }
     })
-    const [sound, older, skipping, replaying, guessing] = yield* Effect.all([
-      greet(1),
-      greet(0),
-      greet(1),
-      greet(1),
-      greet(1)
-    ])
+    const [sound, skipping, replaying, guessing] = yield* Effect.all([greet(), greet(), greet(), greet()])
     assert.isNotNull((yield* sound.prove(sound.own())).proof)
     assert.isNull((yield* replaying.prove(sound.own())).proof)
     assert.isNull((yield* guessing.prove(Buffer.alloc(0))).proof)
     assert.strictEqual((yield* Effect.flip(guessing.prove(guessing.own()))).reason, "Closed")
-    for (const { ping } of [older, skipping, replaying]) assert.strictEqual((yield* Effect.flip(ping)).reason, "Closed")
+    for (const { ping } of [skipping, replaying]) assert.strictEqual((yield* Effect.flip(ping)).reason, "Closed")
     assert.deepStrictEqual(handlers.order, [])
   }).pipe(Effect.provide(loopback))
 )

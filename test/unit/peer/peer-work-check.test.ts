@@ -12,7 +12,7 @@ import { type WriteCheck } from "#core/ports/write-check.ts"
 const ANSWERS = {
   works: Effect.succeed({ isWriting: true }),
   fails: Effect.succeed({ isWriting: false }),
-  older: Effect.fail({ reason: "Malformed" }),
+  malformed: Effect.fail({ reason: "Malformed" }),
   hangs: Effect.delay(Effect.fail({ reason: "TimedOut" }), peerLimits.writeCheckTimeoutMs)
 } as const
 
@@ -32,18 +32,16 @@ const ask = (...names: ReadonlyArray<keyof typeof ANSWERS>) =>
 describe("who asks whether another agent can work", () => {
   it.effect("does not wait for one that hangs where another can", () =>
     Effect.gen(function* () {
-      for (const able of ["works", "older"] as const) {
-        const asked = yield* ask("hangs", "fails", able)
-        yield* TestClock.adjust(1)
-        assert.isDefined(asked.pollUnsafe())
-        assert.isTrue(yield* Fiber.join(asked))
-      }
+      const asked = yield* ask("hangs", "fails", "works")
+      yield* TestClock.adjust(1)
+      assert.isDefined(asked.pollUnsafe())
+      assert.isTrue(yield* Fiber.join(asked))
     })
   )
 
   it.effect("knows who else can when the others have had a moment more", () =>
     Effect.gen(function* () {
-      const agents = ["hangs", "works", "fails", "older"].map((name) => ({ name }) as AgentRecord)
+      const agents = ["hangs", "works", "fails", "malformed"].map((name) => ({ name }) as AgentRecord)
       const asked = yield* Effect.forkChild(findWorkingAgents(links, agents, { turn: 1, othersMs: 500 }))
       yield* TestClock.adjust(499)
       assert.isUndefined(asked.pollUnsafe())
@@ -51,7 +49,7 @@ describe("who asks whether another agent can work", () => {
       const { able } = yield* Fiber.join(asked)
       assert.deepStrictEqual(
         [...able].map(({ name }) => name),
-        ["works", "older"]
+        ["works"]
       )
     })
   )

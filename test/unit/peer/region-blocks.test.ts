@@ -80,7 +80,7 @@ describe("a block", () => {
       const owner = ownerOf(agents, segment.runs[0]!)
       for (const run of segment.runs) yield* readRun(owner, run)
       const block = blockOf(segment.runs[0]!)
-      const given = yield* owner.runs.serveBlock(block, segment.runs, () => {})
+      const given = yield* owner.runs.serveRuns(block, segment.runs, () => {})
       assert.isTrue(given.equals(segment.bytes.subarray(block.byteOffset, block.byteOffset + block.byteLength)))
       for (const agent of agents) {
         const read = yield* Effect.forEach(segment.runs, (run) => readRun(agent, run))
@@ -162,10 +162,10 @@ describe("an owner", () => {
     Effect.gen(function* () {
       const store = new CountingStore()
       const asked = { count: 0 }
-      const world = yield* withOwner(store, ({ byteLength }) =>
+      const world = yield* withOwner(store, ({ runs }) =>
         Effect.sync(() => {
           asked.count++
-          return { errorCode: 0, errorMessage: null, bytes: Buffer.alloc(byteLength, 7) }
+          return { errorCode: 0, errorMessage: null, bytes: Buffer.alloc(runs[0]!.byteLength, 7) }
         })
       )
       yield* isReadByItself(store, world)
@@ -208,7 +208,7 @@ describe("an owner", () => {
       yield* untilEffect("the bucket is read", () => store.reads.length > 0)
       const block = blockOf(run!)
       const serving = yield* Effect.forkChild(
-        reader.runs.serveBlock(block, [run!], () => {}),
+        reader.runs.serveRuns(block, segment.runs, () => {}),
         { startImmediately: true }
       )
       yield* Deferred.succeed(store.gate, undefined)
@@ -304,8 +304,7 @@ describe("the door for blocks", () => {
       segmentBytes,
       byteOffset,
       byteLength,
-      runs,
-      onlyRuns: []
+      runs
     }
   }
   const from = undefined as never
@@ -332,7 +331,7 @@ describe("the door for blocks", () => {
         { ackedBuckets: ["b".repeat(256)] },
         { ackedBuckets: Array.from({ length: peerLimits.peerBlockBucketsMax + 1 }, () => "b") },
         { runs: [] },
-        { runs: Array.from({ length: limits.peerBlockRunsMax + 1 }, () => run!) },
+        { runs: Array.from({ length: limits.peerRunsMax + 1 }, () => run!) },
         { runs: [{ ...run!, byteLength: 0 }] },
         { runs: [{ ...run!, byteOffset: good.byteOffset - 1 }] },
         { runs: [{ ...run!, byteLength: good.byteLength + 1 }] }
@@ -356,7 +355,7 @@ describe("the door for blocks", () => {
       const keep = (release: () => void): void => void releases.push(release)
       const answer = yield* agent.server.block(missing, from, keep)
       assert.strictEqual(answer.errorCode, errorCodes.KAFKA_STORAGE_ERROR)
-      assert.strictEqual(agent.server.bytesInFlight(), missing.byteLength)
+      assert.strictEqual(agent.server.bytesInFlight(), missing.runs[0]!.byteLength)
       for (const release of releases.splice(0)) release()
       assert.strictEqual(agent.server.bytesInFlight(), 0)
 

@@ -1,5 +1,5 @@
 /**
- * Goal: each client library gets leaders that it follows without losing records, also beside agents of an older version.
+ * Goal: each client library gets leaders that it follows without losing records.
  * Method: agents over the memory store and a test clock (started-agent.ts).
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -9,7 +9,7 @@ import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { clientOfRequest, clientOfSoftware, UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { HIGH_EPOCH, isRisingEpoch, RisingEpoch } from "#core/model/leader-epoch.ts"
 import { regionLimits } from "#regions/limits.ts"
-import { listenerOf, setTopics, startAgent, state } from "./started-agent.ts"
+import { listenerOf, setTopics, startAgent } from "./started-agent.ts"
 
 const [TOPIC, OTHER, PINNED] = ["0a", "0b", "0c"].map((digits) => digits.repeat(16))
 const KAFKAJS = clientOfRequest("Metadata", 6)
@@ -32,18 +32,15 @@ const leadersOf = (routes, topicId = TOPIC) => [
   ...new Set(Array.from({ length: 32 }, (_, partition) => routes.replicasOf(topicId, partition).leader))
 ]
 
-const epochOf = (agent, client = LIBRDKAFKA_2_6) => routesOf(agent, client).leaderEpochOf(TOPIC)
+const epochOf = (agent, client = LIBRDKAFKA_2_6) => routesOf(agent, client).leaderEpoch
 
 const idOf = ({ view }) => view.nodeIdAt(listenerOf("r1"))
 
-/** Starts a and b in the clients' region, and c and d in another. `old` names the agents of the older version. */
-const start = Effect.fnUntraced(function* (old = []) {
-  const { formatLevel } = state
-  yield* Effect.addFinalizer(() => Effect.sync(() => (Object.assign(state, { formatLevel }), setTopics([]))))
-  if (old.length > 0) state.formatLevel = 5
+/** Starts a and b in the clients' region, and c and d in another. */
+const start = Effect.fnUntraced(function* () {
+  yield* Effect.addFinalizer(() => Effect.sync(() => setTopics([])))
   const store = yield* memoryMetadata.make
-  const add = (name, region) =>
-    startAgent(store, { name, region, guests: region === "r1" ? [] : ["r1"], isOld: old.includes(name) })
+  const add = (name, region) => startAgent(store, { name, region, guests: region === "r1" ? [] : ["r1"] })
   const [a, b, c, d] = yield* Effect.all([add("a", "r1"), add("b", "r1"), add("c", "r2"), add("d", "r2")])
   yield* TestClock.adjust(2_000)
   return { a, b, c, d, add }
@@ -61,7 +58,7 @@ describe("a client that needs a single leader", () => {
     })
   )
 
-  it.effect("gets the leader of a pinned topic that it requests for its unpinned topics too, from level 6", () =>
+  it.effect("gets the leader of a pinned topic that it requests for its unpinned topics too", () =>
     Effect.gen(function* () {
       const { a } = yield* start()
       setTopics([
@@ -72,8 +69,6 @@ describe("a client that needs a single leader", () => {
       const [home, away] = [OTHER, PINNED].map((topicId) => leadersOf(routesOf(a, KAFKAJS), topicId))
       assert.deepEqual([leadersWith([]), leadersWith([PINNED]), leadersWith([PINNED, OTHER])], [home, away, home])
       assert.deepEqual(leadersWith([PINNED], UNKNOWN_CLIENT), leadersWith([], UNKNOWN_CLIENT))
-      state.formatLevel = 5
-      assert.deepEqual(leadersWith([PINNED]), home)
     })
   )
 
@@ -164,42 +159,27 @@ describe("the rising epoch", () => {
       assert.equal(epoch.current, first + 1)
     }
   })
-
-  it.effect("never leads a client to an old agent, which would refuse it", () =>
-    Effect.gen(function* () {
-      const { a, b, c } = yield* start(["a"])
-      assert.deepEqual(leadersOf(routesOf(c, LIBRDKAFKA_2_6)), [idOf(b)])
-      assert.isTrue(isRisingEpoch(epochOf(c)))
-      assert.sameMembers(leadersOf(routesOf(c, UNKNOWN_CLIENT)), [idOf(a), idOf(b)])
-      yield* b.stop
-      yield* TestClock.adjust(2_000)
-      assert.deepEqual([leadersOf(routesOf(c, LIBRDKAFKA_2_6)), epochOf(c)], [[idOf(a)], 0])
-    })
-  )
 })
 
-it.effect("a client that works with the epoch 0 keeps it for as long as a rollback is possible", () =>
+it.effect("each client library gets the epoch that it needs", () =>
   Effect.gen(function* () {
     const { a } = yield* start()
     const rising = epochOf(a)
-    for (const [name, version, ...expected] of [
-      ["librdkafka", "2.3.0", 0, 0],
-      ["librdkafka", "2.4.0", rising, rising],
-      ["librdkafka", "2.1.1", 0, 0],
-      ["librdkafka", "2.8.0", 0, 0],
-      ["librdkafka", "2.10.0", 0, -1],
-      ["confluent-kafka-python", "2.15.1-rdkafka-2.15.1", 0, -1],
-      ["confluent-kafka-python", "2.6.2-rdkafka-2.6.1", rising, rising],
-      ["confluent-kafka-python", "2.6.1-rdkafka-2.8.0", 0, 0],
-      ["confluent-kafka-go", "2.5.3", rising, rising],
-      ["ClickHouse", "v24.8", 0, rising],
-      ["apache-kafka-java", "2.6.1", 0, HIGH_EPOCH],
-      ["kgo", "1.18.0", 0, 0]
+    for (const [name, version, expected] of [
+      ["librdkafka", "2.3.0", 0],
+      ["librdkafka", "2.4.0", rising],
+      ["librdkafka", "2.1.1", 0],
+      ["librdkafka", "2.8.0", 0],
+      ["librdkafka", "2.10.0", -1],
+      ["confluent-kafka-python", "2.15.1-rdkafka-2.15.1", -1],
+      ["confluent-kafka-python", "2.6.2-rdkafka-2.6.1", rising],
+      ["confluent-kafka-python", "2.6.1-rdkafka-2.8.0", 0],
+      ["confluent-kafka-go", "2.5.3", rising],
+      ["ClickHouse", "v24.8", rising],
+      ["apache-kafka-java", "2.6.1", HIGH_EPOCH],
+      ["kgo", "1.18.0", 0]
     ]) {
-      const epochs = [5, 6].map(
-        (level) => ((state.formatLevel = level), epochOf(a, clientOfSoftware(name, version, 3)))
-      )
-      assert.deepEqual(epochs, expected, `${name} ${version}`)
+      assert.equal(epochOf(a, clientOfSoftware(name, version, 3)), expected, `${name} ${version}`)
     }
   })
 )

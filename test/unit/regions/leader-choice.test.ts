@@ -50,7 +50,7 @@ const usedBy = (agent, changes = {}, topicId = TOPIC) =>
 const start = Effect.fnUntraced(function* (options = {}) {
   yield* Effect.addFinalizer(() => Effect.sync(() => setTopics([])))
   const store = yield* memoryMetadata.make
-  const add = (name, isOld = false) => startAgent(store, { name, zone: name[0], subnets: SUBNETS, isOld, ...options })
+  const add = (name) => startAgent(store, { name, zone: name[0], subnets: SUBNETS, ...options })
   const [a1, a2, b1, c1] = yield* Effect.forEach(REGION, (name) => add(name))
   const far = yield* startAgent(store, { name: "far", region: "r2", guests: ["r1"], ...options })
   yield* TestClock.adjust(2_000)
@@ -116,32 +116,16 @@ describe("a client's zone", () => {
     })
   )
 
-  it.effect("is ignored while an old agent runs, so that old and new agents report the same leaders", () =>
-    Effect.gen(function* () {
-      const { a1, add } = yield* start()
-      const old = yield* add("c2", true)
-      yield* TestClock.adjust(2_000)
-      const routes = routesOf(a1, IN_A)
-      for (let partition = 0; partition < 64; partition++)
-        assert.equal(routes.replicasOf(TOPIC, partition).leader, old.view.leaderOf("", TOPIC, partition).nodeId)
-      yield* old.stop
-      yield* TestClock.adjust(2_000)
-      assert.deepEqual(usedBy(a1, IN_A), ["a1", "a2"])
-    })
-  )
-
-  it.effect("is ignored beside a silent member only if its session shows that it is old", () =>
+  it.effect("is followed beside a silent member", () =>
     Effect.gen(function* () {
       const { a1, store } = yield* start()
       const addSilent = (name, session) => {
         const agent = { ...a1.directory.self, name, session, zone: "c", host: `${name}.test` }
         return Effect.andThen(store.register(agent, 60_000), TestClock.adjust(2_000))
       }
-      const oldSession = "ffffffffffff4fff8fffffffffffffff"
-      yield* addSilent("c2", sessionWith(oldSession, { roles: ROLES, memoryBytes: 2 ** 30 }))
+      const random = "ffffffffffff4fff8fffffffffffffff"
+      yield* addSilent("c2", sessionWith(random, { roles: ROLES, memoryBytes: 2 ** 30 }))
       assert.deepEqual(usedBy(a1, IN_A), ["a1", "a2"])
-      yield* addSilent("c3", oldSession)
-      assert.deepEqual(usedBy(a1, IN_A), [...REGION, "c2", "c3"])
     })
   )
 

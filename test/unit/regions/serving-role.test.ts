@@ -69,15 +69,6 @@ describe("the clients of a region with pools", () => {
       assert.isTrue(worker.view.isAdvertised(R1))
     })
   )
-
-  it.effect("see all agents while an agent of an older version, which lists all agents, is a member", () =>
-    Effect.gen(function* () {
-      const { worker, store } = yield* startPools({ hasGuests: true })
-      yield* store.register(memberOf(9, "r3", "older"), 60_000)
-      yield* settle
-      assert.deepStrictEqual(hostsOf(worker.view.leaders(R1)), ["server", "worker"])
-    })
-  )
 })
 
 describe("a rolling restart of pools", () => {

@@ -7,7 +7,7 @@ import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
 import { Entropy } from "#core/ports/entropy.ts"
-import { LeaderPolicy, NO_POLICY } from "#core/ports/leader-policy.ts"
+import { LeaderPolicy } from "#core/ports/leader-policy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import * as View from "#regions/cluster-view.ts"
@@ -72,7 +72,6 @@ export const startAgent = Effect.fnUntraced(function* (
     regions = ["r1", "r2", "r3"],
     roles = ROLES,
     agentGroup,
-    isOld = false,
     spreadsClients = defaultSettings.leaderSpreadEnabled,
     spreadsByAddress = defaultSettings.leaderSpreadByAddress
   }
@@ -87,10 +86,8 @@ export const startAgent = Effect.fnUntraced(function* (
     ttlMs: TTL_MS
   }).pipe(Effect.provideService(MetadataStore, store), Effect.provideService(Entropy, entropy), Scope.provide(scope))
   const directory = Context.get(context, PeerDirectory)
-  const policy = isOld
-    ? { ...NO_POLICY }
-    : { keepsZones: true, spreadsClients, spreadsByAddress, subnets, isOverloaded: false }
-  directories.set(directory.self.session, { ...directory, policy, ...(isOld ? { risingEpoch: { current: -1 } } : {}) })
+  const policy = { keepsZones: true, spreadsClients, spreadsByAddress, subnets, isOverloaded: false }
+  directories.set(directory.self.session, { ...directory, policy })
   const view = yield* Layer.build(
     View.layer({
       regions,

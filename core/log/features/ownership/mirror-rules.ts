@@ -67,7 +67,7 @@ export const isOutdatedRollback = (overlay: SharedOverlay, { resource, after }: 
  * no offset takes effect, unless the topic is fed back.
  *
  * A mirrored offset is replaced by an offset that was read from the source cluster later. An offset that is not marked
- * as mirrored can only move forward. A commit without `readAtSeq` comes from a promotion or from an older agent. Such a
+ * as mirrored can only move forward. A commit without `readAtSeq` comes from a promotion. Such a
  * commit can also only move an offset forward, and does not mark the offset as mirrored.
  *
  * If the topic is fed back or was rolled back, an offset that is not marked is on its way to the source, and the source's

@@ -1,11 +1,10 @@
 /** Whether the buckets can rebuild the database, and how much a rebuild would lack [pure]. */
 import { durationText } from "#core/model/text/formatting.ts"
-import { type Content, OLDER_AGENT, UNKNOWN } from "../../cell.ts"
+import { type Content, UNKNOWN } from "../../cell.ts"
 import { note, type SectionView } from "../../view.ts"
 
 export interface ArchiveFields {
-  /** Older agents omit this field. */
-  readonly archive?: ArchiveState
+  readonly archive: ArchiveState
 }
 
 export interface ArchiveState {
@@ -42,7 +41,6 @@ export const section: SectionView<ArchiveFields> = {
   title: "Archive",
   position: 115,
   view: ({ archive, problems }) => {
-    if (archive === undefined) return [note(LABEL, OLDER_AGENT)]
     const { mode, failure } = archive
     if (mode !== "on") return [note(LABEL, ...(ADVICE[mode] ?? [mode]))]
     // A problem already includes the failure.

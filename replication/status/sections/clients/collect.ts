@@ -43,7 +43,7 @@ export const makeCollector = (
       const known = reportsWith(reports, ClientsReport)
       const unknown = members.filter((member) => !known.some(({ name }) => name === member))
       const gaps = [
-        ...unknown.map((agent) => `agent ${agent} does not respond, or runs an older version`),
+        ...unknown.map((agent) => `agent ${agent} does not respond`),
         ...known.flatMap(({ name, report }) => gapsOfPart(name, report.clients))
       ]
       const rows = mergeByClientId(known.flatMap(({ report }) => report.clients.applications.shown))

@@ -8,12 +8,11 @@ import {
   needsAttention,
   UNKNOWN_ZONE_ADVICE
 } from "../../../clients/client-list.ts"
-import { type Column, NONE, OLDER_AGENT, READ, WRITTEN } from "../../cell.ts"
+import { type Column, NONE, READ, WRITTEN } from "../../cell.ts"
 import { type Block, inTerminal, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface ClientsFields {
-  /** Older agents omit this field. */
-  readonly clients?: ClientList<ClientStatus>
+  readonly clients: ClientList<ClientStatus>
 }
 
 /** The status has no principals, hosts or topics of clients. */
@@ -29,7 +28,6 @@ export const section: SectionView<ClientsFields> = {
   position: 45,
   isWide: true,
   view: ({ clients }) => {
-    if (clients === undefined) return [note(LABEL, OLDER_AGENT)]
     const { applications, gaps } = clients
     const hasIds = applications.shown.every(({ clientId }) => clientId !== null)
     const rows = sortedBy(applications, (row) => `${needsAttention(row) ? 0 : 1} ${nameOf(row)}`)

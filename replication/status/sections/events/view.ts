@@ -1,11 +1,10 @@
 /** The recent changes of the cluster, as the responding agent has observed them [pure]. */
 import { agoText } from "#core/model/text/formatting.ts"
-import { type Cell, OLDER_AGENT } from "../../cell.ts"
+import { type Cell } from "../../cell.ts"
 import { facts, inTerminal, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface EventsFields {
-  /** Older agents omit this field. */
-  readonly events?: {
+  readonly events: {
     /** The time at which the agent started to observe. It knows nothing about earlier events. */
     readonly since: string
     /** The newest events of each kind, newest first. */
@@ -26,7 +25,6 @@ export const section: SectionView<EventsFields> = {
   title: "Recent events",
   position: 40,
   view: ({ events, state, time, answeredBy }) => {
-    if (events === undefined) return [onPage(note(undefined, OLDER_AGENT))]
     const ago = (event: ClusterEvent): string => `${agoText(event.time, time)} ago`
     const newest = events.shown.slice(0, TERMINAL_ROWS).map((event) => [ago(event), textCell(event)] as const)
     const period = `since it started ${agoText(events.since, time)} ago`

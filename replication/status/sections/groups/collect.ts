@@ -29,8 +29,7 @@ type Pages = Pick<IndexPages["Service"], "cached" | "load">
 export const makeCollector = (pages: Pages): Collector<GroupsFields> => ({
   collect: Effect.fnUntraced(function* ({ log, reports }: StatusSource) {
     const coordinated = reports.find(({ report }) => report.groups !== undefined)?.report.groups
-    // An agent of an older version reports group names without truncating them, so truncate them here.
-    const known = new Map(coordinated?.map((group) => [truncate(group.name), group]))
+    const known = new Map(coordinated?.map((group) => [group.name, group]))
     const all = yield* rankGroups(log.state)
     const listed = yield* withPartitions(all.slice(0, statusLimits.statusListedMax))
     const pagedRecords = listed.flatMap(({ backlog }) => backlog?.paged ?? [])

@@ -2,8 +2,7 @@
 import { note, type SectionView } from "../../view.ts"
 
 export interface InlineFields {
-  /** Older agents omit this field. */
-  readonly isAutoInlineRecommended?: boolean
+  readonly isAutoInlineRecommended: boolean
 }
 
 const RECOMMENDATION = [

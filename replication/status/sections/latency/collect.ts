@@ -21,7 +21,7 @@ export const makeCollector = ({ counts }: LatencyCounts): Collector<LatencyField
     collect: ({ reports, members, overview }) => {
       const known = reportsWith(reports, LatencyReport)
       const regions = overview.regions
-        .filter(({ isBucketsOnly }) => isBucketsOnly !== true)
+        .filter(({ isBucketsOnly }) => !isBucketsOnly)
         .map(({ name }) => ({ region: name, ...latencyOf(known.filter(({ region }) => region === name)) }))
       return { produceLatency: { ...latencyOf(known), regions, agentsUnknown: members.length - known.length } }
     }

@@ -1,14 +1,13 @@
 /** The time from reading a Produce request to responding, over the last few seconds [pure]. */
 import { countText, plural } from "#core/model/text/formatting.ts"
-import { type Column, type Content, NONE, OLDER_AGENT, UNKNOWN } from "../../cell.ts"
+import { type Column, type Content, NONE, UNKNOWN } from "../../cell.ts"
 import { type Figure, inTerminal, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface LatencyFields {
-  /** Older agents omit this field. */
-  readonly produceLatency?: Latency & {
+  readonly produceLatency: Latency & {
     /** The latency of each region's agents, including those of agent groups. */
     readonly regions: ReadonlyArray<RegionLatency>
-    /** The number of agents that are not included, because they did not respond or run an older version. */
+    /** The number of agents that are not included, because they did not respond. */
     readonly agentsUnknown: number
   }
 }
@@ -31,8 +30,6 @@ export const section: SectionView<LatencyFields> = {
   title: "Produce latency by region",
   position: 90,
   view: ({ produceLatency: latency }) => {
-    if (latency === undefined)
-      return [figureOf({ requestsPerSecond: null, p50Ms: null, p99Ms: null }), note(LABEL, OLDER_AGENT)]
     const { p50Ms, p99Ms, regions, agentsUnknown } = latency
     const unknown = agentsUnknown === 0 ? [] : [`unknown for ${plural(agentsUnknown, "agent")}`]
     const known = p50Ms === null ? [] : [`median ${p50Ms} ms, 99th percentile ${p99Ms} ms`]

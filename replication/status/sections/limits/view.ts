@@ -1,11 +1,10 @@
 /** The limits that the cluster is nearest to [pure]. */
 import { percentText, plural } from "#core/model/text/formatting.ts"
-import { type Cell, type Column, type Content, NONE, OLDER_AGENT, UNKNOWN } from "../../cell.ts"
+import { type Cell, type Column, type Content, NONE, UNKNOWN } from "../../cell.ts"
 import { note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface LimitsFields {
-  /** Older agents omit this field. */
-  readonly limits?: LimitsStatus
+  readonly limits: LimitsStatus
 }
 
 export interface LimitsStatus {
@@ -13,7 +12,7 @@ export interface LimitsStatus {
   readonly nearest: LimitStatus | null
   /** All limits by descending usage. Those with an unknown usage come last. */
   readonly all: ReadonlyArray<LimitStatus>
-  /** The number of agents that have not reported their usage, because they did not respond or run an older version. */
+  /** The number of agents that have not reported their usage, because they did not respond. */
   readonly agentsUnknown: number
 }
 
@@ -33,8 +32,8 @@ export const section: SectionView<LimitsFields> = {
   position: 130,
   isWide: true,
   view: ({ limits }) => [
-    note("nearest limit", ...(limits === undefined ? [OLDER_AGENT] : summaryOf(limits))),
-    onPage(table(limits?.all ?? [], { nameOf: ({ title }) => title, columns: COLUMNS }))
+    note("nearest limit", ...summaryOf(limits)),
+    onPage(table(limits.all, { nameOf: ({ title }) => title, columns: COLUMNS }))
   ]
 }
 

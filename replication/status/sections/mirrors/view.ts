@@ -20,8 +20,8 @@ import { type Column, type Tone } from "../../cell.ts"
 import { type Block, facts, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface MirrorsFields {
-  /** The plan of each mirror, which may be a few seconds old. Older agents omit this field. */
-  readonly mirrors?: ReadonlyArray<MirrorPlan>
+  /** The plan of each mirror, which may be a few seconds old. */
+  readonly mirrors: ReadonlyArray<MirrorPlan>
 }
 
 /** In a terminal, `meridian mirror plan` shows the same information. */

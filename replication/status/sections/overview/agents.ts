@@ -17,8 +17,8 @@ export const agents: SectionView = {
   position: 70,
   view: (status) => [
     onPage(table(rowsOf(status), { nameOf, columns: COLUMNS })),
-    inTerminal(table(status.agentGroups ?? [], { nameOf, columns: GROUP_COLUMNS })),
-    ...((status.roles?.state ?? "unused") === "unused" ? [] : [inTerminal(poolsOf(status))]),
+    inTerminal(table(status.agentGroups, { nameOf, columns: GROUP_COLUMNS })),
+    ...(status.roles.state === "unused" ? [] : [inTerminal(poolsOf(status))]),
     note(undefined, ...roleNotices(status.roles))
   ]
 }
@@ -37,7 +37,7 @@ const COLUMNS: ReadonlyArray<Column<AgentRow>> = [
   { head: "version", kind: "number", isOptional: true, cell: ({ version }) => version ?? NONE }
 ]
 
-const rowsOf = ({ regions, agentGroups = [], time }: Overview): ReadonlyArray<AgentRow> => {
+const rowsOf = ({ regions, agentGroups, time }: Overview): ReadonlyArray<AgentRow> => {
   const rowOf = (agent: AgentStatus, region: RegionStatus | undefined, work: string): AgentRow => {
     const { tone, text } = agentCondition(agent, region)
     const since = agent.since === null ? "" : ` (${agoText(agent.since, time)})`
@@ -71,7 +71,7 @@ export const agentCondition = ({ state, why }: AgentStatus, region: RegionStatus
   if (region?.isDrained === true) {
     return state === "fenced" || state === "ready" ? { tone: "planned", text: "drained" } : CONDITIONS[state]
   }
-  const isRegionDown = region !== undefined && region.isBucketsOnly !== true && !region.agents.some(isLive)
+  const isRegionDown = region !== undefined && !region.isBucketsOnly && !region.agents.some(isLive)
   return state === "gone" && (why !== null || isRegionDown) ? { tone: "bad", text: "down" } : CONDITIONS[state]
 }
 
@@ -114,13 +114,8 @@ const FALLBACKS = {
 } as const
 
 /** Returns a notice for each way in which agents do work outside their roles. */
-const roleNotices = (roles: RolesStatus | undefined): ReadonlyArray<string> =>
-  roles?.state === "waiting"
-    ? ["roles have no effect until all agents of older versions are upgraded"]
-    : (roles?.missing ?? []).map(
-        ({ role, region }) => `${region ?? "the cluster"} has no agent with the role ${role}: ${FALLBACKS[role]}`
-      )
+const roleNotices = ({ missing }: RolesStatus): ReadonlyArray<string> =>
+  missing.map(({ role, region }) => `${region ?? "the cluster"} has no agent with the role ${role}: ${FALLBACKS[role]}`)
 
-/** Formats an agent's roles. An agent of an older version has all roles. */
 const rolesText = ({ roles }: Pick<AgentStatus, "roles">): string =>
-  roles && roles.length < Object.keys(FALLBACKS).length ? roles.join(",") : "all"
+  roles.length < Object.keys(FALLBACKS).length ? roles.join(",") : "all"

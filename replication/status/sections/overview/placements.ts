@@ -12,7 +12,7 @@ export const placements: SectionView = {
   view: (status) =>
     usesPlacements(status)
       ? [
-          table(status.placements ?? [], { nameOf: ({ placement }) => placement, columns: COLUMNS }),
+          table(status.placements, { nameOf: ({ placement }) => placement, columns: COLUMNS }),
           note(undefined, ...moveTexts(status))
         ]
       : []
@@ -21,10 +21,10 @@ export const placements: SectionView = {
 const MOVES_DESCRIBED = 5
 
 /** A cluster whose topics all have the placement `quorum`, without inline writes, moves or blocked topics, has nothing to show. */
-const usesPlacements = ({ placements = [], moves }: Overview): boolean =>
+const usesPlacements = ({ placements, moves }: Overview): boolean =>
   placements.length > 1 ||
   placements.some(({ inlineTopics, blockedByMirrors }) => inlineTopics > 0 || blockedByMirrors !== undefined) ||
-  (moves?.total ?? 0) > 0
+  moves.total > 0
 
 const topicCountText = ({ topics, inlineTopics }: PlacementStatus): string =>
   inlineTopics === 0 ? String(topics) : `${topics} (${inlineTopics} inline)`
@@ -64,7 +64,7 @@ const moveText = ({ topic: name, isDeleted, placement, phase, remainingBytes, to
 
 /** Describes the first few moves, and counts the others. */
 const moveTexts = ({ moves }: Overview): ReadonlyArray<string> => {
-  const texts = moves?.shown.slice(0, MOVES_DESCRIBED).map(moveText) ?? []
-  const others = (moves?.total ?? 0) - texts.length
+  const texts = moves.shown.slice(0, MOVES_DESCRIBED).map(moveText)
+  const others = moves.total - texts.length
   return others > 0 ? [...texts, `\`meridian storage status\` lists ${plural(others, "more move")}`] : texts
 }

@@ -34,7 +34,7 @@ const rateFigure = (label: string, tone: Cell["tone"], [records, bytes]: readonl
 })
 
 const clientsFigure = (status: Pick<Overview, "connections" | "regions" | "agentGroups">): Figure => {
-  const live = [...status.regions, ...(status.agentGroups ?? [])].flatMap(({ agents }) => agents).filter(isLive)
+  const live = [...status.regions, ...status.agentGroups].flatMap(({ agents }) => agents).filter(isLive)
   const note = `to ${plural(live.length, "agent")}`
   return { kind: "figure", label: "Clients", value: String(status.connections), unit: "connections", note }
 }

@@ -37,7 +37,7 @@ export const peerProofOf = (members: ReadonlyArray<Member>, clientsLogIn: boolea
 const obstaclesOf = ({ name, report }: Member, members: ReadonlyArray<Member>): ReadonlyArray<string> => {
   if (report === undefined) return [`${name} does not respond`]
   const { peers } = report
-  if (peers === undefined) return [`${name} has no security.peers, or runs an older version`]
+  if (peers === undefined) return [`${name} has no security.peers`]
   if (peers.mode === "require" || peers.lacks.length > 0) return peers.lacks
   const open = members.find((other) => other.name !== name && !peers.proven.includes(other.name))
   return open === undefined ? [] : [`${name} has not reached ${open.name} yet`]

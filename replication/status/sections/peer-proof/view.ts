@@ -2,8 +2,7 @@
 import { note, type SectionView } from "../../view.ts"
 
 export interface PeerProofFields {
-  /** Older agents omit this field. */
-  readonly peerProof?: PeerProofStatus
+  readonly peerProof: PeerProofStatus
 }
 
 export interface PeerProofStatus {

@@ -5,8 +5,8 @@ import { lagCell, type LagFields, lagNotes, offsetText } from "../../lag.ts"
 import { type Block, inTerminal, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface ShareGroupsFields {
-  /** `shown` has the groups with the most lag. Older agents omit this field. */
-  readonly shareGroups?: Shortened<ShareGroupStatus>
+  /** `shown` has the groups with the most lag. */
+  readonly shareGroups: Shortened<ShareGroupStatus>
 }
 
 /** The lag is the number of offsets that are not finished, including the locked ones. */

@@ -1,12 +1,12 @@
 /** The snapshots, which keep their records from retention and compaction until they expire [pure]. */
 import { agoText, firstItemsText } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#regions/status/overview.ts"
-import { countCell, OLDER_AGENT } from "../../cell.ts"
+import { countCell } from "../../cell.ts"
 import { nameOf, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface SnapshotsFields {
-  /** The snapshots that have been taken, oldest first. Older agents omit this field. */
-  readonly snapshots?: ReadonlyArray<{
+  /** The snapshots that have been taken, oldest first. */
+  readonly snapshots: ReadonlyArray<{
     readonly name: string
     readonly takenAt: string
     readonly expiresAt: string
@@ -19,7 +19,6 @@ export const section: SectionView<SnapshotsFields> = {
   title: "Snapshots",
   position: 110,
   view: ({ snapshots, time }) => {
-    if (snapshots === undefined) return [note("snapshots", OLDER_AGENT)]
     if (snapshots.length === 0)
       return [onPage(note(undefined, "No snapshot keeps records from retention or compaction."))]
     return [

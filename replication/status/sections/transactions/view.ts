@@ -1,12 +1,11 @@
 /** The open transactions, and the partition that they block most [pure]. */
 import { agoText, countText, durationText, plural } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#regions/status/overview.ts"
-import { countCell, OLDER_AGENT } from "../../cell.ts"
+import { countCell } from "../../cell.ts"
 import { note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface TransactionsFields {
-  /** Older agents omit this field. */
-  readonly transactions?: TransactionsStatus
+  readonly transactions: TransactionsStatus
 }
 
 export interface TransactionsStatus {
@@ -51,7 +50,6 @@ export const section: SectionView<TransactionsFields> = {
   title: "Transactions",
   position: 100,
   view: ({ transactions, time }) => {
-    if (transactions === undefined) return [note(LABEL, OLDER_AGENT)]
     if (!transactions.isEnabled) return [note(LABEL, "not available until the commit log reaches format level 5")]
     const summary = note(LABEL, ...summaryOf(transactions, time))
     if (transactions.transactionalIds === 0 && transactions.stableOffsetLag === null) return [onPage(summary)]

@@ -16,7 +16,6 @@ const SEQUENCER = memberOf(2, "east", ["sequence"])
 const STANDBY = memberOf(3, "east", ["sequence"])
 const FAR_SEQUENCER = memberOf(4, "west", ["sequence"])
 const CLOUD_WORKER = memberOf(5, "cloud", ["background"])
-const OLDER = memberOf(6, "north", "older")
 
 const successorsOf = (self, others, isResponsive = (_member) => true) => ({
   self,
@@ -40,7 +39,6 @@ describe("a takeover", () => {
     assert.isTrue(hasBetterNeighbour(SERVER, [SERVER, SEQUENCER, STANDBY], SEQUENCER))
     assert.isFalse(hasBetterNeighbour(SERVER, [SERVER, SEQUENCER, FAR_SEQUENCER], SEQUENCER))
     assert.isFalse(hasBetterNeighbour(STANDBY, [SERVER, SEQUENCER, STANDBY], SERVER))
-    assert.isFalse(hasBetterNeighbour(SERVER, [SERVER, SEQUENCER, STANDBY, OLDER], SEQUENCER))
   })
 })
 
@@ -81,10 +79,6 @@ describe("a healthy sequencer", () => {
     assert.strictEqual(next(FAR_SEQUENCER, [SERVER]), SERVER.name)
     assert.strictEqual(next(FAR_SEQUENCER, [SERVER, SEQUENCER]), SEQUENCER.name)
     assert.isUndefined(next(SERVER, [FAR_SEQUENCER]))
-  })
-
-  it("ignores roles while any member runs an older version", () => {
-    assert.isUndefined(next(SERVER, [SEQUENCER, OLDER]))
   })
 
   it("does not count as having lost its epoch if it hands over to an agent with the role", () => {

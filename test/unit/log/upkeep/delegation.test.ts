@@ -53,13 +53,6 @@ describe("the sequencer", () => {
     })
   )
 
-  it.effect("performs tasks itself while an agent of an older version is a member", () =>
-    Effect.gen(function* () {
-      const { perform, asked } = yield* delegationAmong([...eastern(2), memberOf(3, "west", "older")])
-      assert.deepEqual([yield* perform(), asked], [0, []])
-    })
-  )
-
   it.effect("runs more tasks at once with more agents, up to a limit", () =>
     Effect.gen(function* () {
       const made = yield* Effect.forEach([0, 1, 5, 40], (count) => delegationAmong(eastern(count)))

@@ -367,12 +367,6 @@ describe("the status of a cluster with pools", () => {
     }
   })
 
-  it("says that roles have no effect while an agent of an older version is a member", () => {
-    const status = withPools([...HOME, [WEST, "background"], [EUROPE, undefined]])
-    assert.deepStrictEqual([status.state, status.roles], ["healthy", { state: "waiting", missing: [] }])
-    assert.include(statusText(status), "roles have no effect until all agents of older versions are upgraded")
-  })
-
   it("expects neither clients nor the sequencer on the background agents of a region with buckets only", () => {
     const regions = topology.regions.map((each) => (each.name === EAST ? each : { ...each, agents: false as const }))
     const status = withPools([...HOME, [WEST, "background"]], { topology: { ...topology, regions } })

@@ -18,7 +18,10 @@ it("the cluster is unavailable only if the writes of all agents are overdue", ()
   assert.strictEqual(statusWith({ writeOverdueMs: 6_000 }).state, "unavailable")
   assert.isTrue(statusWith({ writeOverdueMs: 6_000 }, { writeOverdueMs: 0 }).database.isCommitting)
   assert.isTrue(statusWith({ writeOverdueMs: 6_000, silentForMs: 6_000 }, {}).database.isCommitting)
-  assert.isFalse(statusWith({ writeOverdueMs: 6_000 }, {}).database.isCommitting, "older agents report only reads")
+  assert.isFalse(
+    statusWith({ writeOverdueMs: 6_000 }, {}).database.isCommitting,
+    "an agent without a report of its writes does not count"
+  )
 })
 
 it("the cluster is unavailable if appends fail, although renewals succeed", () => {

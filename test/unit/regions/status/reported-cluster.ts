@@ -1,5 +1,7 @@
 /** The reports of a cluster with one agent in each of three regions, and the status that is assembled from them. */
 import { Effect } from "effect"
+import { ROLES } from "#core/model/agent-profile.ts"
+import { IDLE_SECTIONS } from "../../../samples/status-documents.ts"
 import { createLogState, type LogState } from "#core/log/state/log-state.ts"
 import { logFacts } from "#regions/status/log-facts.ts"
 import { type Collector } from "#replication/status/collector.ts"
@@ -91,6 +93,7 @@ export const statusOf = (
       zone: `${region}a`,
       host: "10.0.0.1",
       port: 9092 + index,
+      roles: ROLES,
       response: answers[region] ?? { kind: "report", report: region === EAST ? own : report() }
     })).concat(grouped),
     holder: { name: `${EAST}-1`, region: EAST },
@@ -107,9 +110,10 @@ export const statusOf = (
   }
   const groups = makeCollector({ cached: () => undefined, load: () => Effect.fail(undefined) })
   const collectors = [topics, groups, collector ?? []].flat()
-  return Effect.runSync(
+  const status = Effect.runSync(
     assembleStatus(facts, { log: { state, databaseMs: () => databaseMs }, mirrorPlans: [] }, collectors)
   )
+  return { ...IDLE_SECTIONS, ...status }
 }
 
 export const away = (name: string, why = "is it mounted?") =>

@@ -247,24 +247,6 @@ describe("a region that is evacuated", () => {
     })
   )
 
-  it.effect("is refused while agents of an older version would keep its buckets in the quorum", () =>
-    Effect.gen(function* () {
-      const asked = yield* cluster
-      for (const others of ["older", reportWith(undefined)] as const) {
-        const log = makeLog()
-        const refused = yield* change(asked, "evacuate", "r1", { log, others })
-        assert.match(
-          refused._tag === "Failure" ? refused.failure.message : "",
-          /a-r2, a-r3: these agents run an older version/
-        )
-        assert.strictEqual(log.state.configsOf().size, 0)
-        assert.strictEqual((yield* change(asked, "drain", "r1", { log, others }))._tag, "Success")
-      }
-      // An agent that has just started sends no report yet.
-      assert.strictEqual((yield* change(asked, "evacuate", "r1", { others: Buffer.alloc(0) }))._tag, "Success")
-    })
-  )
-
   it.effect("is refused, and keeps its clients, if writes would stop", () =>
     Effect.gen(function* () {
       const log = makeLog()

@@ -14,7 +14,7 @@ import { groupsOf } from "#replication/merge/merge-sizes.ts"
 import { rangesOf } from "#replication/rewrite/input-reader.ts"
 import { slicesOf } from "#replication/rewrite/rewrite-worker.ts"
 import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
-import { leadersOf, rewritersOf, workerAmong } from "#replication/rewrite/work-division.ts"
+import { rewritersOf, workerAmong } from "#replication/rewrite/work-division.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { MERGE_DELAY_MS, MergingCluster } from "../../../fakes/merging-cluster.ts"
 import { memberOf } from "../../../samples/profiles.ts"
@@ -250,15 +250,6 @@ describe("the leaders of rewrites", () => {
       yield* cluster.mergeAll()
       assert.sameMembers([...new Set(cluster.planned.map(({ by }) => by.nodeId))], [1, 2, 3])
       assert.deepEqual([cluster.planned.length, backlogOf(cluster)], [16, 0])
-    })
-  )
-
-  it.effect("are one agent of any region while an older agent is a member, as that agent expects", () =>
-    Effect.gen(function* () {
-      const cluster = yield* MergingCluster.start({ topics: [1], agentsPerRegion: 4 })
-      const { context } = cluster.agents[0]!
-      const members = () => [...cluster.members, memberOf(999, "west", "older")]
-      assert.lengthOf(leadersOf({ ...context, directory: { ...context.directory, members } }), 1)
     })
   )
 

@@ -190,12 +190,4 @@ describe("the shares of the repairers", () => {
       }
     }
   })
-
-  it("match the choice of older agents while one of them is a member", () => {
-    const repairers = upgraded.slice(0, 3)
-    const share = shareOf(repairers[0]!, repairers, [...repairers, AGENTS[4]!])!
-    for (let number = 0; number < 50; number++) {
-      assert.strictEqual(share.includes(id(number)), isOwner(repairers[0]!, repairers, id(number)))
-    }
-  })
 })

@@ -52,6 +52,6 @@ describe("the nearest limit", () => {
   it("is unknown if no agent reports a usage", () => {
     const status = statusOf({ a: undefined })
     assert.isNull(status.nearest)
-    for (const each of [status, undefined]) assert.match(limitTexts(each)[0]!, /^unknown/)
+    assert.match(limitTexts(status)[0]!, /^unknown/)
   })
 })

@@ -55,13 +55,4 @@ describe("an agent", () => {
       assert.deepStrictEqual(logs.events(), [])
     })
   )
-
-  it.effect("reports that an agent of an older version keeps roles from taking effect", () =>
-    Effect.gen(function* () {
-      const { logs, checkWith } = yield* startWatch
-      yield* checkWith([memberOf(3, "west", "older")], 2)
-      yield* checkWith([WORKER], 2)
-      assert.deepStrictEqual(logs.events(), ["roles.ignored", "roles.no_longer_ignored"])
-    })
-  )
 })

@@ -143,9 +143,9 @@ describe("the groups in the status", () => {
     assert.match(statusText(statusWith({ idle: [["orders", 0, 5]] }, { topics: [topic] })), /^idle .* 10k +unknown$/m)
   })
 
-  it("have truncated names, which match the long names in the report of an older agent", () => {
+  it("have truncated names, which match the names in the coordinator's report", () => {
     const name = "g".repeat(32_000)
-    const answers = { [EAST]: reporting(acting({ groups: [{ name, state: "Stable", members: 2 }] })) }
+    const answers = { [EAST]: reporting(acting({ groups: [{ name: truncate(name), state: "Stable", members: 2 }] })) }
     const { shown } = statusWith({ [name]: [] }, { answers }).groups
     assert.deepEqual(shown, [{ name: truncate(name), lag: null, state: "Stable", members: 2 }])
   })
@@ -208,10 +208,10 @@ describe("the share groups in the status", () => {
     assert.deepEqual(lagSeriesOf(state, 1).shareGroupLag, [{ value: 17, attributes: { group: "workers" } }])
   })
 
-  it("are not mentioned if there are none, or if an older agent responds", () => {
-    const { shareGroups, ...older } = statusWith({})
-    assert.deepEqual(shareGroups, { total: 0, shown: [] })
-    for (const status of [older, { ...older, shareGroups }]) assert.notMatch(statusText(status), /share/i)
+  it("are not mentioned if there are none", () => {
+    const status = statusWith({})
+    assert.deepEqual(status.shareGroups, { total: 0, shown: [] })
+    assert.notMatch(statusText(status), /share/i)
   })
 
   it("are limited in number, and so are their partitions", () => {

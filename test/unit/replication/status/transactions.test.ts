@@ -15,7 +15,7 @@ import { statusText } from "../../../../bin/commands/status/text.ts"
 import { sampleStatus, sampleTransactions } from "../../../samples/status-documents.ts"
 import { observedMetrics } from "../../bin/observed-metrics.ts"
 import { addMarkers, packNow, stateWithProducer } from "../../log/features/inline/inline-builders.ts"
-import { batchOf, commitOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
+import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../log/log-builders.ts"
 
 /** Opens a transaction of the producer "payments" with five records in partition 0. */
 const beginTransaction = (state: MutableLogState): MutableLogState => {
@@ -61,10 +61,8 @@ describe("transactions in the status", () => {
     assert.match(textsOf(stateWithProducer(), [undefined, COUNTED]).join(), /commits, aborts and timeouts are unknown$/)
   })
 
-  it("distinguishes a cluster below format level 5, an older agent, and a cluster that uses no transactions", () => {
-    assert.match(textsOf(stateWithTopic(), []).join(), /^not available until .* format level 5$/)
+  it("omits the section in a cluster that uses no transactions", () => {
     const textOf = (transactions) => statusText(sampleStatus({}, { transactions }))
-    assert.include(textOf(undefined), "transactions: unknown, because the agent that responded runs an older version")
     assert.notInclude(textOf(sampleTransactions([])), "transactions")
   })
 

@@ -68,7 +68,7 @@ const metricsOf = (agent: string, region: string, segments: number, alive = 1): 
   return [
     "# HELP meridian_ready 1 while /ready answers 200.",
     `meridian_ready{${labels}} 1`,
-    `meridian_agents_alive{${labels}} ${alive}`,
+    `meridian_members{${labels},member_region="${region}"} ${alive}`,
     `meridian_produce_bytes_total{${labels}} ${segments * MIB}`,
     `meridian_fetch_bytes_total{${labels}} ${3 * segments * MIB}`,
     `meridian_segments_written_total{${labels}} ${segments}`,
@@ -381,8 +381,6 @@ describe("wrong flags", () => {
     const problemOf = (flags: Partial<CostFlags>) => flagProblem({ ...FLAGS, ...flags })
     assert.isUndefined(problemOf({}))
     assert.isUndefined(problemOf({ produceMibPerSecond: 1, agents: 3, consumersFanout: 2, flushIntervalMs: 50 }))
-    assert.strictEqual(problemOf({ seconds: 0 }), "--seconds 0 is out of range: give 1 to 3600")
-    assert.strictEqual(problemOf({ retentionHours: -1 }), "--retention-hours -1 is out of range: give 0 to 1000000")
     assert.match(problemOf({ produceMibPerSecond: 1, agents: 0 })!, /^--agents 0 is out of range/)
     assert.match(
       problemOf({ from: "a", produceMibPerSecond: 1 })!,

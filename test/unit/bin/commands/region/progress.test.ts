@@ -9,7 +9,7 @@ import { followCopies, progressOf } from "../../../../../bin/commands/region/reg
 import { programLimits } from "../../../../../bin/limits.ts"
 
 const status = (connections, ...states) => {
-  const agents = states.map((state, index) => ({ name: `east-${index}`, state }))
+  const agents = states.map((state, index) => ({ name: `east-${index}`, state, roles: ["serve"] }))
   return { answeredBy: "east-0", regions: [{ name: "east", connections, agents }] }
 }
 

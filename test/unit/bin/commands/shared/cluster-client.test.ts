@@ -61,8 +61,7 @@ it.effect("tries the next agent if one does not respond or is unavailable", () =
 it.effect.each([
   [errorCodes.NONE, null, "has an unknown form"],
   [errorCodes.INVALID_REQUEST, "action: must be one of apply, list", "runs an older version"],
-  [errorCodes.COORDINATOR_NOT_AVAILABLE, "mirror did not end in 20000 ms", "may have taken effect"],
-  [errorCodes.COORDINATOR_NOT_AVAILABLE, "mirror did not finish within 20000 ms", "may have taken effect"]
+  [errorCodes.REQUEST_TIMED_OUT, "mirror did not finish within 20000 ms", "may have taken effect"]
 ] as const)("explains the response %d %s of an agent of another version", ([errorCode, errorMessage, expected]) =>
   Effect.gen(function* () {
     const { host, port } = yield* agentThat({ errorCode, errorMessage })

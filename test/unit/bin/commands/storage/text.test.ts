@@ -2,6 +2,8 @@
 import { assert, it } from "vitest"
 import { storageText } from "../../../../../bin/commands/storage/storage.ts"
 
+const textOf = (status) => storageText({ placements: [], moves: [], sharedBytes: 0, ...status })
+
 it("names the unit of each amount, and separates the size of the topics from that of the segments", () => {
   const [stored, garbage] = [
     { segments: 739, bytes: 3_072 },
@@ -9,7 +11,7 @@ it("names the unit of each amount, and separates the size of the topics from tha
   ]
   const sets = [{ bucketSet: "quorum", copies: 3, stored, small: stored, garbage, due: garbage, isWhole: true }]
   const topics = [{ name: "orders", bytes: 2_048, unmergedBytes: 0, deletedBytes: 0 }]
-  const text = storageText({ topics, sets, areTopicsWhole: true, freeing: "on", delayMs: 1_000 } as never)
+  const text = textOf({ topics, sets, areTopicsWhole: true, freeing: "on", delayMs: 1_000 } as never)
   assert.match(text, /^quorum .* KiB in 739 segments .* KiB in 1 segment$/m)
   assert.match(text, /^the topics contain 2(\.0)? KiB, .*\none copy of all segments takes 4(\.0)? KiB, /m)
 })
@@ -17,7 +19,7 @@ it("names the unit of each amount, and separates the size of the topics from tha
 it("marks the topics that merging skips, and names the setting and the remedy", () => {
   const topics = ["clicks", "orders"].map((name) => ({ name, bytes: 1_024, unmergedBytes: 1_024, deletedBytes: 0 }))
   const mergeLimit = { percent: 10, regionsWithoutAgents: ["google"], skippedTopics: ["clicks"] }
-  const text = storageText({ topics, sets: [], areTopicsWhole: true, freeing: "off", mergeLimit } as never)
+  const text = textOf({ topics, sets: [], areTopicsWhole: true, freeing: "off", mergeLimit } as never)
   assert.match(text, /^clicks .* KiB \(skipped\) /m)
   assert.notMatch(text, /^orders .*skipped/m)
   assert.match(
@@ -32,7 +34,7 @@ it("says until when a deleted topic can come back, or that it cannot", () => {
     { ...deleted, name: "kept", untilMs: 3_600_000 },
     { ...deleted, name: "gone", untilMs: 0 }
   ]
-  const text = storageText({ topics, sets: [], areTopicsWhole: true, freeing: "on", delayMs: 1_000 } as never)
+  const text = textOf({ topics, sets: [], areTopicsWhole: true, freeing: "on", delayMs: 1_000 } as never)
   assert.match(text, /^kept .* 1970-01-01T01:00:00Z +a{32}$/m)
   assert.match(text, /^gone .* cannot be undeleted +a{32}$/m)
 })
@@ -40,7 +42,7 @@ it("says until when a deleted topic can come back, or that it cannot", () => {
 it("marks totals that are incomplete, and shows what garbage collection has left to do", () => {
   const amount = { segments: 1, bytes: 1_024 }
   const sets = [{ bucketSet: "quorum", stored: amount, small: amount, garbage: amount, due: amount, isWhole: false }]
-  const textWith = (backlog: object) => storageText({ topics: [], sets, freeing: "on", delayMs: 1, backlog } as never)
+  const textWith = (backlog: object) => textOf({ topics: [], sets, freeing: "on", delayMs: 1, backlog } as never)
   const text = textWith({ rangesMs: 290 * 86_400_000, lateMs: 720_000 })
   assert.match(text, /^one copy of all segments takes at least 2(\.0)? KiB/m)
   assert.match(text, /^garbage collection has yet to check the segments of 290 d.*due for 12 min$/m)
@@ -51,7 +53,7 @@ it("shows the placements, the progress of moves, and what the local sets still h
   const none = { segments: 0, bytes: 0 }
   const set = { copies: 1, stored: none, small: none, garbage: none, due: none, isWhole: true }
   const move = { placement: "local:west", fromSets: ["quorum"], startedAtMs: 0, totalBytes: 4_096 }
-  const text = storageText({
+  const text = textOf({
     topics: [{ name: "logs", placement: "local:west", bytes: 4_096, unmergedBytes: 0, deletedBytes: 0 }],
     placements: [{ placement: "local:west", topics: 1, bytes: 4_096, remainingBytes: 1_024 }],
     moves: [
@@ -79,7 +81,7 @@ it("shows the placements, the progress of moves, and what the local sets still h
 it("explains lost bytes, a compaction that a snapshot pauses, and rewrites for the sake of a move", () => {
   const topic = { name: "orders", bytes: 1, unmergedBytes: 0, deletedBytes: 0, dirtyBytes: 1_024 }
   const topics = [{ ...topic, isInSnapshot: true, lostBytes: 2_048 }]
-  const text = storageText({ topics, sets: [], sharedBytes: 3_072, freeing: "off" } as never)
+  const text = textOf({ topics, sets: [], sharedBytes: 3_072, freeing: "off" } as never)
   assert.match(text, /^orders .* KiB \(paused by a snapshot\) /m)
   assert.match(text, /^2(\.0)? KiB of orders were given up.*\n3(\.0)? KiB of other topics are being rewritten/m)
 })
