@@ -19,7 +19,6 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 export const NEAREST_RESOURCE: ConfigResource = { type: "broker", name: "nearest-regions" }
@@ -86,9 +85,6 @@ export const watchDistances = Effect.fnUntraced(function* (regions: ReadonlyArra
       { concurrency: regionLimits.topologyListMax }
     )
     const order = byDistance(before, new Map(measured.flat()))
-    // Agents of older versions use the topology's order, so the measured order is stored only once the log's format
-    // level supports it.
-    if (!hasFeature(log.state, "distances")) return
     if (order.every((region, index) => region === before[index])) return
     const { errorCode } = yield* changeConfigs({ log }, NEAREST_RESOURCE, (current) =>
       withNearest(current, self.region, order)

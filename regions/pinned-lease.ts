@@ -4,8 +4,7 @@
  * When a whole region is fenced or drained, its agents let their memberships expire, and other regions take over their
  * clients and their work (fencing.ts). No other region can take over a `local` topic. So an agent that can still serve
  * those topics renews a second row in the table `agents`. Other agents use that row to choose the leaders of
- * pinned topics, and in surveys of all agents. Topics can be pinned only from format level 5 on, so no agent that would
- * mistake the row for a member ever sees one.
+ * pinned topics, and in surveys of all agents.
  */
 import { type AgentRecord, type AgentRegistration } from "#core/ports/metadata-store.ts"
 

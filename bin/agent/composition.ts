@@ -14,7 +14,7 @@ import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
-import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { migrateLog } from "#core/log/migrate/migration.ts"
 import { raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
@@ -107,7 +107,7 @@ export interface AgentParts extends AgentStatus.StatusParts {
   readonly log?: Pick<SequencedLogOptions, "indexFlusher">
   readonly scrubCheckMs?: number
   readonly archiveTimes?: Partial<ArchiveOptions["times"]>
-  /** The simulation leaves a new log at format level 1, so that its faults also hit an upgrade. */
+  /** The simulation gives a new log the previous release's format level, so that its faults also hit an upgrade. */
   readonly startsAtOldestFormat?: boolean
   /** A test that counts or fails bucket requests replaces the layers that would add such requests, or avoid them. */
   readonly overrides?: {
@@ -283,9 +283,10 @@ export const viewOptionsOf = ({ log }: Pick<AgentParts, "log">): NewestViewOptio
 /** Runs after all checks that can refuse the start, so that the old agents can still open the log after a refusal. */
 const setUpLog = ({ startsAtOldestFormat, settings }: Parts) =>
   Layer.effectDiscard(
-    startsAtOldestFormat === true
-      ? Effect.void
-      : Effect.andThen(raiseFormatOfNewLog(FORMAT_LEVEL), migrateLog(settings.membershipTtlMs))
+    Effect.andThen(
+      raiseFormatOfNewLog(startsAtOldestFormat === true ? FORMAT_LEVEL_MIN : FORMAT_LEVEL),
+      migrateLog(settings.membershipTtlMs)
+    )
   )
 
 const membership = (parts: Parts) => {
@@ -302,29 +303,25 @@ export const membershipOptionsOf = (parts: Omit<AgentParts, "process" | "changes
 
 /** The commit log with its sequencer, and the listener for other agents. */
 const commitLog = ({ topology, settings, agent, peerHost, log, gate, durability, primaryRegion }: Parts) =>
-  Layer.unwrap(
-    Effect.map(FollowedLog.FollowedLog, ({ tail }) =>
-      PeeredLog.layer({
-        shard: SHARD,
-        homeRegion: topology.home,
-        secondaryRegion: topology.secondary,
-        primaryRegion: primaryRegion && followPrimary(primaryRegion, agentRegions(topology.regions), tail.state),
-        bucketsOnlyRegions: topology.regions.filter((region) => !hasAgents(region)).map(({ name }) => name),
-        host: peerHost,
-        port: agent.peerPort,
-        settings,
-        report: gate.report,
-        commandHandlers: gate.handlers,
-        outage: { regions: agentRegions(topology.regions), durability },
-        log: {
-          ...log,
-          retentionCheckMs: settings.retentionCheckMs,
-          formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
-          pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth
-        }
-      })
-    )
-  )
+  PeeredLog.layer({
+    shard: SHARD,
+    homeRegion: topology.home,
+    secondaryRegion: topology.secondary,
+    primaryRegion: primaryRegion && followPrimary(primaryRegion, agentRegions(topology.regions)),
+    bucketsOnlyRegions: topology.regions.filter((region) => !hasAgents(region)).map(({ name }) => name),
+    host: peerHost,
+    port: agent.peerPort,
+    settings,
+    report: gate.report,
+    commandHandlers: gate.handlers,
+    outage: { regions: agentRegions(topology.regions), durability },
+    log: {
+      ...log,
+      retentionCheckMs: settings.retentionCheckMs,
+      formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
+      pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth
+    }
+  })
 
 /** SQLite syncs one commit after the other, so concurrent entries would only wait for each other. */
 const commitsSerially = ({ metadata, emulation }: Parts["topology"]): boolean =>

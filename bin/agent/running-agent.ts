@@ -67,7 +67,6 @@ import { reportToSupervisor } from "./supervisor-message.ts"
 import * as Telemetry from "./telemetry.ts"
 import { configureBufferPool, observeBufferPool, observeThreads, threadsLayer } from "./threads.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { type AgentGroupTooEarly } from "#regions/agent-group-join.ts"
 import { programLimits } from "../limits.ts"
 import { writeErrorLine } from "../process/error-line.ts"
 import { endProcess } from "../process/process-end.ts"
@@ -253,7 +252,6 @@ const explain = (
     | CommandFailed
     | MetadataError
     | NameTaken
-    | AgentGroupTooEarly
     | OldAgentsRunning
     | AclModeMissing
     | MirrorsWouldStop
@@ -270,8 +268,6 @@ const explain = (
     case "AclModeMissing":
     case "MirrorsWouldStop":
       return invalid(error.message)
-    case "AgentGroupTooEarly":
-      return failed(error.message)
     case "MetadataError":
       return explainMetadata(error)
     case "CommitLogError":

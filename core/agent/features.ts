@@ -2,8 +2,6 @@
  * The features that ApiVersions reports (KIP-584) [pure]. The agent's version and the log's format level determine
  * their levels, which clients cannot change.
  */
-import { SHARES_FORMAT } from "#core/log/features/shares/format.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface Feature {
   readonly name: string
@@ -12,17 +10,16 @@ interface Feature {
   readonly level: number
 }
 
-export const featuresOf = (formatLevel: number): ReadonlyArray<Feature> => [
+export const FEATURES: ReadonlyArray<Feature> = [
   // This enables the consumer protocol (KIP-848).
   { name: "group.version", levelMin: 0, levelMax: 1, level: 1 },
   // Tools show this level as the cluster's version. Level 30 is Kafka 4.3, whose APIs the agent serves. No client
   // depends on the level.
   { name: "metadata.version", levelMin: 7, levelMax: 30, level: 30 },
-  { name: "share.version", levelMin: 0, levelMax: 1, level: hasFeature({ formatLevel }, SHARES_FORMAT) ? 1 : 0 },
+  { name: "share.version", levelMin: 0, levelMax: 1, level: 1 },
   // Level 2 makes clients use transaction protocol 2 (KIP-890).
-  { name: "transaction.version", levelMin: 0, levelMax: 2, level: hasFeature({ formatLevel }, "transactions") ? 2 : 0 }
+  { name: "transaction.version", levelMin: 0, levelMax: 2, level: 2 }
 ]
 
 /** The Java producer rereads the features only when this epoch has increased. */
-export const featuresEpochOf = (formatLevel: number): number =>
-  Number(hasFeature({ formatLevel }, "transactions")) + Number(hasFeature({ formatLevel }, SHARES_FORMAT))
+export const FEATURES_EPOCH = 2

@@ -13,7 +13,7 @@
  *   batches, because a client or a mirror's source cluster may have set them.
  * - A transaction marker stays while any record of its transaction remains. The first pass that finds no such record
  *   gives the marker a delete horizon, and a later pass removes it. A reader that saw one of the records therefore has
- *   `delete.retention.ms` to reach the marker. Below format level 5, markers are never removed.
+ *   `delete.retention.ms` to reach the marker.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_NONE } from "#core/records/codec-id.ts"

@@ -132,8 +132,6 @@ export const isPassDue = (
 interface MappedRecords extends Pick<Pass, "dirtyOffset" | "endOffset" | "goalOffset" | "keyCount"> {
   readonly hasTombstones: boolean
   readonly hasMarkers: boolean
-  /** True if the log's format level allows the pass to remove transaction markers. */
-  readonly removesMarkers: boolean
 }
 
 /** Returns the parameters for the first plan of a new pass. The previous pass, `last`, must be complete. */
@@ -163,10 +161,10 @@ export const firstStep = (
     deleteHorizonMs: 0,
     nextHorizonMs,
     lastHorizonMs,
-    markerHorizonMs: mapped.removesMarkers ? horizonOf(config, times) : 0
+    markerHorizonMs: horizonOf(config, times)
   }
   // New markers make a pass due at their horizon, as tombstones do, so that a partition that becomes idle sheds them.
-  return mapped.hasTombstones || (mapped.removesMarkers && mapped.hasMarkers) ? withHorizon(pass, config, times) : pass
+  return mapped.hasTombstones || mapped.hasMarkers ? withHorizon(pass, config, times) : pass
 }
 
 /**

@@ -11,13 +11,7 @@ import { memoized } from "#core/model/collections/memoized.ts"
 import { INLINE_CLUSTER_CONFIGS } from "./inline-config.ts"
 import { DEFAULT_PLACEMENT_DEFINITION } from "./placement-config.ts"
 import { TRANSACTION_CONFIGS } from "./transaction-configs.ts"
-import {
-  atLeast,
-  configProblem,
-  type ConfigType,
-  type DynamicConfig,
-  needsMissingFeature
-} from "./config-definition.ts"
+import { atLeast, configProblem, type ConfigType, type DynamicConfig } from "./config-definition.ts"
 import { CONNECTION_CONFIGS, connectionConfigsProblem } from "./connection-limits.ts"
 import { KEPT_BROKER_CONFIGS, LISTENER_CONFIGS } from "./kept-broker-configs.ts"
 import { configLimits } from "./limits.ts"
@@ -119,7 +113,7 @@ export const brokerSynonyms = (
  */
 export const brokerConfigsProblem = (
   configs: ReadonlyMap<string, string>,
-  { scope, formatLevel }: { readonly scope: "cluster" | "broker"; readonly formatLevel: number }
+  scope: "cluster" | "broker"
 ): string | undefined => {
   const names = [...configs.keys()]
   const refuse = (problem: string, isRefused: (name: string) => boolean): string | undefined => {
@@ -149,10 +143,6 @@ export const brokerConfigsProblem = (
     refuse(
       "These configs apply to the whole cluster, so set them without a broker id (--entity-default)",
       (name) => scope === "broker" && dynamicConfigByName.get(name)!.scope === "cluster"
-    ) ??
-    refuse(
-      "Agents of an older version may be running. These configs can be set a few minutes after the last agent is upgraded",
-      (name) => needsMissingFeature(dynamicConfigByName.get(name)!, formatLevel)
     )
   )
 }
@@ -201,7 +191,6 @@ export const DYNAMIC_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "int" as const,
     defaultValue: String(configLimits.producerIdExpirationMs),
     check: atLeast(1),
-    feature: "kafkaConfigs" as const,
     doc: "How long the cluster keeps the state of an idle producer."
   },
   ...KEPT_BROKER_CONFIGS

@@ -4,7 +4,6 @@
  * Topics, brokers and groups have such configs (topic-config.ts, broker-config.ts, group-config.ts). The error messages
  * in all of these files match Kafka's, because clients and their test suites compare them.
  */
-import { type FeatureName, hasFeature } from "#core/log/format/format-level.ts"
 
 export type ConfigType = "boolean" | "string" | "int" | "short" | "long" | "double" | "list" | "class" | "password"
 
@@ -44,11 +43,6 @@ export interface DynamicConfig extends Omit<ConfigDefinition, "defaultValue"> {
   readonly isSecurity?: true
   /** Restricts the config to single agents (`broker`), or to the whole cluster. */
   readonly scope?: "broker" | "cluster"
-  /**
-   * The feature that the oldest running agent must support before this config can be set
-   * (core/log/state/oldest-agent.ts). Once it is set, an older agent would reject every later config change.
-   */
-  readonly feature?: FeatureName
 }
 
 /** Returns an error message, or undefined if the value is valid. `parsed` is the value as Kafka formats it. */
@@ -160,6 +154,3 @@ const PARSERS: Readonly<Record<ConfigType, (value: string) => Parsed>> = {
   class: parseText,
   password: parseText
 }
-
-export const needsMissingFeature = ({ feature }: Pick<DynamicConfig, "feature">, formatLevel: number): boolean =>
-  feature !== undefined && !hasFeature({ formatLevel }, feature)

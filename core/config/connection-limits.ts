@@ -37,7 +37,6 @@ export const CONNECTION_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "int",
     defaultValue: String(SETTINGS.connectionsMax.defaultValue),
     check: positive,
-    feature: "kafkaConfigs",
     doc: SETTINGS.connectionsMax.doc
   },
   {
@@ -45,7 +44,6 @@ export const CONNECTION_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "int",
     defaultValue: "2147483647",
     check: atLeast(0),
-    feature: "kafkaConfigs",
     doc: "The maximum number of client connections from one address. Further connections are closed at once."
   },
   {
@@ -53,7 +51,6 @@ export const CONNECTION_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "string",
     defaultValue: "",
     check: overridesProblem,
-    feature: "kafkaConfigs",
     doc: `Overrides ${PER_ADDRESS} for specific addresses, as a comma-separated list of ADDRESS:COUNT. Host names are not resolved.`
   }
 ]

@@ -22,11 +22,10 @@ export const DEFAULT_INLINE_RATES: InlineRates = { ceiling: 8 * MiB, allowance: 
 
 const RATE_MAX = 32 * MiB
 
-export const INLINE_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "feature"> = {
+export const INLINE_DEFINITION: ConfigDefinition = {
   name: INLINE_CONFIG,
   type: "boolean",
   defaultValue: "false",
-  feature: "transactions",
   doc:
     "Whether small batches are committed inside the commit log, without the flush interval and the PUT. The metadata " +
     "database then stores these records, so it must be as durable as the buckets. If the config is not set, " +
@@ -38,7 +37,6 @@ export const INLINE_CLUSTER_CONFIGS: ReadonlyArray<DynamicConfig> = [
     name: AUTO_INLINE_CONFIG,
     type: "boolean",
     scope: "cluster",
-    feature: "autoInline",
     doc:
       `Whether producers that wait for their responses write inline to topics that do not set ${INLINE_CONFIG}. If ` +
       "it is not set, it is true in a cluster that was created at format level 6 or later, and false in an older one."
@@ -49,7 +47,6 @@ export const INLINE_CLUSTER_CONFIGS: ReadonlyArray<DynamicConfig> = [
     defaultValue: String(DEFAULT_INLINE_RATES.ceiling),
     check: between(0, RATE_MAX),
     scope: "cluster",
-    feature: "autoInline",
     doc: "The most bytes per second that all agents together write inline. They write less while the database is slow."
   },
   {
@@ -58,7 +55,6 @@ export const INLINE_CLUSTER_CONFIGS: ReadonlyArray<DynamicConfig> = [
     defaultValue: String(DEFAULT_INLINE_RATES.allowance),
     check: between(0, RATE_MAX),
     scope: "cluster",
-    feature: "autoInline",
     doc:
       "The hourly average of inline bytes per second up to which large producers write inline automatically. It " +
       "limits the cost of transfer between regions."

@@ -36,19 +36,17 @@ const threads = kept("Agents have no such thread pool.", atLeast0)
 const cleaner = kept("Compaction does not use Kafka's cleaner threads and buffers.")
 const throttle = kept("Brokers do not replicate to each other.", atLeast0)
 
-/** Agents at format level 1 do not know the configs below. */
-const since2: Options = { feature: "kafkaConfigs" }
-const buffer = kept("Agents have no such buffer.", { ...since2, check: atLeast(524_288) })
-const later = kept("Share groups need no assignor, and streams groups are not supported yet.", since2)
-const tiered = kept("Meridian does not use Kafka's tiered storage.", since2)
-const plugin = kept("Plugins are not supported.", since2)
-const transactions = kept("The sequencer always verifies that a partition is in the transaction.", since2)
-const connections = kept("Agents pace new connections by their own built-in limit.", since2)
-const security: Options = { ...since2, scope: "broker", isSecurity: true }
+const buffer = kept("Agents have no such buffer.", { check: atLeast(524_288) })
+const later = kept("Share groups need no assignor, and streams groups are not supported yet.")
+const tiered = kept("Meridian does not use Kafka's tiered storage.")
+const plugin = kept("Plugins are not supported.")
+const transactions = kept("The sequencer always verifies that a partition is in the transaction.")
+const connections = kept("Agents pace new connections by their own built-in limit.")
+const security: Options = { scope: "broker", isSecurity: true }
 const listeners = kept("The agent's flags and the topology file define the listeners.", security)
 const tls = kept("The topology file configures TLS.", security)
 const sasl = kept("The agent's settings configure authentication.", security)
-const disks = kept("There are no log directories.", { ...since2, scope: "broker" })
+const disks = kept("There are no log directories.", { scope: "broker" })
 
 const assignmentInterval = (kind: "share" | "streams"): Check => {
   const name = `group.${kind}.assignment.interval.ms`

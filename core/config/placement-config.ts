@@ -11,12 +11,11 @@ const isPlacement: Check = (parsed, name) =>
     ? invalid(name, parsed, "Value must be quorum, async or local:REGION")
     : undefined
 
-export const PLACEMENT_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "feature"> = {
+export const PLACEMENT_DEFINITION: ConfigDefinition = {
   name: PLACEMENT_CONFIG,
   type: "string",
   defaultValue: "quorum",
   check: isPlacement,
-  feature: "placements",
   doc:
     "Where the records are stored, and when they are acknowledged. quorum: when a quorum of regions has them. async: " +
     "when the writer's region has them, while the other copies follow. local:REGION: only in that region."

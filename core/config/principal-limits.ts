@@ -7,7 +7,6 @@
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
 import { atLeast, type Check, type DynamicConfig, invalid, principalItems } from "./config-definition.ts"
-import { type FeatureName } from "#core/log/format/format-level.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 
 export const CONNECTIONS_PER_PRINCIPAL = "max.connections.per.principal"
@@ -38,19 +37,13 @@ const overridesProblem: Check = (parsed, name) => {
     : invalid(name, parsed, `${wrong} is not User:NAME:COUNT; separate entries with semicolons`)
 }
 
-const withOverrides = (
-  name: string,
-  defaultValue: number,
-  doc: string,
-  feature: FeatureName = "security"
-): ReadonlyArray<DynamicConfig> => [
-  { name, type: "int", defaultValue: String(defaultValue), check: atLeast(1), feature, doc },
+const withOverrides = (name: string, defaultValue: number, doc: string): ReadonlyArray<DynamicConfig> => [
+  { name, type: "int", defaultValue: String(defaultValue), check: atLeast(1), doc },
   {
     name: `${name}.overrides`,
     type: "string",
     defaultValue: "",
     check: overridesProblem,
-    feature,
     doc: `Overrides ${name} for specific principals, as a semicolon-separated list of User:NAME:COUNT.`
   }
 ]
@@ -69,8 +62,7 @@ export const PRINCIPAL_CONFIGS: ReadonlyArray<DynamicConfig> = [
   ...withOverrides(
     TRANSACTIONAL_IDS_PER_PRINCIPAL,
     TRANSACTIONAL_IDS_DEFAULT,
-    "The maximum number of transactional ids that one principal may create. An id counts until it expires.",
-    "transactions"
+    "The maximum number of transactional ids that one principal may create. An id counts until it expires."
   )
 ]
 

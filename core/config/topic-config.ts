@@ -18,15 +18,13 @@ import {
   eachOneOf,
   invalid,
   listItems,
-  needsMissingFeature,
   oneOf,
   shownValue
 } from "./config-definition.ts"
 import { configLimits } from "./limits.ts"
-import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 
-interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "feature" | "isWithoutEffect"> {
+interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "isWithoutEffect"> {
   /** The dynamic broker config that provides the default. */
   readonly brokerName?: string
 }
@@ -75,17 +73,6 @@ export const topicConfigsProblem = (
   return BigInt(minLag) > BigInt(maxLag)
     ? `conflict topic config setting min.compaction.lag.ms (${minLag}) > max.compaction.lag.ms (${maxLag})`
     : inlineConflictProblem(configs)
-}
-
-/** Returns an error message if agents that do not know one of the configs may still be running. */
-export const topicConfigLevelProblem = (
-  configs: ReadonlyMap<string, string>,
-  formatLevel: number
-): string | undefined => {
-  const early = MERIDIAN_TOPIC_CONFIGS.find(
-    (config) => configs.has(config.name) && needsMissingFeature(config, formatLevel)
-  )
-  return early && missingFeatureText(early.feature!, early.name)
 }
 
 const NO_DEFAULTS: ReadonlyMap<string, string> = new Map()
@@ -401,7 +388,6 @@ const RECORD_VALIDATION_CONFIG: TopicConfig = {
   name: "meridian.record.validation.enable",
   type: "boolean",
   defaultValue: "true",
-  feature: "validationConfig",
   doc:
     "Whether the records of produced batches are decompressed and validated. If false, only the size, CRC and header " +
     "of a batch are checked, and a faulty producer can store records that consumers cannot read."

@@ -28,7 +28,6 @@ export const TRANSACTION_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "int",
     defaultValue: String(configLimits.transactionMaxTimeoutMs),
     check: atLeast(1),
-    feature: "transactions",
     doc: MAX_TIMEOUT_DOC
   },
   {
@@ -36,7 +35,6 @@ export const TRANSACTION_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "int",
     defaultValue: String(configLimits.transactionalIdExpirationMs),
     check: atLeast(1),
-    feature: "transactions",
     doc: "How long the cluster keeps a transactional id that is not used. Only the cluster-wide value applies."
   }
 ]

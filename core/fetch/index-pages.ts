@@ -34,7 +34,6 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { fetchLimits } from "./limits.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 
 export class IndexPageUnreadable extends Schema.TaggedError<IndexPageUnreadable>()("IndexPageUnreadable", {
@@ -253,8 +252,7 @@ const search = (
   const reads = {
     find: (generation: number, request: IndexPageQuery) =>
       query(state, runPagesOf(partition, generation), request, seq),
-    at: (generation: number, offset: number) => readStoredPage(state, runPagesOf(partition, generation), offset),
-    mayBeDeleted: hasFeature(state.state, "storage")
+    at: (generation: number, offset: number) => readStoredPage(state, runPagesOf(partition, generation), offset)
   }
   return retryAfterSwap(partition, () => searchPages(reads, partition, wanted))
 }
@@ -269,7 +267,6 @@ const readStoredPage = Effect.fnUntraced(function* <Page extends StoredPage>(
   if (page !== undefined && offset < page.nextOffset) return page
   const { partition } = pages
   const what = { reason: "Missing", offset, cause: new Error("no page holds the offset") } as const
-  if (!hasFeature(state.state, "storage")) return yield* failUnreadable(state, partition, what)
   // A log entry that this agent has not applied yet may have made the page obsolete, so catch up with the log before
   // reporting the page as missing.
   const caughtUp = yield* Effect.result(state.barrier)

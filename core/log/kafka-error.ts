@@ -98,6 +98,4 @@ export const errorOfStagedOffsets = (result: TransactionResult["result"]): numbe
 
 /** Returns the error for WriteTxnMarkers, in which clients retry only the errors of a partition's leader. */
 export const errorOfAbortMarker = (result: TransactionResult["result"]): number =>
-  result === "stale" || result === "busy" || result === "too-early"
-    ? errorCodes.NOT_LEADER_OR_FOLLOWER
-    : errorOfTransactionResult(result, false)
+  result === "stale" || result === "busy" ? errorCodes.NOT_LEADER_OR_FOLLOWER : errorOfTransactionResult(result, false)

@@ -354,9 +354,6 @@ export const logLimits = {
    * How often the sequencer checks for agents with an older format level, and how many agents it queries concurrently.
    */
   formatCheckMs: 5_000,
-  /** How long a request waits for an upgraded cluster to raise its format level, and how often it checks. */
-  formatLevelWaitMs: 12_000,
-  formatLevelCheckMs: 50,
   formatPingsAtOnce: 16,
   /** How often an agent that migrates an old log checks for running agents. */
   migrationCheckMs: 250,
@@ -461,7 +458,6 @@ export const logLimits = {
   unpackedBytesMax: 32 * MiB,
   /** Inline commits are declined beyond this many unpacked bytes, so that transactions can still end. */
   unpackedRecordBytesMax: 16 * MiB,
-  unpackedRecordBytesMaxAtLevel5: 8 * MiB,
   /** The most bytes and batches in one inline commit, and in all inline commits of one entry. */
   inlineCommitBytesMax: 256 * KiB,
   inlineCommitBatchesMax: 1_024,
@@ -542,8 +538,6 @@ export const logLimits = {
    */
   rewritesOpenMax: 1_024,
   rewritesSwappedMax: 4_096,
-  rewritesOpenMaxAtLevel4: 16,
-  rewritesSwappedMaxAtLevel4: 256,
   /** The maximum number of pieces, and of parameters, in the plan of one rewrite. */
   rewritePiecesMax: 4_096,
   rewriteParametersMax: 16,

@@ -21,6 +21,7 @@ import {
   evictTransactionalIds,
   expireTransactionalIds
 } from "./upkeep/transaction-expiry.ts"
+import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { WriteHold } from "#core/ports/write-hold.ts"
@@ -46,7 +47,7 @@ import { Broadcaster } from "./sequencer/broadcaster.ts"
 import { makeIndexFlusher, type IndexFlusherOptions } from "./upkeep/index-flusher.ts"
 import { Delegation } from "./upkeep/delegation.ts"
 import { TaskServer } from "./upkeep/task-server.ts"
-import { type ResidentLimits, residentLimitsOf, stateMemoryOf } from "./sequencer/resident-limits.ts"
+import { type ResidentLimits, residentLimitsOf } from "./sequencer/resident-limits.ts"
 import { makeRetention } from "./upkeep/retention.ts"
 import { expireSnapshots, settleSnapshots } from "./upkeep/snapshot-upkeep.ts"
 import { purgeTopics } from "./upkeep/topic-purger.ts"
@@ -172,7 +173,7 @@ const make = Effect.fnUntraced(function* (
   const residentLimits = yield* followResidentLimits({ tail, peers }, options)
   const backPressure = new SegmentBackPressure(tail.state, () => residentLimits().refuseAbove)
   const queue = new CommandQueue(backPressure)
-  const stateLimits = (): StateLimits => stateLimitsOf(stateMemoryOf(tail.state, peers.members()))
+  const stateLimits = (): StateLimits => stateLimitsOf(smallestMemoryOf(peers.members()))
   const depth = options.pipelineDepth ?? limits.pipelineDepth
   const sequencer = new Sequencer({
     self: { name, session, region },

@@ -138,8 +138,8 @@ export type OwnershipEvent =
   | { readonly kind: "seal"; readonly isDrained: boolean }
   | { readonly kind: "release" }
   | { readonly kind: "roll-back"; readonly link: MirrorLink }
-  /** A recovery finds that this cluster has owned the topic. `mayHaveReturned` means that it may no longer do so. */
-  | { readonly kind: "recover"; readonly mirror: string; readonly mayHaveReturned: boolean }
+  /** A recovery finds that this cluster has owned the topic, but may no longer do so. */
+  | { readonly kind: "recover"; readonly mirror: string }
   | { readonly kind: "confirm" }
 
 /** Returns the state after the event, or undefined if the event is not legal in this state. */
@@ -158,7 +158,7 @@ export const transition = (state: TopicOwnership, event: OwnershipEvent): TopicO
     case "roll-back":
       return state.kind === "returning" ? { kind: "mirrored", link: event.link } : undefined
     case "recover":
-      return event.mayHaveReturned ? { kind: "unconfirmed", mirror: event.mirror } : LOCAL
+      return { kind: "unconfirmed", mirror: event.mirror }
     case "confirm":
       return state.kind === "unconfirmed" ? LOCAL : undefined
   }

@@ -17,7 +17,6 @@
  */
 import { Deferred, Effect, Exit, Fiber, Latch } from "effect"
 import { areQuorumMembers, REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type ObjectBody } from "#core/ports/object-store.ts"
@@ -54,7 +53,7 @@ export class AsyncPath {
 
   readonly write: CommitPath = (address, chunks) => {
     const { store, log } = this.#services
-    const mayCommitAtRisk = hasFeature(log.state, "risks") && log.state.atRisk.size < logLimits.segmentsAtRiskMax
+    const mayCommitAtRisk = log.state.atRisk.size < logLimits.segmentsAtRiskMax
     if (!mayCommitAtRisk) return directPathOf(store, log)(address, chunks)
     return Effect.flatMap(writeToRegion(this.#services, address, chunks), (written) =>
       "atRiskIn" in written ? this.commitAtRisk(written) : Effect.succeed({ copies: written, submit: log.submit })

@@ -53,7 +53,7 @@ export const produceLimits = {
   spreadIdleMs: 250,
   /** An agent spreads one producer in this time, which limits its new connections. */
   spreadPaceMs: 100,
-  /** The first and the longest pause between attempts to spread a producer that gets no aliases, as from an older agent. */
+  /** The first and the longest pause between attempts to spread a producer that gets no aliases. */
   spreadPauseMs: 1_000,
   spreadPauseMaxMs: 60_000,
   /** The agent gives up after this many attempts in a row. */

@@ -5,7 +5,7 @@
 import { hash } from "node:crypto"
 import { ANONYMOUS } from "./principal.ts"
 
-/** Undefined means anonymous. Below format level 3, all producers count as anonymous. */
+/** Undefined means anonymous. */
 export type ProducerOwner = number | undefined
 
 /** The owner of a producer whose last batch a mirror's source has accepted under the producer's own id. */

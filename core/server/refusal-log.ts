@@ -23,13 +23,6 @@ export class RefusalLog {
     this.#clock = clock
   }
 
-  transactionBeforeFormatLevel(client: Client, transactionalId: string): Effect.Effect<void> {
-    return this.#warn("produce.transactions_unsupported", client, {
-      transactionalId: truncate(transactionalId),
-      fix: "upgrade all agents, and then wait for format.upgrade.delay.ms or lower that setting"
-    })
-  }
-
   tooManyTransactionalIds(
     { principal, peer }: Pick<RequestContext, "principal" | "peer">,
     transactionalId: string

@@ -1,10 +1,9 @@
 /** Sets or removes the start offsets of a share group without members, or deletes the group. */
 import { Effect } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { type ResetShares, SHARES_FORMAT } from "#core/log/features/shares/format.ts"
+import { type ResetShares } from "#core/log/features/shares/format.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { type ResultOf } from "#core/log/format/command.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { groupIdProblem, SHARE_OUTCOMES, toOutcome } from "./share-errors.ts"
 
@@ -20,7 +19,6 @@ export const resetShareGroup = (
 ): Effect.Effect<Outcome> => {
   const problem = groupIdProblem(groupId)
   if (problem !== undefined) return Effect.succeed(refusal(errorCodes.INVALID_GROUP_ID, problem))
-  if (!hasFeature(log.state, SHARES_FORMAT)) return Effect.succeed(SHARE_OUTCOMES["too-early"])
   if (offsets.length + removed.length > shareLogLimits.partitionsMax) return Effect.succeed(SHARE_OUTCOMES.full)
   const groupEpoch = log.state.shares.group(groupId)?.epoch ?? 0
   return toOutcome(log.submit({ kind: "reset-shares", groupId, groupEpoch, offsets, removed, ends }))

@@ -1,10 +1,9 @@
 /** The errors that clients get for the commands of share groups. */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { SHARES_FORMAT, type ShareVerdict } from "#core/log/features/shares/format.ts"
+import { type ShareVerdict } from "#core/log/features/shares/format.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { type Verdict } from "#core/log/format/field.ts"
-import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { errorOfGroupCommand, outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
@@ -15,7 +14,7 @@ const { membersMax, groupsMax, partitionsMax, groupsBytesMax } = shareLogLimits
 export const SHARE_OUTCOMES: Readonly<Record<ShareVerdict, Outcome>> = {
   done: DONE,
   deposed: refusal(errorCodes.NOT_COORDINATOR, "Another agent has become the coordinator."),
-  "too-early": refusal(errorCodes.COORDINATOR_NOT_AVAILABLE, missingFeatureText(SHARES_FORMAT, "A share group")),
+  "too-early": refusal(errorCodes.COORDINATOR_NOT_AVAILABLE, "Share groups are not available."),
   unknown: refusal(errorCodes.GROUP_ID_NOT_FOUND, "There is no share group with this id."),
   "other-type": refusal(errorCodes.GROUP_ID_NOT_FOUND, "This id belongs to a consumer group. Use another group.id."),
   "not-empty": refusal(errorCodes.NON_EMPTY_GROUP, "The share group has members. Stop its consumers first."),

@@ -13,7 +13,6 @@
  */
 import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
@@ -43,10 +42,9 @@ import { urgencyOf } from "./urgency.ts"
 
 /**
  * - `disabled`: `archive.enable` is false.
- * - `too-early`: the log has not reached the archive's format level.
  * - `unprotected`: the only bucket would expose the cluster's users and ACLs, because there is no peer secret.
  */
-export type ArchiveMode = "on" | "disabled" | "too-early" | "unprotected"
+export type ArchiveMode = "on" | "disabled" | "unprotected"
 
 export class ArchiveStatus extends Context.Service<
   ArchiveStatus,
@@ -86,7 +84,6 @@ type Wish = Pick<ArchiveOptions, "isEnabled" | "custody">
 
 export const modeOf = ({ isEnabled, custody }: Wish, state: LogState): ArchiveMode => {
   if (!isEnabled) return "disabled"
-  if (!hasFeature(state, "archive")) return "too-early"
   const { credentials, acls } = state.security
   return credentials.rows.size + acls.rows.size > 0 && exposesKey(custody) ? "unprotected" : "on"
 }

@@ -44,7 +44,6 @@ import { type AbandonResponse, type ReportedLoss } from "./region-requests.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
 import { examineOpenPlans, findSavingPlans, savingRefusal } from "./saving-plans.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command.ts"
 import { type AbandonRegion } from "#core/log/features/risks/feature.ts"
 
@@ -170,9 +169,6 @@ const findLostLocalIds = Effect.fnUntraced(function* (
     )
   }
   const lost = yield* Effect.mapError(findWithoutCopy(parts, live, { region, ...contents }), invalid)
-  if (lost.length > 0 && !hasFeature(state, "lostCopies")) {
-    return yield* invalid(missingFeatureText("lostCopies", "giving up single segments"))
-  }
   return lost.map(({ segmentId }) => segmentId)
 })
 

@@ -56,7 +56,7 @@ const ReportedLoss = Schema.Struct({
 })
 export type ReportedLoss = typeof ReportedLoss.Type
 
-/** Older agents omit the optional fields, and most optional lists are also omitted if they are empty. */
+/** Most optional lists are omitted if they are empty. */
 const AbandonResponse = Schema.Struct({
   region: Schema.String,
   /** Everything that was ever given up with the region, oldest first. */

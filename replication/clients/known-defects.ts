@@ -119,7 +119,7 @@ export const KNOWN_DEFECTS: ReadonlyArray<KnownDefect> = [
     affects: "consumers",
     isAvoided: true,
     problem: "A consumer can deadlock if a broker is removed while the consumer validates its offsets there",
-    advice: "From format level 6, agents report no leader epoch, so a change of leader causes no validation"
+    advice: "Agents report no leader epoch, so a change of leader causes no validation"
   },
   {
     id: "librdkafka-dead-coordinator",

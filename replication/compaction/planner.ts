@@ -248,8 +248,7 @@ const nextPlan = Effect.fnUntraced(function* (
   const mapped = yield* mapDirty(planner, tools, { partition, generation, dirtyOffset }, endOffset)
   if (mapped === undefined) return "later"
   const ends = { endOffset: cleanedEndOf(mapped, partition.highWatermark), goalOffset: endOffset }
-  const removesMarkers = hasFeature(tools.state, "transactions")
-  const pass = firstStep(last?.pass, { ...mapped, ...ends, removesMarkers }, config, times())
+  const pass = firstStep(last?.pass, { ...mapped, ...ends }, config, times())
   return yield* draftPlan(planner, tools, partition, settings, { generation, nextOffset: 0, pass })
 })
 

@@ -13,7 +13,6 @@
  *   the smallest size that a busy cluster writes, so the number of PUTs is an upper bound.
  */
 import { regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
-import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { limits } from "#core/model/limits.ts"
 import { isRetainedTooBriefly } from "../merge/merge-backlog.ts"
 import { groupsOf, type MergeSettings, mergeSizesOf } from "../merge/merge-sizes.ts"
@@ -204,7 +203,7 @@ export const mergeLoadOf = (settings: MergeSettings, produced: Produced): MergeL
 const readsOf = (settings: MergeSettings, produced: Produced, partitions: number): Omit<MergeLoad, "puts"> => {
   const { bytesPerSecond, segmentsPerSecond, retentionMs } = produced
   const { mergeRunBytes, mergeSmallRunBytes, mergeSecondBytes, mergePeriodDelays } = rewriteLimits
-  const sizes = mergeSizesOf(settings, FORMAT_LEVEL)
+  const sizes = mergeSizesOf(settings)
   const bytesInDelay = (bytesPerSecond / partitions) * (settings.mergeDelayMs / 1_000)
   const weight = Math.min(bytesInDelay, mergeRunBytes)
   const ranges = Math.ceil(partitions / rewriteLimits.mergePlanPartitionsMax)

@@ -3,11 +3,8 @@
  * index pages (obsolete-pages.ts). The agents near the database share the work. If two agents do the same work, they
  * only duplicate it.
  *
- * Invariants:
- * - Nothing is collected until the log's format level has reached `FEATURE_LEVELS.storage`, because older agents assume that
- *   segment lists are complete.
- * - The collector checks its log state against the database before it acts, because the database may have lost log
- *   entries that this agent has applied.
+ * Invariant: the collector checks its log state against the database before it acts, because the database may have lost
+ * log entries that this agent has applied.
  */
 import { Clock, Context, Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -18,7 +15,6 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { gcLimits } from "./limits.ts"
 import { ObsoletePages } from "./obsolete-pages.ts"
 import {
   type CollectedCounters,
@@ -26,12 +22,10 @@ import {
   type RoundError,
   type RoundMemory,
   type RoundParts,
-  runFullRound,
-  runIncrementalRound,
+  runRound,
   Waits
 } from "./round.ts"
 import { sizeOfTopic } from "./storage-report.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface CollectorOptions extends Omit<RoundParts, "store" | "log" | "owns"> {
   readonly isEnabled: boolean
@@ -93,14 +87,9 @@ export const layer = (
 /** Runs one round of garbage collection. Returns the pause before the next round. */
 export const collectOnce = Effect.fnUntraced(function* (collector: Collector): Effect.fn.Return<number, RoundError> {
   const { parts } = collector
-  const { state } = parts.log
-  const isIncremental = hasFeature(state, "indexSummaries")
-  if (!hasFeature(state, "storage") || (!isIncremental && !isLeader(parts))) return yield* skipRound(collector)
   collector.doneAtMs ??= yield* monotonicMs
   if (isLeader(parts)) yield* collector.pages.deleteDue()
-  return yield* isIncremental
-    ? Effect.map(runIncrementalRound(collector), (isComplete) => (isComplete ? parts.intervalMs : 0))
-    : Effect.map(runFullRound(collector), (scanMs) => Math.max(parts.intervalMs, gcLimits.gcPauseShare * scanMs))
+  return (yield* runRound(collector)) ? parts.intervalMs : 0
 })
 
 const skipRound = (collector: Collector): Effect.Effect<number> =>

@@ -53,8 +53,6 @@ export const gcLimits = {
    */
   gcBytesPerMarkBit: 2 ** 20,
   gcMarkBitsMax: 2 ** 31,
-  /** The pause after a round with a full scan is at least this many times as long as the scan. */
-  gcPauseShare: 4,
   /** The number of concurrent calls with which one scan or sweep reads pages or changes lists. */
   gcCallsInFlight: 4,
   /** Other work gets a turn after this many runs or segments have been decoded. */

@@ -1,6 +1,6 @@
 /**
  * Decides which segments are live: a reader can reach them through a run in memory or in an index page, at or above a
- * log start offset. `markLive` scans the whole index. It is used below format level 5 and by a recovery. `markRanges`
+ * log start offset. `markLive` scans the whole index. A recovery uses it. `markRanges`
  * reads only the pages that the summaries (summary.ts) list for the segments in question.
  *
  * Invariants:

@@ -1,5 +1,5 @@
 /**
- * The rounds of garbage collection. From format level 5, each agent near the database runs incremental rounds:
+ * The rounds of garbage collection. Each agent near the database runs incremental rounds:
  *
  * 1. It updates the summaries of its groups of partitions (summaries.ts). Where records were deleted or rewritten, the
  *    creation times of their segments become tasks (tasks.ts).
@@ -8,9 +8,6 @@
  *
  * All progress is in the database, and owners only divide the work. Any agent may take over any group or task at any
  * time, also while the previous owner is still working on it.
- *
- * Below level 5, the leader scans the whole index and sweeps all lists in each round, as older agents do. Their
- * recovery would not delete the summaries.
  */
 import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
@@ -23,7 +20,7 @@ import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type DeleteError, type DeleterParts, deleteSegments } from "./delete-segments.ts"
 import { bytesOf, foundAtMsOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
-import { type Marker, markLive, markRanges } from "./mark.ts"
+import { type Marker, markRanges } from "./mark.ts"
 import { type WalkError } from "./page-walk.ts"
 import { scheduleAudit, scheduleNewLists } from "./schedule.ts"
 import { readGroups, updateGroups } from "./summaries.ts"
@@ -81,29 +78,8 @@ const roundOf = (memory: RoundMemory, marker: Marker): Round => ({
 
 const failureOf = ({ held, heldLocally }: Round): DeleteError | undefined => held ?? heldLocally.values().next().value
 
-/** Returns the time that the scan of the index took. */
-export const runFullRound = Effect.fnUntraced(function* (memory: RoundMemory): Effect.fn.Return<number, RoundError> {
-  const { store, log, bucketSets } = memory.parts
-  const beganAtMs = yield* monotonicMs
-  yield* log.ownBarrier
-  const round = roundOf(memory, yield* markLive({ store, state: log.state }, log.databaseMs()))
-  const scanMs = (yield* monotonicMs) - beganAtMs
-  memory.waits.beginRound(log, yield* monotonicMs)
-  const startWaits = (garbage: ReadonlyArray<SegmentList>) => noteTimestamps(memory, garbage.map(foundAtMsOf))
-  for (const set of bucketSets.values()) {
-    const deleter = { ...deleterOf(round, set), onWaiting: startWaits }
-    yield* sweepRange({ ...sweepOf(round, set), onFound: startWaits, deleter }, ALL_TIME)
-  }
-  const failure = failureOf(round)
-  if (failure !== undefined) return yield* failure
-  memory.doneAtMs = beganAtMs
-  return scanMs
-})
-
 /** Returns false if the round ran out of time before it had done all tasks that were due. */
-export const runIncrementalRound = Effect.fnUntraced(function* (
-  memory: RoundMemory
-): Effect.fn.Return<boolean, RoundError> {
+export const runRound = Effect.fnUntraced(function* (memory: RoundMemory): Effect.fn.Return<boolean, RoundError> {
   const { parts, waits } = memory
   const { store, log } = parts
   const beganAtMs = yield* monotonicMs

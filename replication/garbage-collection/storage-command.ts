@@ -32,7 +32,6 @@ import { LIST_PRICES, priceKindOf } from "#replication/cost/prices.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/merge/transfer-allowance.ts"
 import { type MoveProgress, movesOf, topicsStoredIn, sharedBytesOf } from "#replication/move/move-progress.ts"
 import { type TopicStorage, buildStorageReport } from "./storage-report.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type PlacementStorage, StorageCommand, type StorageStatus, type Undeletion } from "./storage-requests.ts"
 
 interface StorageParts {
@@ -78,14 +77,13 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
     return { ...priced, liveTopics: topics.map(({ name }) => name).sort(), topics }
   })
   const moves = movesOf(log.state)
-  const whenEnabled = hasFeature(log.state, "storage") ? "on" : "waits for the format level"
   return {
     ...report,
     sets,
     placements: placementsOf(report.topics, moves),
     moves,
     sharedBytes: sharedBytesOf(log.state),
-    freeing: freeEnabled ? whenEnabled : "off",
+    freeing: freeEnabled ? "on" : "off",
     delayMs,
     ...mergeLimitOf(cluster)
   } satisfies StorageStatus

@@ -10,7 +10,7 @@ export interface StorageStatus extends StorageReport {
   readonly moves: ReadonlyArray<MoveProgress>
   /** The bytes of other topics that must be rewritten before the old copies of moved topics can be deleted. */
   readonly sharedBytes: number
-  readonly freeing: "on" | "off" | "waits for the format level"
+  readonly freeing: "on" | "off"
   readonly delayMs: number
   /** This field is present while `merge.transfer.percent` excludes topics from merging. */
   readonly mergeLimit?: MergeLimit
@@ -22,7 +22,7 @@ interface PricedSet extends SetStorage {
   readonly dollarsPerGib: number
   /** Only a local set has this field. It lists the topics whose only copies of some records are in the set. */
   readonly liveTopics?: ReadonlyArray<string>
-  /** The same topics, and whether each is a deleted topic that is still kept. Older agents omit this field. */
+  /** The same topics, and whether each is a deleted topic that is still kept. */
   readonly topics?: ReadonlyArray<{ readonly name: string; readonly isDeleted: boolean }>
 }
 

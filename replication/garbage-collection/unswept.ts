@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { decodeList, listReader } from "./garbage-lists.ts"
@@ -23,7 +22,6 @@ export const previewSweep = Effect.fnUntraced(function* (
   address: SegmentAddress
 ): Effect.fn.Return<boolean, WalkError | CommitLogError> {
   const { store, log } = parts
-  if (!hasFeature(log.state, "indexSummaries")) return false
   const listed = yield* findListed(parts, address)
   if (listed === undefined) return false
   yield* writeTasks(parts, tasksFor(log.state, [listed.range], { kind: "changed", atMs: Math.ceil(log.databaseMs()) }))

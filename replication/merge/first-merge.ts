@@ -55,7 +55,7 @@ export const draftFirstMerge = Effect.fnUntraced(function* (
   if (cuts.length === 0) return undefined
   if (!isOverdue && cuts.length > 1 && cuts.at(-1)!.bytes < SLICE_FILL_MIN * sizes.sliceBytes) cuts.pop()
   const slices = cuts.map((): Array<RewritePiece> => [])
-  // One entry can exceed a whole plan. The plan then ends within that entry, so that an older agent can hold it in memory.
+  // One entry can exceed a whole plan. The plan then ends within that entry, so that it stays within its limit.
   let room = sizes.planBytes
   const takeIfRoom = ({ run }: StoredRun): boolean => {
     if (room <= 0) return false

@@ -117,7 +117,7 @@ interface Member extends Omit<MergedTopic, "topic"> {
 /** Queues the groups that are due. */
 const scan = Effect.fnUntraced(function* (merging: Merging, share: PlannerShare) {
   const { tools, settings, second, suspects } = merging
-  const sizes = mergeSizesOf(settings, tools.state.formatLevel)
+  const sizes = mergeSizesOf(settings)
   const isInSet = ({ configs }: TopicState): boolean => bucketSetOfTopic(configs) === share.bucketSet
   const merged = mergedTopicsOf(tools.state, settings.mergeDelayMs, merging.skippedTopics())
   const topics = merged.filter(({ topic }) => isInSet(topic))

@@ -15,7 +15,6 @@
  * fluctuates. This matters because plans that share a partition must be swapped one after the other.
  */
 import { type Settings } from "#core/config/settings.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 
 export type MergeSettings = Pick<Settings, "mergeDelayMs" | "rewriteMemoryBytes" | "rewriteBytesPerSecond">
@@ -27,12 +26,8 @@ export interface MergeSizes {
   readonly planRuns: number
 }
 
-export const mergeSizesOf = (settings: MergeSettings, formatLevel: number): MergeSizes => {
+export const mergeSizesOf = (settings: MergeSettings): MergeSizes => {
   const { mergePlanBytes, mergePlanRuns, mergePlanRunsMax, mergePlanSlicesMax, mergePlanSeconds } = rewriteLimits
-  // Agents of older versions read a whole plan into memory.
-  if (!hasFeature({ formatLevel }, "largePlans")) {
-    return { sliceBytes: mergePlanBytes, planBytes: mergePlanBytes, planRuns: mergePlanRuns }
-  }
   const timelyBytes = Math.max(mergePlanBytes, settings.rewriteBytesPerSecond * mergePlanSeconds)
   const sliceBytes = Math.min(settings.rewriteMemoryBytes, rewriteLimits.mergeSliceBytesMax, timelyBytes)
   return {

@@ -26,7 +26,6 @@ import {
 } from "#core/log/features/ownership/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { plural } from "#core/model/text/formatting.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { foreignReadProblem, isForeignTopic } from "#core/model/topic-placement.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
@@ -137,9 +136,6 @@ type OfTopics = ArgumentsOf<MirrorCommand, "plan">
 type OfPartition = Omit<ArgumentsOf<MirrorCommand, "verify">, "range">
 type DryRun = { readonly isDryRun: boolean }
 
-const requireSourceWrites = ({ log }: Cluster, subject: string): Effect.Effect<void, CommandRefused> =>
-  Effect.mapError(requireFeature(log.state, "sourceWrites", subject), invalid)
-
 const asInvalid = (error: Failure): CommandRefused => invalid(failureText(error))
 
 const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
@@ -152,8 +148,6 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
   ) {
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
   }
-  const writing = (["forward", "reverse"] as const).find((field) => document[field] === true)
-  if (writing !== undefined) yield* requireSourceWrites(cluster, writing)
   const problem =
     documentPlacementProblem(cluster, document) ??
     renamedPinProblem(log.state, document) ??
@@ -172,7 +166,6 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
   const placement = placementIn(storedDocumentOf(log.state, document.name))
   if (preview.problems.length > 0) return { preview, applied: undefined }
   if (isDryRun) return { preview, applied: undefined, throughput: yield* cluster.forecaster.preview(mirror, preview) }
-  yield* Effect.mapError(requireFeature(log.state, "mirrors", "a mirror"), unavailable)
   if (document.forward === true) yield* prepareForwarding(cluster, document.name)
   yield* storeDocument(cluster, document, { source, placement })
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
@@ -354,7 +347,6 @@ const latePartitions: Act<"late-partitions"> = Effect.fnUntraced(function* (clus
 
 const carryOverPartition: Act<"carry-over"> = Effect.fnUntraced(function* (cluster, args) {
   const { document } = yield* findMirror(cluster, args)
-  if (!args.isDryRun) yield* requireSourceWrites(cluster, "carry-over")
   const found = promotedTopicsOf(cluster.log.state, document.name).find(({ topic }) => topic.name === args.topic)
   const state = found?.topic.partitions[args.partition]
   if (found === undefined || state === undefined || (args.topicId ?? found.topic.topicId) !== found.topic.topicId) {

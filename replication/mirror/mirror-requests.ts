@@ -38,7 +38,7 @@ const on = withDefault(Schema.Boolean, true)
 const mirror = { name: Schema.String }
 /** `topics` has patterns (document/topic-patterns.ts). An empty list selects all topics of the mirror. */
 const topics = { ...mirror, topics: withDefault(Texts, []) }
-/** `topicId` ensures that all requests of one command concern the same mirror topic. Older programs omit it. */
+/** `topicId` ensures that all requests of one command concern the same mirror topic. */
 const partition = { ...mirror, topic: Schema.String, topicId: Schema.optional(Schema.String), partition: Schema.Int }
 
 const MirrorSummary = Schema.Struct({ ...mirror, isPaused: Schema.Boolean, topics: Schema.Int, promoted: Schema.Int })

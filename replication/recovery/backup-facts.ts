@@ -1,6 +1,6 @@
 /** Remembers facts about the restored log that the recovery's own entries change, so that a resumed recovery has them too. */
 import { Effect } from "effect"
-import { hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { isOpen, type LogLosses, readLosses } from "#core/log/tail/log-history.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -31,6 +31,8 @@ export interface BackupFacts {
   readonly committableFromMs: number
   /** The first producer id that the backup had not allocated. */
   readonly firstLostProducerId: number
+  /** The backup's format level, before the recovery migrated it. */
+  readonly backupLevel: number
 }
 
 const nameOf = ({ shard }: MutableLogState, fact: string, loss: number): string => `recovery/${fact}/${shard}/${loss}`
@@ -55,7 +57,8 @@ export const findBackupFacts = Effect.fnUntraced(function* (
     backupSeq,
     firstBackupSeq: first === undefined ? backupSeq : (yield* store.progress(nameOf(state, "seq", first))) - 1,
     committableFromMs: yield* remember("time", committableRange(state).fromMs),
-    firstLostProducerId: yield* remember("producer-ids", state.nextProducerId)
+    firstLostProducerId: yield* remember("producer-ids", state.nextProducerId),
+    backupLevel: yield* remember("level", state.formatLevel)
   }
 })
 
@@ -69,11 +72,12 @@ export const noteFork = (store: Store, state: MutableLogState, loss: number): Ef
 export const findFork = Effect.fnUntraced(function* (
   store: Store,
   state: MutableLogState,
-  { accepted }: LogLosses
+  { accepted }: LogLosses,
+  backupLevel: number
 ): Effect.fn.Return<Fork, MetadataError> {
   const ends: Array<number> = []
   for (let loss = 1; loss <= accepted; loss += 1) ends.push(yield* store.progress(nameOf(state, "end", loss)))
-  const mayBeEarlier = ends.includes(0) && !hasFeature(state, "archive")
+  const mayBeEarlier = ends.includes(0) && backupLevel < FEATURE_LEVELS.archive
   const index = ends.findIndex((endMs) => endMs > Math.max(0, state.segments.forgottenMs))
   if (index < 0) return { seq: 0, untilMs: 0, mayBeEarlier }
   const seq = (yield* store.progress(nameOf(state, "seq", index + 1))) - 1

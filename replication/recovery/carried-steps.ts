@@ -48,7 +48,6 @@ import {
   type Scan,
   visitLoggedBatches
 } from "./source-records.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type CarriedRun, type RunSummary } from "#core/log/format/run.ts"
 import { type Visibility } from "./witnesses.ts"
@@ -103,7 +102,6 @@ export const withStepsOfCopies = Effect.fnUntraced(function* (
   segment: FoundSegment
 ): Checking<FoundSegment> {
   const { state } = parts
-  if (!hasFeature(state, "sourceWrites")) return segment
   const runs = [...segment.runs]
   for (const [index, run] of segment.runs.entries()) {
     const partition = storedPartitionOf(state, run)
@@ -272,10 +270,9 @@ const storeRanges = Effect.fnUntraced(function* (
   const command = buildRestoredRanges(parts.state, mirror, partition, ranges)
   if (command !== undefined && (yield* parts.recovery.submit(command)).result === "configured") {
     const { name } = partition.topic
-    const fix = `run \`meridian mirror carry-over ${mirror} --topic ${name}\` on agents of version 0.4.0 or later`
+    const fix = `run \`meridian mirror carry-over ${mirror} --topic ${name}\``
     yield* parts.report(`${name}/${partition.partition} may lack late records of its source: ${fix}\n`)
-    // Agents of version 0.3.0 ignore the ranges.
-    return yield* hasFeature(parts.state, "switchedProducers") ? Effect.void : parts.requireConsent
+    return
   }
   for (const { fromOffset, nextOffset } of ranges) {
     const text = `source ${offsetsText(fromOffset, nextOffset)} are restored, but a carry-over would repeat them`

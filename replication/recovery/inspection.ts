@@ -96,7 +96,7 @@ export const inspect = Effect.fnUntraced(function* (
   const isLost = yield* reportLogEnd(parts, flags, losses)
   const nowMs = yield* store.now
   const earlierGaps = yield* readGaps(store, state.shard, ALL_GAP_KINDS)
-  const { backupSeq, committableFromMs } = yield* findBackupFacts(parts, true)
+  const { backupSeq, backupLevel, committableFromMs } = yield* findBackupFacts(parts, true)
   const { visibility, hasMovedRecords } = yield* findVisibility({ ...parts, committableFromMs }, earlierGaps, nowMs)
   yield* report(admissionText(parts.admitted))
   const { later } = yield* readRestoreGuards(store, buckets)
@@ -107,7 +107,7 @@ export const inspect = Effect.fnUntraced(function* (
   // an archive that is turned off, and that the agents could not delete. The first user turns an exposed archive off.
   const isAwaited = archiveEnd?.hasGap === false && parts.isArchiveEnabled && !state.archive.isExposed
   const collectedUntilMs = isAwaited ? 0 : nowMs - parts.freeDelayMs
-  const fork = yield* findFork(store, state, losses)
+  const fork = yield* findFork(store, state, losses, backupLevel)
   const { visibleSets: bucketSets, lostSets } = visibility
   const surveyed = yield* survey({ ...parts, bucketSets, lostSets, collectedUntilMs, backupSeq, fork })
   yield* report(lossesText(surveyed, state, exactUntilText(parts)))
@@ -151,7 +151,7 @@ export const inspect = Effect.fnUntraced(function* (
 
 /**
  * Returns whether the recovery lacks an archive that the cluster could have had. Only the archive shows the pins after a
- * backup, so a lost region then needs consent. Other clusters get only a warning, because scripts for 0.3.0 rely on that.
+ * backup, so a lost region then needs consent. An older backup gets only a warning.
  */
 const hasForgoneArchive = ({ log, archiveEnd, isArchiveEnabled }: InspectionSources, flags: InspectionFlags): boolean =>
   archiveEnd === undefined &&

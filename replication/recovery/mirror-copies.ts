@@ -11,14 +11,12 @@ import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isMirrored, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { buildAborts } from "../mirror/copy/copied-batches.ts"
 import { type BackupFacts } from "./backup-facts.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { listedAs } from "../mirror/forward/copied-sequences.ts"
@@ -28,7 +26,7 @@ import { copiedRunFrom, type FoundSegment, nextOffsetOf, NO_PRODUCER } from "./f
 import { type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
 import { type Checking, type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
 import { type Gap } from "../buckets/lost-offsets.ts"
 
@@ -47,6 +45,7 @@ export interface CopyParts extends LoaderParts, BackupFacts {
   readonly order: Pick<CommitOrder, "isAnyCopyOf">
   /** Whether the buckets have packs, which prove that the lost log had reached format level 5. */
   readonly hasPacks: boolean
+  readonly backupLevel: number
   /** Whether an earlier recovery may have skipped segments. */
   readonly hasEarlierGaps: boolean
 }
@@ -76,7 +75,7 @@ export const resolveAuthor = Effect.fnUntraced(function* (
   // Below format level 5, only a mirror writes transactional batches.
   const isTransactional = segment.runs.some(({ batches }) => batches[0]!.transaction !== undefined)
   const isFirst = partitions.every((partition) => partition?.highWatermark === 0)
-  let isCopy = isTransactional && isFirst && !hasFeature(state, "transactions") && !parts.hasPacks
+  let isCopy = isTransactional && isFirst && parts.backupLevel < FEATURE_LEVELS.transactions && !parts.hasPacks
   for (const [index, partition] of partitions.entries()) {
     if (partition === undefined) continue
     if (!mayHaveCopies(parts, partition) || (yield* readFirstCrc(parts, partition)) !== segment.firstCrcs[index]) {
@@ -218,7 +217,7 @@ const withForwardedSequences = (
   batches: ReadonlyArray<ForwardedBatch>
 ): RunSummary => {
   const topic = state.topicById(run.topicId)
-  if (topic === undefined || batches.length === 0 || !hasFeature(state, "sourceWrites")) return run
+  if (topic === undefined || batches.length === 0) return run
   const firstTerm = promotionOf(state, topic)?.term ?? termOf(topic)
   const terms = Array.from({ length: 1 + recoveryLimits.recoveryRollbacksMax }, (_, rollbacks) => firstTerm + rollbacks)
   const forwarded = batches
@@ -232,20 +231,6 @@ const withForwardedSequences = (
     })
   return forwarded.length === 0 ? run : { ...run, copied: { ...run.copied!, forwarded } }
 }
-
-/**
- * Aborts the open transactions of all topics that are not mirror topics. No mirror will end them, so `read_committed`
- * consumers would wait forever. From format level 5 on, `fenceProducers` has already aborted them with inline markers.
- */
-export const abortOpenTransactions = Effect.fnUntraced(function* (parts: CopyParts): Checking<void> {
-  const { state } = parts
-  for (const partition of state.topics().flatMap((topic) => (isMirrored(topic) ? [] : topic.partitions))) {
-    const batch = buildAborts(partition, state.timeMs)
-    if (batch === undefined) continue
-    const address = { segmentId: parts.entropy.uuid(), createdAtMs: state.timeMs, bucketSet: QUORUM_SET }
-    yield* parts.recovery.commit((yield* writeBatch(parts, address, batch)).command)
-  }
-})
 
 /** Writes a segment with only this batch. Returns its bytes, and the command that commits it. */
 export const writeBatch = Effect.fnUntraced(function* (

@@ -9,7 +9,6 @@ import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { NO_REGION } from "#core/log/features/risks/segment-risks.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { bucketLimits } from "../buckets/limits.ts"
@@ -31,7 +30,7 @@ export const noteMirrorGaps = Effect.fnUntraced(function* (
   const isDue = (gap: Gap): boolean => isMirrored(gap.partition.topic) && !isRecorded(state, gap)
   for (const some of chunksOf(gaps.filter(isDue), bucketLimits.lostRangesMax)) {
     const abandonment = abandonmentOfGaps(some, { region: NO_REGION, abandonedAtMs: state.timeMs, isJoined: true })
-    if (!hasFeature(state, "risks") || !(yield* recovery.abandon(abandonment))) yield* report(UNRECORDED)
+    if (!(yield* recovery.abandon(abandonment))) yield* report(UNRECORDED)
   }
 })
 

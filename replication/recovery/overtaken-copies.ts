@@ -27,7 +27,6 @@ import { offsetsText, reportDoubt } from "./doubts.ts"
 import { bytesOfRun, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { type Checking, readAgain } from "./segment-loader.ts"
 import { copiedOffsetOf, hasOtherRecords, lastShiftOf, promotionNotesOf } from "./source-records.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type RunSummary } from "#core/log/format/run.ts"
 
@@ -132,7 +131,7 @@ const carry = Effect.fnUntraced(function* <E>(
   const { key } = segment.stored
   const shift = lastShiftOf(state, partition)
   const batches = yield* readSourceBatches(copy, firstOffset, shift)
-  if (hasTransactions(batches) || (!hasFeature(state, "sourceWrites") && !parts.hasPacks)) {
+  if (hasTransactions(batches)) {
     const why = `records of producers have overtaken the mirror's copy in ${key}`
     yield* reportDoubt(parts, partition, `${offsets} are missing: ${why}. Carry them over from the source`)
     return false

@@ -35,19 +35,11 @@ import { buildPromotionNote } from "../mirror/promotion/promoted-topics.ts"
 import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
 import { configsAfter } from "../mirror/ownership/topic-changes.ts"
 import { replaceTopicConfigs, type TopicParts } from "./recovered-topics.ts"
-import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
-
-interface OwnerParts extends TopicParts {
-  /** Whether the buckets have packs, which prove that the lost log had reached format level 5. */
-  readonly hasPacks: boolean
-}
 
 type Changing = Effect.fn.Return<void, RecoveryFailed>
 
-const allowsRollbacks = ({ state, hasPacks }: OwnerParts): boolean => hasFeature(state, "sourceWrites") || hasPacks
-
 /** Ends the mirroring of a topic as `meridian mirror promote` does. Open transactions are aborted when the recovery ends. */
-export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topic: TopicState): Changing {
+export const promoteTopic = Effect.fnUntraced(function* (parts: TopicParts, topic: TopicState): Changing {
   const { state, recovery, ledger } = parts
   const mirror = mirrorNameOf(topic)!
   const promoted = {
@@ -63,19 +55,16 @@ export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topi
   if (lastPromotionOf(state, topic.topicId) !== undefined) {
     yield* recovery.submit(buildPromotionRecord(state, topic, { isFedBack: false }))
   }
-  const mayHaveReturned = allowsRollbacks(parts)
-  if (mayHaveReturned) yield* recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.sourceWrites })
-  yield* replaceTopicConfigs(parts, topic, configsAfter(topic, { kind: "recover", mirror, mayHaveReturned }))
+  yield* replaceTopicConfigs(parts, topic, configsAfter(topic, { kind: "recover", mirror }))
   ledger.topicPromoted(topic.topicId, mirror)
 })
 
 /** Holds a topic that a mirror may have created after the backup, if it is restored under a name that the source may still own. */
-export const holdCopiedTopic = Effect.fnUntraced(function* (parts: OwnerParts, topic: TopicState): Changing {
-  if (!parts.topicNames.has(topic.topicId) || ownershipOf(topic).kind !== "local" || !allowsRollbacks(parts)) return
+export const holdCopiedTopic = Effect.fnUntraced(function* (parts: TopicParts, topic: TopicState): Changing {
+  if (!parts.topicNames.has(topic.topicId) || ownershipOf(topic).kind !== "local") return
   const mirror = claimsOn(parts.state, topic.name)[0]?.document.name
   if (mirror === undefined) return
-  yield* parts.recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.sourceWrites })
-  yield* replaceTopicConfigs(parts, topic, configsAfter(topic, { kind: "recover", mirror, mayHaveReturned: true }))
+  yield* replaceTopicConfigs(parts, topic, configsAfter(topic, { kind: "recover", mirror }))
 })
 
 /**
@@ -83,14 +72,14 @@ export const holdCopiedTopic = Effect.fnUntraced(function* (parts: OwnerParts, t
  * feed counts records to find its place at the source, and the recovered records can differ from those of the lost log
  * in their number and order.
  */
-export const endWaysBack = Effect.fnUntraced(function* (parts: OwnerParts): Changing {
+export const endWaysBack = Effect.fnUntraced(function* (parts: TopicParts): Changing {
   const { state, recovery, ledger } = parts
   for (const topic of state.topics()) {
     // The agents would complete the promotion of a sealed topic.
-    if (isSealed(topic) && allowsRollbacks(parts)) yield* promoteTopic(parts, topic)
+    if (isSealed(topic)) yield* promoteTopic(parts, topic)
     const promotion = promotionOf(state, topic)
     if (promotion?.isFedBack !== true) continue
-    const held = configsAfter(topic, { kind: "recover", mirror: promotion.mirror, mayHaveReturned: true })
+    const held = configsAfter(topic, { kind: "recover", mirror: promotion.mirror })
     yield* replaceTopicConfigs(parts, topic, held)
     yield* recovery.submit(buildFeedEnd(state, promotion))
     ledger.feedEnded(topic.topicId, promotion.mirror)

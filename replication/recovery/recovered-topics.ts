@@ -41,7 +41,6 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { mirrorConfigs, mirrorIn, mirrorResource, pauseIn } from "../mirror/mirrors-in-log.ts"
 import { readFooter } from "./later-outputs.ts"
 import { type Pinned, type RecoveryLedger } from "./ledger.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type RunSummary } from "#core/log/format/run.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type NextSegments, openListing, type StoredSegment } from "./unknown-segments.ts"
@@ -213,7 +212,6 @@ export const setPin = Effect.fnUntraced(function* (
   const configs = new Map(topic.configs).set(PLACEMENT_CONFIG, placement)
   // An opt-out must outlast the pin.
   if (isInlineValue(configs.get(INLINE_CONFIG))) configs.delete(INLINE_CONFIG)
-  yield* parts.recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.transactions })
   const pausedMirror = yield* pauseOpposingMirror(parts, topic, placement)
   yield* replaceTopicConfigs(parts, topic, configs)
   return { topic: topic.name, region, pausedMirror }

@@ -46,7 +46,6 @@ import { notePlannedOutputs } from "./outdated-outputs.ts"
 import { regionToPinOf, restoreTopic, setPin, showsPlacement, type TopicParts } from "./recovered-topics.ts"
 import { putOrReplace, type Stores } from "./segment-loader.ts"
 import { type PartitionLoss, type SurveyParts } from "./survey.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RefillParts extends Stores, PinParts {
   readonly entropy: Entropy["Service"]
@@ -74,7 +73,7 @@ export const refillAll = Effect.fnUntraced(function* (
     )
   }
   const losses = found.losses.filter(({ unreadable }) => unreadable.length > 0)
-  if (losses.length === 0 && !(found.isOld && hasFeature(state, "storage"))) return
+  if (losses.length === 0 && !found.isOld) return
   yield* recovery.flush
   yield* restorePins(parts, losses, false)
   for (const ofTopic of Map.groupBy(losses, ({ partition }) => partition.topic).values()) {

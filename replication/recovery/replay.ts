@@ -51,7 +51,6 @@ import { RecoveryLedger, type Verdict } from "./ledger.ts"
 import { InlineCommits, openInlineCommits } from "./inline-commits.ts"
 import { recoveryLimits } from "./limits.ts"
 import {
-  abortOpenTransactions,
   type CopyParts,
   findDisplacedOffsets,
   fitCopies,
@@ -178,7 +177,6 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   yield* reportCopiesAhead(replay)
   yield* reviewCarried(replay, Math.min(parts.committableFromMs, ...notedGaps.map(({ fromMs }) => fromMs)))
   yield* fenceProducers(replay)
-  yield* abortOpenTransactions(replay)
   return ledger
 })
 

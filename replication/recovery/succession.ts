@@ -3,7 +3,6 @@
  * from the lost one, so it must not continue the same timeline. A cluster that has never had an archive needs none.
  */
 import { Effect, type Scope } from "effect"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -91,7 +90,6 @@ export const makeSuccession = (
     if (timeline === undefined) return
     const { number, key } = timeline
     continuesArchive = state.archive.timeline === archive?.timeline.number
-    yield* recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.archive })
     const isOn = modeOf({ ...parts, isEnabled: parts.isArchiveEnabled }, state) === "on"
     const setting = { timeline: number, key: isOn ? key : undefined, isExposed: exposesKey(parts.custody) }
     const { result } = yield* recovery.submit({ kind: "set-archive", ...setting })

@@ -50,7 +50,6 @@ import { type SentBatch } from "./retries.ts"
 import { type Checking } from "./segment-loader.ts"
 import { type SequenceParts } from "./sequence-check.ts"
 import { abortOf, isRival } from "./transactional-batches.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type Visibility } from "./witnesses.ts"
@@ -296,7 +295,6 @@ export const abortEmptyTransactions = ({ state, recovery }: TransactionParts): E
 /** Aborts the transactions for which no marker was found, and expires all transactional ids. */
 export const fenceProducers = Effect.fnUntraced(function* (parts: TransactionParts): Checking<void> {
   const { state, recovery, ledger } = parts
-  if (!hasFeature(state, "transactions")) return
   const aborts = state.transactions.openValues().map((producer) => abortOf(producer, []))
   for (const { topicId, configs, partitions } of state.storedTopics()) {
     for (const { partition, transactions, producers } of isMirrored({ configs }) ? [] : partitions) {

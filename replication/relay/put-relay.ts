@@ -42,7 +42,6 @@ import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type BucketStatus, QuorumStatus } from "#replication/quorum/quorum.ts"
 import { relayLimits } from "./limits.ts"
 import { type RelayOptions } from "./put-server.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 interface PutRelayOptions extends RelayOptions {
@@ -113,7 +112,7 @@ const withQuorum = ({ commits }: PutRelay, copies: SegmentWritten): ReadyToCommi
 const routeOf = (relay: PutRelay): Route | undefined => {
   const { state, avoided, region } = relay
   const { holder } = state
-  if (holder === undefined || holder.region === region || !hasFeature(state, "relayedPuts")) return undefined
+  if (holder === undefined || holder.region === region) return undefined
   if (avoided?.session === holder.session && monotonicMsOf(relay.clock) < avoided.untilMs) return undefined
   const agent = relay.directory.members().find(({ session }) => session === holder.session)
   const bucket = bucketToRelay(relay.bucketSets.get(QUORUM_SET)!, relay.status.buckets(), holder.region)

@@ -72,15 +72,17 @@ export const rewriteLimits = {
    * together with its records.
    */
   rewriteOwnOutputBytes: 4 * MiB,
+  /** How often a worker repeats its report while the sequencer defers it to a later entry. */
+  rewriteReportRetriesMax: 16,
 
   /**
-   * The inputs of a merge plan below format level 5. A group of partitions also waits for at least `mergePlanBytes`,
+   * The inputs of the smallest merge plan. A group of partitions also waits for at least `mergePlanBytes`,
    * unless it is overdue.
    */
   mergePlanBytes: 64 * MiB,
   mergePlanRuns: 65_536,
   /**
-   * From level 5 on, a plan has several slices, each as large as `rewrite.memory.bytes`, and its number of runs grows
+   * A plan has several slices, each as large as `rewrite.memory.bytes`, and its number of runs grows
    * with that memory. A worker must be able to read a plan in `mergePlanSeconds` at `rewrite.bytes.per.second`, so that
    * a short queue of plans takes much less than `rewritePatienceMs`.
    */

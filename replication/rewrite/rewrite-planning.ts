@@ -16,7 +16,6 @@ import {
   type RewriteStep,
   spansOf
 } from "#core/log/features/rewrites/format.ts"
-import { rewriteCapsOf } from "#core/log/features/rewrites/rewrites.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -26,6 +25,7 @@ import { bucketSetOfTopic, isLocalSet, QUORUM_SET } from "#core/model/topic-plac
 import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { isStalled, type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
@@ -124,16 +124,16 @@ const roomOf = (planning: Planning, workers: number): number => {
   const { kind, bucketSet, tools } = planning
   const { state } = planning.log
   const { open, swapped } = state.rewrites
-  const caps = rewriteCapsOf(state.formatLevel)
   const partitions =
     open.reduce((sum, { plan }) => sum + spansOf(plan).size, 0) +
     swapped.reduce((sum, { hidden }) => sum + hidden.length, 0)
-  if (swapped.length >= caps.swappedMax || partitions >= rewriteLimits.rewritePartitionsTrackedMax) return 0
+  if (swapped.length >= logLimits.rewritesSwappedMax || partitions >= rewriteLimits.rewritePartitionsTrackedMax)
+    return 0
   const own = open.filter(({ plan }) => plan.kind === kind && plan.bucketSet === bucketSet)
   const queued = own.filter(({ plan }) => !isStalled(tools, plan))
   return Math.min(
     workers * rewriteLimits.rewritesPerWorker + rewriteLimits.rewritesAhead - queued.length,
-    Math.floor(caps.openMax * placesShareOf(planning)) - own.length
+    Math.floor(logLimits.rewritesOpenMax * placesShareOf(planning)) - own.length
   )
 }
 

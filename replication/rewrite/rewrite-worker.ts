@@ -174,7 +174,9 @@ const writeSlice = Effect.fnUntraced(function* (
 const report = Effect.fnUntraced(function* ({ log }: Worker, { planId, plan, written }: Execution, bucket: string) {
   const { result } = yield* log
     .submit({ kind: "rewrite", step: { name: "written", planId, bucket, outputs: written } })
-    .pipe(Effect.repeat({ while: (outcome) => outcome.result === "later", times: logLimits.rewritesOpenMaxAtLevel4 }))
+    .pipe(
+      Effect.repeat({ while: (outcome) => outcome.result === "later", times: rewriteLimits.rewriteReportRetriesMax })
+    )
     .pipe(Effect.mapError(({ message }) => new RewriteFailed({ reason: "unavailable", message })))
   if (result === "differs") yield* logEvent("rewrite.outputs_differ", { kind: plan.kind, plan: planId, bucket })
 })

@@ -36,7 +36,6 @@ import { makePlanner, type Planner } from "./rewrite-planning.ts"
 import { makeTools } from "./rewrite-tools.ts"
 import { makeWorker } from "./rewrite-worker.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RewriterOptions {
   /** The topology's regions. They are needed only if a region has `agents: false`. */
@@ -140,7 +139,7 @@ const runAfterEachStep = Effect.fnUntraced(function* (log: CommitLog["Service"],
   const check = Effect.gen(function* () {
     yield* Effect.timeoutOption(stepped.await, rewriteLimits.rewriteCheckMs)
     stepped.closeUnsafe()
-    if (hasFeature(log.state, "storage")) yield* work
+    yield* work
     return true
   }).pipe(Effect.catchDefect((defect) => Effect.fail({ message: String(defect) })))
   const pauseMs = (_checkMs: number, isDone: boolean | undefined): number =>

@@ -14,7 +14,6 @@
  */
 import { Context, Effect, Layer, type Scope } from "effect"
 import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
@@ -119,7 +118,7 @@ export const layer = (
     BackgroundScrubStatus,
     Effect.gen(function* () {
       const { state, nowMs } = yield* CommitLog
-      const epoch = () => (options.isGcEnabled && hasFeature(state, "storage") ? state.epoch : undefined)
+      const epoch = () => (options.isGcEnabled ? state.epoch : undefined)
       const timeline = () => timelineIn(state)?.number
       const residents = listResidentSegments(state)
       return yield* make({ ...options, residents, nowMs, seq: () => state.seq, epoch, timeline })

@@ -7,7 +7,6 @@
 import { Effect } from "effect"
 import { type CommandRefused, implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { awaitState, CommitLog } from "#core/log/commit-log.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -23,7 +22,6 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { missingFeatureText } from "#core/log/format/format-level.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { matches } from "../mirror/document/topic-patterns.ts"
@@ -44,8 +42,6 @@ export const snapshotHandlers = Effect.gen(function* () {
   return implement(SnapshotCommand, {
     create: Effect.fnUntraced(function* (creation) {
       yield* catchUp
-      // The sequencer may be of an older version, which cannot decode the request.
-      yield* Effect.mapError(requireFeature(state, "snapshots", "a snapshot"), invalid)
       return yield* createSnapshot({ log, store }, creation)
     }),
     list: () => Effect.map(catchUp, () => ({ snapshots: state.snapshots.taken.map((each) => summaryOf(state, each)) })),
@@ -169,8 +165,6 @@ const request = Effect.fnUntraced(function* (
         return yield* invalid(fullText(log.state))
       case "unknown-topic":
         return yield* invalid("--topic: one of the topics has just been deleted")
-      case "too-early":
-        return yield* invalid(missingFeatureText("snapshots", "a snapshot"))
     }
   }
 })

@@ -30,7 +30,7 @@ import {
   batchOf,
   commitOf,
   createTopicOf,
-  idOf,
+  genesisAt,
   NOW_MS,
   runOf,
   settle
@@ -51,7 +51,6 @@ export interface MergingOptions extends Partial<MergeSettings> {
   /** The number of partitions of each topic. Topic names and topic ids have opposite orders. */
   readonly topics: ReadonlyArray<number>
   readonly agentsPerRegion?: number
-  readonly formatLevel?: number
   readonly configs?: ReadonlyArray<readonly [string, string]>
 }
 
@@ -75,15 +74,15 @@ export class MergingCluster {
     Effect.map(makeMemoryMetadata, (store) => new MergingCluster(store, options))
 
   constructor(store: MetadataStore["Service"], options: MergingOptions) {
-    const { topics, agentsPerRegion = 1, formatLevel = FORMAT_LEVEL, configs = [] } = options
+    const { topics, agentsPerRegion = 1, configs = [] } = options
     this.store = { ...store, readIndexPages: (ranges) => (this.pageReads++, store.readIndexPages(ranges)) }
     this.members = REGIONS.flatMap((region, index) =>
       Array.from({ length: agentsPerRegion }, (_, n) => memberOf(100 * index + n, region, DEFAULT_PROFILE.roles))
     )
     const { name, session, region } = this.members[0]!
-    applyEffects(this.state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+    applyEffects(this.state, genesisAt())
     applyEffects(this.state, [{ kind: "epoch-begun", holder: { name, session, region } }], { epoch: 1 })
-    this.submit({ kind: "raise-format", level: formatLevel })
+    this.submit({ kind: "raise-format", level: FORMAT_LEVEL })
     for (const [index, partitions] of topics.entries()) {
       this.submit({ ...createTopicOf(`t${999 - index}`, index + 1, partitions), configs })
     }

@@ -34,6 +34,7 @@ import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
 import { deleteHiddenPages } from "#replication/rewrite/swap-pages.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { unpublishedMetrics } from "./stand-in-layers.ts"
+import { SHORT_PRODUCER_IDS } from "../unit/log/features/transactions/transaction-driver.ts"
 import { lending } from "../unit/fetch/made-segment.ts"
 import { type TransactionOutcome } from "#core/log/format/run.ts"
 
@@ -66,10 +67,11 @@ export class TransactionalPartition {
   }
   #ids = 0
 
-  constructor({ store, configs = {}, formatLevel = 5, segments = new Map() }: PartitionOptions) {
+  constructor({ store, configs = {}, formatLevel = 6, segments = new Map() }: PartitionOptions) {
     this.store = store
     this.#segments = segments
     this.submit({ kind: "raise-format", level: formatLevel })
+    this.submit(SHORT_PRODUCER_IDS)
     this.submit({
       kind: "create-topic",
       topicId: TOPIC_ID,

@@ -136,7 +136,7 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
 /** The events that the first agent of a new cluster logs. */
 const STARTUP = new Set(["sequencer.elected", "log.format_raised"])
 /** The agent logs these events when it refuses a random transactional request or a fetch from an internal topic. */
-const REFUSED = /^(produce\.transactions_unsupported|transaction\.\w+|fetch\.internal_topic_refused)$/
+const REFUSED = /^(transaction\.\w+|fetch\.internal_topic_refused)$/
 
 const capturingLogger = (closings: Map<string, Array<string>>, events: Array<string>) =>
   onLog(({ level, event, fields, cause }) => {

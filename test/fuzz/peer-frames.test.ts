@@ -196,7 +196,8 @@ class SlowHandlers implements PeerHandlers {
   readonly quorumReached: PeerHandlers["quorumReached"] = () => this.#answer({})
   readonly put: PeerHandlers["put"] = () => this.#answer({ errorCode: 0, errorMessage: null })
   readonly entries: PeerHandlers["entries"] = ({ tailSeq }) => this.#answer({ errorCode: 0, appliedSeq: tailSeq })
-  readonly ping: PeerHandlers["ping"] = () => this.#answer({ epoch: 1, isActing: true, tailSeq: 1 })
+  readonly ping: PeerHandlers["ping"] = () =>
+    this.#answer({ epoch: 1, isActing: true, tailSeq: 1, tailNonce: ROW.nonce, formatLevel: 7 })
   readonly block: PeerHandlers["block"] = ({ byteLength }) =>
     this.#answer({ errorCode: 0, errorMessage: null, bytes: Buffer.alloc(Math.max(0, Math.min(byteLength, 5_000))) })
   readonly addresses: PeerHandlers["addresses"] = () =>

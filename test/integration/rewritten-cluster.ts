@@ -4,14 +4,13 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
 import { untilEffect } from "../support/until.ts"
 import { REGIONS, type TestCluster } from "./cluster.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Agents = Pick<TestCluster, "agents" | "metadata">
 
 /** Waits until the log's format level allows rewrites, and every agent knows all others. */
 export const readyToRewrite = ({ agents }: TestCluster): Effect.Effect<void> =>
   untilEffect("the log allows rewrites and the agents know each other", () =>
-    agents.every(({ log, memberCount }) => hasFeature(log.state, "storage") && memberCount() === agents.length)
+    agents.every(({ memberCount }) => memberCount() === agents.length)
   )
 
 /** Moves all runs to index pages, and waits until every agent has applied the change. */

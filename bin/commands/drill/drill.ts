@@ -157,9 +157,8 @@ const runPhases = Effect.fnUntraced(function* (
   const watch = yield* startWatching(target, region, screen)
   const stage = { text: "before the outage" }
   yield* Effect.forkScoped(showProgress(screen, stage, load, watch))
-  // Transactions wait for the format level to rise if they can, which the share group and the placements need too.
   const startOthers = Effect.all([
-    startTransactions(plan, { regions, input: topic, output, steady, screen }),
+    startTransactions({ regions, input: topic, output, steady, screen }),
     startShareGroup({ ...loadOptions, connect }),
     startPlacements({ ...loadOptions, createTopic, region })
   ])
@@ -187,11 +186,9 @@ const runPhases = Effect.fnUntraced(function* (
 
 /** Starts the processors if the cluster allows it. Returns the effect that finishes them. */
 const startTransactions = Effect.fnUntraced(function* (
-  { target }: DrillPlan,
   options: ProcessorOptions
 ): Effect.fn.Return<Effect.Effect<TransactionsReport>, CommandFailed, Scope.Scope | Connector> {
-  const waitMs = target.kind === "temporary playground" ? drillLimits.drillPlaygroundMs : drillLimits.drillSteadyMs
-  const why = yield* Effect.mapError(findObstacle(options, waitMs), (error) =>
+  const why = yield* Effect.mapError(findObstacle(options), (error) =>
     failed(`the drill could not start: its first transaction failed: ${failureText(error)}`)
   )
   if (why !== undefined) {

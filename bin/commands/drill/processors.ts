@@ -10,7 +10,6 @@ import { Effect, Fiber, type Scope } from "effect"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { eachRecord } from "#core/client/reading/consumer.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
-import { fetchFeatureLevel } from "#core/client/admin/features.ts"
 import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import {
   fetchStableOffsets,
@@ -58,19 +57,12 @@ const idOf = (input: string, region: string): string => `${input}-${region}`
 const placesOf = (topic: string, offsets: ReadonlyArray<number>): ReadonlyArray<PartitionOffset> =>
   offsets.map((offset, partition) => ({ topic, partition, offset }))
 
-/**
- * Returns why the processors cannot run, or undefined if they can. It waits up to `waitMs` for the cluster to enable
- * transactions, because an upgrade may be about to complete.
- */
-export const findObstacle = Effect.fnUntraced(function* (
-  { regions, input, steady, screen }: Omit<ProcessorOptions, "output">,
-  waitMs: number
-): Effect.fn.Return<string | undefined, ClusterError> {
-  const deadlineMs = screen.now() + waitMs
-  while ((yield* fetchFeatureLevel(steady, "transaction.version", timeoutMs)) < 2) {
-    if (screen.now() >= deadlineMs) return "the cluster has not reached format level 5, which transactions need"
-    yield* Effect.sleep(drillLimits.drillWatchMs)
-  }
+/** Returns why the processors cannot run, or undefined if they can. */
+export const findObstacle = Effect.fnUntraced(function* ({
+  regions,
+  input,
+  steady
+}: Omit<ProcessorOptions, "output">): Effect.fn.Return<string | undefined, ClusterError> {
   const tryTransaction = Effect.fnUntraced(function* ({ name }: DrillRegion) {
     const producer = yield* initTransactionalProducer(steady, { transactionalId: idOf(input, name), timeoutMs })
     yield* producer.sendOffsets(idOf(input, name), placesOf(input, [0]))

@@ -4,7 +4,6 @@
  * A share group never expires, so the drill creates one only if its user may also delete it.
  */
 import { Effect, Fiber, type Scope } from "effect"
-import { fetchFeatureLevel } from "#core/client/admin/features.ts"
 import { alterStartOffsets, fetchStartOffsets } from "#core/client/admin/share-offsets.ts"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { atCoordinator } from "#core/client/coordinators.ts"
@@ -69,13 +68,11 @@ export const startShareGroup = Effect.fnUntraced(function* (
   })
 })
 
-/** Creates the group at the start of the topic, until the scope closes. Returns a reason if the cluster is too old. */
+/** Creates the group at the start of the topic, until the scope closes. */
 const createGroup = Effect.fnUntraced(function* (
   { regions, topic, steady, connect }: Options,
   groupId: string
-): Effect.fn.Return<string | undefined, ClusterError, Scope.Scope | Connector> {
-  if ((yield* fetchFeatureLevel(steady, "share.version", timeoutMs)) < 1)
-    return "the cluster has not reached format level 6, which share groups need"
+): Effect.fn.Return<undefined, ClusterError, Scope.Scope | Connector> {
   // The group does not exist yet, so this only tests the permission.
   yield* deleteGroup(steady, groupId, 0)
   yield* Effect.addFinalizer(() =>

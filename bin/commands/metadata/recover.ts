@@ -9,6 +9,7 @@
  * changes, such as configs and committed offsets, stay lost. The command discards records only if `--accept-gaps` is
  * given too. It can be stopped at any moment and run again.
  */
+import { needsMigration } from "#core/log/migrate/migration.ts"
 import { Effect } from "effect"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
@@ -164,6 +165,7 @@ const dryRun = Effect.fnUntraced(function* (
 ): Recovering<boolean> {
   const recovery = makeRecovery(parts, true)
   const facts = yield* findBackupFacts(replay, true)
+  if (needsMigration(replay.state)) yield* recovery.begin
   yield* admitRegions({ ...parts, ...replay, recovery, isDryRun: true })
   yield* restorePins({ ...replay, recovery }, surveyed.known, true)
   if (replay.state.timeMs <= replay.collectedUntilMs) yield* recovery.noteGaps

@@ -14,12 +14,12 @@ import { type Detail, shortened } from "./text.ts"
 
 const HEADING = "throughput after the promotion"
 
-/** Returns the paragraphs of the forecast. Only an older agent omits it. */
+/** Returns the paragraphs of the forecast. */
 export const throughputParagraphs = (
   forecast: ThroughputForecast | undefined,
   detail: Detail
 ): ReadonlyArray<Lines> => {
-  if (forecast === undefined) return [[`${HEADING}: unknown, because the agent runs an older version`]]
+  if (forecast === undefined) return []
   const { producers, verdicts, latencies, gaps } = forecast
   if (producers.total === 0) return [listed(`${HEADING} is unknown`, gaps)]
   const section = (heading: string, verdict: Verdict): Lines => {

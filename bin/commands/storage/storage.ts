@@ -137,7 +137,7 @@ const summaryOf = ({ topics, sets, freeing, delayMs, backlog }: StorageStatus): 
       : []),
     freeing === "on"
       ? `garbage is deleted ${durationText(delayMs)} after it is found`
-      : `garbage is not deleted: ${freeing === "off" ? "storage.free.enable is false" : "agents of an older version may be running"}`,
+      : "garbage is not deleted: storage.free.enable is false",
     ...(freeing === "on" ? backlogLines(backlog) : [])
   ]
 }

@@ -27,7 +27,6 @@ import { type Reply, type RequestContext } from "#core/server/reply.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { delayIfLate } from "../late-requests/transactions.ts"
 import {
   admitBatches,
   batchesToValidate,
@@ -51,7 +50,6 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
 import { type Screen, transactionalAcksOf } from "#core/produce/retries/transactional-acks.ts"
 import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export const produce = defineHandler(
   Produce,
@@ -110,7 +108,6 @@ const write = Effect.fnUntraced(function* (
   }
   if (transactionalId !== null) {
     yield* delayWhileHeldBack(services, context, producerIds, references)
-    yield* delayIfLate(services, context, request)
     if (resource !== undefined && !access.authorize("Write", resource)) return denyTransactionalId(services, request)
   }
 
@@ -239,11 +236,10 @@ const isOverProducerLimit = ({ partitionResponses }: TopicResponses[number]): bo
   partitionResponses.some(({ errorCode }) => errorCode === errorCodes.THROTTLING_QUOTA_EXCEEDED)
 
 const logTransactionRefusal = (
-  { services: { log, refusals }, request, context }: PendingProduce,
+  { services: { refusals }, request, context }: PendingProduce,
   outcomes: Outcomes
 ): Effect.Effect<void> => {
   const transactionalId = request.transactionalId!
-  if (!hasFeature(log.state, "transactions")) return refusals.transactionBeforeFormatLevel(context, transactionalId)
   const isTooLarge = outcomes.some((outcome) => "result" in outcome && outcome.result === "transactionTooLarge")
   return isTooLarge ? refusals.transactionTooLarge(context, transactionalId) : Effect.void
 }

@@ -11,31 +11,23 @@
  * the state of share partitions. It gets INVALID_REQUEST. Share consumers use the key type of groups.
  *
  * Any agent can serve a transactional id, so the ids are spread over the agents that serve this listener's clients.
- * Below format level 5, no agent is returned, because some of them may not have the transaction APIs.
  */
 import { Effect } from "effect"
 import { DONE, errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
-import { TRANSACTIONS_NOT_ENABLED } from "#core/produce/admission/produce-admission.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
-import {
-  transactionalIdProblem,
-  transactionBrokerOf,
-  waitForTransactions
-} from "../transactions/transaction-handler.ts"
+import { transactionalIdProblem, transactionBrokerOf } from "../transactions/transaction-handler.ts"
 import { expectMissingOffsets } from "../transactions/stalled-offsets.ts"
 import { groupBrokerOf } from "../groups/group-handler.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { CONSUMER_OFFSETS } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { groupResource, transactionalIdResource } from "#core/security/acl.ts"
 import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "../security/access-checks.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 const KEY_TYPE_GROUP = 0
 const KEY_TYPE_TRANSACTION = 1
@@ -76,8 +68,7 @@ const findForTransactions = Effect.fnUntraced(function* (
   access: Access
 ): Effect.fn.Return<ReadonlyArray<Coordinator>> {
   const { allowed } = yield* authorizeEach(services, access, "Describe", keys, transactionalIdResource)
-  const isEnabled = allowed.length > 0 && (yield* waitForTransactions(services, context, allowed[0]!))
-  if (isEnabled) expectMissingOffsets(services.log.state, context, allowed[0]!)
+  if (allowed.length > 0) expectMissingOffsets(services.log.state, context, allowed[0]!)
   const isAllowed = new Set(allowed)
   const invalid = allowed.find((key) => keyProblem(key) !== undefined)
   if (invalid !== undefined) yield* services.refusals.invalidTransactionalId(context, invalid, keyProblem(invalid)!)
@@ -85,7 +76,6 @@ const findForTransactions = Effect.fnUntraced(function* (
     if (!isAllowed.has(key)) return denied(key, TRANSACTIONAL_ID_DENIED, context.apiVersion)
     const problem = keyProblem(key)
     if (problem !== undefined) return refused(key, errorCodes.INVALID_REQUEST, problem)
-    if (!isEnabled) return refused(key, errorCodes.COORDINATOR_NOT_AVAILABLE, TRANSACTIONS_NOT_ENABLED)
     return found(key, transactionBrokerOf(services, context.listener, key))
   })
 })
@@ -106,18 +96,12 @@ const OFFSETS_TOPIC_CONFIGS = [
 ] as const
 
 /**
- * Creates `__consumer_offsets` if it is missing. Groups do not depend on the topic, so failures are ignored. The topic
- * is not created while any agent is still at format level 1. Such an agent would report it as an ordinary topic, and
- * consumers with a pattern subscription would then read it.
+ * Creates `__consumer_offsets` if it is missing. Groups do not depend on the topic, so failures are ignored.
  */
 const ensureOffsetsTopic = (services: AgentServices, listener: string): Effect.Effect<void> => {
   const { log, entropy, settings } = services
   const { state } = log
-  if (
-    state.topicByName(CONSUMER_OFFSETS) !== undefined ||
-    !hasFeature({ formatLevel: levelOfOldestAgent(state) }, "kafkaConfigs")
-  )
-    return Effect.void
+  if (state.topicByName(CONSUMER_OFFSETS) !== undefined) return Effect.void
   const command = {
     kind: "create-topic" as const,
     topicId: topicIdOf(entropy.uuid(), defaultReplicationFactor(services, listener)),

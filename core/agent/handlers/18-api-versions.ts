@@ -15,7 +15,7 @@ import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { uuidToBase64 } from "#core/model/uuid.ts"
 import { type AdvertisedVersions } from "#core/protocol/registry.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { featuresEpochOf, featuresOf } from "../features.ts"
+import { FEATURES, FEATURES_EPOCH } from "../features.ts"
 import { defineHandler, type Handler, OPEN } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 
@@ -29,7 +29,7 @@ export const buildApiVersionsResponse = (
   apiKeys: ReadonlyArray<AdvertisedVersions>,
   request: RequestOf<typeof ApiVersions>,
   apiVersion: number,
-  { clusterId, formatLevel = 1 }: { readonly clusterId?: string | undefined; readonly formatLevel?: number } = {}
+  clusterId?: string
 ): Effect.Effect<ResponseInput<typeof ApiVersions>> => {
   const isMisled = request.clusterId !== null && clusterId !== undefined && request.clusterId !== clusterId
   if (isMisled) return Effect.succeed({ errorCode: errorCodes.REBOOTSTRAP_REQUIRED, apiKeys: [] })
@@ -41,17 +41,15 @@ export const buildApiVersionsResponse = (
     errorCode: errorCodes.NONE,
     apiKeys,
     // Clients that use a version before v4 fail on a feature whose minimum level is 0 (KAFKA-17011).
-    supportedFeatures: featuresOf(formatLevel)
-      .filter(({ levelMin }) => apiVersion >= 4 || levelMin > 0)
-      .map(({ name, levelMin, levelMax }) => ({ name, minVersion: levelMin, maxVersion: levelMax })),
-    finalizedFeaturesEpoch: featuresEpochOf(formatLevel),
-    finalizedFeatures: featuresOf(formatLevel)
-      .filter(({ level }) => level > 0)
-      .map(({ name, level }) => ({
-        name,
-        maxVersionLevel: level,
-        minVersionLevel: level
-      }))
+    supportedFeatures: FEATURES.filter(({ levelMin }) => apiVersion >= 4 || levelMin > 0).map(
+      ({ name, levelMin, levelMax }) => ({ name, minVersion: levelMin, maxVersion: levelMax })
+    ),
+    finalizedFeaturesEpoch: FEATURES_EPOCH,
+    finalizedFeatures: FEATURES.filter(({ level }) => level > 0).map(({ name, level }) => ({
+      name,
+      maxVersionLevel: level,
+      minVersionLevel: level
+    }))
   })
 }
 
@@ -60,10 +58,7 @@ export const apiVersions = (served: () => ReadonlyArray<AdvertisedVersions>): Ha
   defineHandler(ApiVersions, OPEN, ({ log }) => {
     const apiKeys = served()
     return (request, { apiVersion }) => {
-      const { clusterId, formatLevel } = log.state
-      return buildApiVersionsResponse(apiKeys, request, apiVersion, {
-        clusterId: clusterId && uuidToBase64(clusterId),
-        formatLevel
-      })
+      const { clusterId } = log.state
+      return buildApiVersionsResponse(apiKeys, request, apiVersion, clusterId && uuidToBase64(clusterId))
     }
   })

@@ -18,7 +18,6 @@ import { CLUSTER } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Marker = RequestOf<typeof WriteTxnMarkers>["markers"][number]
 
@@ -57,9 +56,6 @@ const writeMarker = Effect.fnUntraced(function* (
   if (typeof found === "number") return found
   if (isCommit) return yield* Effect.as(refusals.commitMarker(context), errorCodes.INVALID_REQUEST)
   if (!isValidIdentity({ producerId, producerEpoch })) return errorCodes.INVALID_PRODUCER_EPOCH
-  if (!hasFeature(log.state, "transactions")) {
-    return yield* Effect.as(refusals.transactionBeforeFormatLevel(context, ""), errorOfAbortMarker("too-early"))
-  }
   yield* auditChange("audit.abort_transaction", context, { topic: name, partition, producerId, producerEpoch })
   const { topicId } = found.topic
   const { seenSeq } = context

@@ -22,7 +22,7 @@ import { type Certainty, confirmIfMissingByName, findPartitionByName } from "#co
 import { authorizeEach, confirmIfDenied } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
 import { stageUnlessLate } from "../late-requests/offsets.ts"
-import { onTransactionalId, transactionalIdProblem, waitForTransactions } from "../transactions/transaction-handler.ts"
+import { onTransactionalId, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 import { type OffsetToCommit } from "#core/log/format/partition.ts"
 
 type Request = RequestOf<typeof TxnOffsetCommit>
@@ -63,9 +63,6 @@ export const txnOffsetCommit = defineHandler(TxnOffsetCommit, onTransactionalId(
       return refused(errorCodes.GROUP_AUTHORIZATION_FAILED, request)
     if (groupId === "") return refused(errorCodes.INVALID_GROUP_ID, request)
     if (transactionalIdProblem(transactionalId) !== undefined) return refused(errorCodes.INVALID_REQUEST, request)
-    if (!(yield* waitForTransactions(services, context, transactionalId))) {
-      return refused(errorCodes.COORDINATOR_LOAD_IN_PROGRESS, request)
-    }
     const { allowed, denied } = yield* authorizeEach(services, access, "Read", topics, ({ name }) =>
       topicResource(name)
     )

@@ -9,13 +9,13 @@ import { Effect } from "effect"
 import { UpdateFeatures } from "#core/protocol/api/57-update-features.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
-import { featuresOf } from "../features.ts"
+import { FEATURES } from "../features.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
 type RequestedUpdate = RequestOf<typeof UpdateFeatures>["featureUpdates"][number]
 
-const problemOf = ({ feature, maxVersionLevel }: RequestedUpdate, formatLevel: number): string | undefined => {
-  const known = featuresOf(formatLevel).find(({ name }) => name === feature)
+const problemOf = ({ feature, maxVersionLevel }: RequestedUpdate): string | undefined => {
+  const known = FEATURES.find(({ name }) => name === feature)
   if (known?.level === maxVersionLevel) return undefined
   const why =
     known === undefined
@@ -26,9 +26,9 @@ const problemOf = ({ feature, maxVersionLevel }: RequestedUpdate, formatLevel: n
 
 const PERMISSION = onCluster<typeof UpdateFeatures>("Alter", (denial) => ({ ...denial, results: [] }))
 
-export const updateFeatures = defineHandler(UpdateFeatures, PERMISSION, ({ log }) =>
+export const updateFeatures = defineHandler(UpdateFeatures, PERMISSION, () =>
   Effect.fnUntraced(function* ({ featureUpdates }, { apiVersion }) {
-    const [problem] = featureUpdates.flatMap((update) => problemOf(update, log.state.formatLevel) ?? [])
+    const [problem] = featureUpdates.flatMap((update) => problemOf(update) ?? [])
     if (problem !== undefined) return { ...refusal(errorCodes.INVALID_UPDATE_VERSION, problem), results: [] }
     return { ...DONE, results: apiVersion < 2 ? featureUpdates.map(({ feature }) => ({ feature, ...DONE })) : [] }
   })

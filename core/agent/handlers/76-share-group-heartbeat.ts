@@ -5,8 +5,6 @@
  */
 import { Effect } from "effect"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { SHARES_FORMAT } from "#core/log/features/shares/format.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { ShareGroupHeartbeat } from "#core/protocol/api/76-share-group-heartbeat.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { topicResource } from "#core/security/acl.ts"
@@ -37,7 +35,6 @@ export const shareGroupHeartbeat = defineHandler(
         topicResource
       )
       if (denied.length > 0) return heartbeatRefusalOf(TOPIC_DENIED)
-      if (!hasFeature(services.log.state, SHARES_FORMAT)) return heartbeatRefusalOf(SHARE_OUTCOMES["too-early"])
       // A member that is leaving does not retry, so its request is always proxied.
       if (request.memberEpoch >= 0 && isGroupElsewhere(services, context.listener))
         return heartbeatRefusalOf(SHARE_OUTCOMES.deposed)

@@ -24,7 +24,6 @@ import { type RequestContext } from "#core/server/reply.ts"
 import { type AgentServices } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 import { waitForClose } from "./close-wait.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export type ProducerCommand = InitProducer | ExtendTransaction | EndTransaction
 
@@ -44,7 +43,7 @@ export const submitUnlessLate = Effect.fnUntraced(function* (
   const isBump = arrived.kind === "init-producer" && arrived.current !== undefined
   let command = isBump ? arrived : { ...arrived, seenSeq: Math.min(arrived.seenSeq, progress.seq) }
   let decided = yield* log.submit(command)
-  if (decided.result === "stale" && isRetryUnsafe(log.state, context, command) && !progress.isOpen) {
+  if (decided.result === "stale" && isRetryUnsafe(context, command) && !progress.isOpen) {
     // The error would harm the transaction, and nothing shows that the client has left this connection.
     yield* waitForClose()
     command = arrived
@@ -72,15 +71,9 @@ const closeIfLeft = (state: LogState, context: RequestContext, transactionalId: 
     return false
   })
 
-/** Returns whether a retriable error for this command can make the client fail its transaction or omit records. */
-export const isRetryUnsafe = (state: LogState, context: RequestContext, command: ProducerCommand): boolean =>
-  command.kind === "end-transaction" || addsGroup(command)
-    ? context.client.traits.has("skipsTransactionRetries")
-    : command.kind === "extend-transaction" && mayOmitRecordsInRetry(state, context)
-
-/** An old agent may have given the client several leaders, which a new agent would replace before the retry. */
-const mayOmitRecordsInRetry = (state: LogState, { client }: RequestContext): boolean =>
-  !hasFeature(state, "leaderEpochs") && client.traits.has("needsSingleLeader")
+/** Returns whether a retriable error for this command can make the client fail its transaction. */
+export const isRetryUnsafe = (context: RequestContext, command: ProducerCommand): boolean =>
+  (command.kind === "end-transaction" || addsGroup(command)) && context.client.traits.has("skipsTransactionRetries")
 
 const addsGroup = (command: ProducerCommand): boolean =>
   command.kind === "extend-transaction" && command.groupIds.length > 0
@@ -117,26 +110,10 @@ export const mayBeOfAbortedTransaction = (
 
 /**
  * Returns whether the request's transactional batches must get a retriable error. The client's retry is then accepted.
- * All batches get the same verdict, because some clients repeat the whole request if one of its batches fails.
+ * All batches get the same verdict, because some clients repeat the whole request if one of its batches fails. The
+ * connection remembers the request, in order to recognize the retry.
  */
-export const refuseIfLate = (services: AgentServices, context: RequestContext, request: ProduceRequest): boolean =>
-  !mayOmitRecordsInRetry(services.log.state, context) && noteIfLate(services, context, request)
-
-/**
- * Replaces that error with the close wait if the client's retry could omit records. Such a client has one Produce
- * request in flight, so its next one is as good a proof as a retry.
- */
-export const delayIfLate = (
-  services: AgentServices,
-  context: RequestContext,
-  request: ProduceRequest
-): Effect.Effect<void> =>
-  mayOmitRecordsInRetry(services.log.state, context) && noteIfLate(services, context, request)
-    ? waitForClose()
-    : Effect.void
-
-/** Returns whether the request may be late. If so, the connection remembers it, in order to recognize the retry. */
-const noteIfLate = (services: AgentServices, context: RequestContext, request: ProduceRequest): boolean => {
+export const refuseIfLate = (services: AgentServices, context: RequestContext, request: ProduceRequest): boolean => {
   const { transactionalId } = request
   if (transactionalId === null || !mayBeOfAbortedTransaction(services, context, transactionalId)) return false
   const { history, client, requestNumber } = context

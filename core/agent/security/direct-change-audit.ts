@@ -5,7 +5,7 @@
  * With each change of the credentials table, the command also writes an author row, which contains the operating system
  * user and the host that ran the command. Every running agent writes an audit event when it applies that log entry. The
  * author row stays in the table, so each agent also reports the most recent direct change at startup, in case it was
- * not running at the time. Agents of older versions ignore the row, because its key contains no SCRAM mechanism.
+ * not running at the time. Authentication ignores the row, because its key contains no SCRAM mechanism.
  *
  * The author row is not authenticated: a user who can write to the database can write any name into it.
  */

@@ -22,7 +22,6 @@ import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { agentLimits } from "../limits.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
 
 const FIELD = "security.firstUser"
 
@@ -49,7 +48,6 @@ const hasUser = ({ state }: SecurityLog): boolean =>
 
 const attempt = Effect.fnUntraced(function* (log: SecurityLog, user: FirstUser): Effect.fn.Return<void, string> {
   const password = yield* Effect.mapError(user.readPassword, ({ message }) => message)
-  yield* requireFeature(log.state, "security", "storing a user")
   const credentials = credentialsOf({ user: user.name, password, iterations: saslLimits.iterationsMin })
   const problem = credentials.map(credentialProblem).find((each) => each !== undefined)
   if (problem !== undefined) return yield* Effect.fail(`${FIELD}.name: ${problem}`)

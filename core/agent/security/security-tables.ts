@@ -4,7 +4,7 @@
  * Up to `logLimits.securityRowsPerCommand` ACLs, or half as many credentials, change atomically. If a larger change
  * fails, part of it may have been applied, and it is safe to repeat.
  */
-import { Effect, Result } from "effect"
+import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -17,13 +17,10 @@ import {
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { otherCredentialAfter } from "#core/security/credentials.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
-import { missingFeatureText } from "#core/log/format/format-level.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
 
 type Log = Pick<SecurityLog, "state" | "submit">
 
 const NOUNS: BySecurityTable<string> = { credentials: "credentials", acls: "ACLs" }
-const SUBJECT = "storing users and ACLs"
 
 /** Returns why the row cannot be stored, or undefined if it can. */
 export const rowProblem = (table: SecurityTableName, [key, value = ""]: SecurityRow): string | undefined => {
@@ -43,8 +40,6 @@ export const changeSecurityRows = Effect.fnUntraced(function* (
   if (distinct.length === 0) return DONE
   const problem = distinct.map((row) => rowProblem(table, row)).find((each) => each !== undefined)
   if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
-  const gate = yield* Effect.result(requireFeature(log.state, "security", SUBJECT))
-  if (Result.isFailure(gate)) return refusal(errorCodes.UNSUPPORTED_VERSION, gate.failure)
   // The change of a credential can imply a change of the user's other credential.
   for (const some of chunksOf(distinct, logLimits.securityRowsPerCommand / (table === "credentials" ? 2 : 1))) {
     const outcome = yield* changeTogether(log, table, some, named)
@@ -69,8 +64,6 @@ const changeTogether = Effect.fnUntraced(
       const { result } = yield* log.submit({ kind: "change-security", table, changes })
       if (result === "changed") return DONE
       if (result === "full") return refusal(errorCodes.POLICY_VIOLATION, fullText(table))
-      if (result === "too-early")
-        return refusal(errorCodes.UNSUPPORTED_VERSION, missingFeatureText("security", SUBJECT))
     }
     return refusal(errorCodes.REQUEST_TIMED_OUT, `the ${NOUNS[table]} keep being changed concurrently: try again`)
   },

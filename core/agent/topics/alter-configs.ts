@@ -11,7 +11,6 @@ import { type ConfigType } from "#core/config/config-definition.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
 import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
-import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type AgentServices } from "../handler.ts"
 import { mirrorConfigProblem } from "./mirrored-topics.ts"
@@ -208,7 +207,7 @@ const topicOf = (services: AgentServices, name: string): Resource => {
 
 /** An agent can change its own configs and the cluster-wide ones. Clients send a broker's configs to that broker. */
 const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<string>): Resource | Outcome => {
-  const { cluster, log } = services
+  const { cluster } = services
   if (name !== "" && !/^[+-]?\d+$/.test(name)) {
     return refusal(errorCodes.INVALID_REQUEST, `Node id must be an integer, but it is: ${name}`)
   }
@@ -224,7 +223,7 @@ const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<stri
     logged: { type: "broker", name: name === "" ? "" : String(cluster.selfNodeId) },
     check: (change) => {
       const scope = name === "" ? "cluster" : "broker"
-      const problem = brokerConfigsProblem(change.after, { scope, formatLevel: levelOfOldestAgent(log.state) })
+      const problem = brokerConfigsProblem(change.after, scope)
       if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
       const set = new Map([...change.after].filter(([config]) => named.has(config)))
       const ignored = ignoredProtectionProblem(set, services.settings)

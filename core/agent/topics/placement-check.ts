@@ -1,7 +1,7 @@
 /** Checks a topic's or the cluster's new configs against what this cluster can provide. */
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { invalid } from "#core/config/config-definition.ts"
-import { topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
+import { topicConfigsProblem } from "#core/config/topic-config.ts"
 import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type AgentServices } from "../handler.ts"
 import { dynamicConfigsOf } from "./resource-configs.ts"
@@ -16,7 +16,6 @@ export interface ConfigChange {
 
 export const topicChangeProblem = (services: AgentServices, change: ConfigChange): string | undefined =>
   topicConfigsProblem(change.after, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
-  topicConfigLevelProblem(change.after, services.log.state.formatLevel) ??
   placementProblem(services, PLACEMENT_CONFIG, change) ??
   inlineProblem(services, change)
 

@@ -5,7 +5,7 @@
  * producer retries until the bucket is back, or until a timeout or an abandonment aborts the transaction.
  *
  * Invariant: the check covers all records that were acknowledged before the request. The sequencer refuses the commit
- * if the agent's log state lacked any that matter. Below format level 6, the agent waits for a barrier instead.
+ * if the agent's log state lacked any that matter.
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
@@ -15,7 +15,6 @@ import { rangesSince } from "#core/log/state/producer-states.ts"
 import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
 import { probeSoleCopies } from "#core/produce/retries/copy-probe.ts"
 import { type AgentServices } from "../handler.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type PartitionRange } from "#core/log/format/partition.ts"
 
 /** Returns the command to submit, or undefined if the commit must wait. */
@@ -23,10 +22,8 @@ export const checkCommit = Effect.fnUntraced(function* (
   services: AgentServices,
   command: EndTransaction
 ): Effect.fn.Return<EndTransaction | undefined, CommitLogError> {
-  const { state, lease } = services.log
-  // An ordinary barrier would fail during a database failover, and kafkajs does not retry a failed commit.
-  if (!hasFeature(state, "lostCopies")) yield* lease.renew
-  const checked = hasFeature(state, "lostCopies") ? { ...command, checkedSeq: state.seq } : command
+  const { state } = services.log
+  const checked = { ...command, checkedSeq: state.seq }
   const ranges = rangesInOneRegion(state, command)
   return ranges.length === 0 || (yield* Effect.isSuccess(probeSoleCopies(services, ranges))) ? checked : undefined
 })

@@ -7,7 +7,6 @@
  * Invariants:
  * - A command's `seenSeq` is never later than its request's arrival, however long the request has waited, because only
  *   the client knows whether it still wants the request. late-requests/transactions.ts lowers the seq further.
- * - No command is submitted below format level 5, because the sequencer may be too old to decode it.
  */
 import { Effect, Schedule } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
@@ -25,7 +24,6 @@ import { type AgentServices, type RequiredPermission } from "../handler.ts"
 import { checkCommit } from "./commit-check.ts"
 import { isRetryUnsafe, type ProducerCommand, submitUnlessLate } from "../late-requests/transactions.ts"
 import { agentLimits } from "../limits.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
 import { type ProducerIdentity } from "#core/log/format/run.ts"
 
 /** The identity is the one that the producer must use from now on. With an error, it is -1 and -1. */
@@ -58,17 +56,6 @@ export const transactionalIdProblem = (transactionalId: string): string | undefi
 export const transactionBrokerOf = ({ cluster }: AgentServices, listener: string, transactionalId: string): Broker =>
   cluster.leaderOf(listener, "transactions", coordinatorPartitionOf(transactionalId, agentLimits.transactionSlots))
 
-/** Waits briefly until the log supports transactions, and returns whether it does. If not, it logs the reason. */
-export const waitForTransactions = Effect.fnUntraced(function* (
-  { log, refusals }: AgentServices,
-  context: RequestContext,
-  transactionalId: string
-) {
-  if (yield* Effect.isSuccess(requireFeature(log.state, "transactions", "a transaction"))) return true
-  yield* refusals.transactionBeforeFormatLevel(context, transactionalId)
-  return false
-})
-
 /** The first version of each command's API that has PRODUCER_FENCED (KIP-588). */
 const PRODUCER_FENCED_VERSION: Readonly<Record<ProducerCommand["kind"], number>> = {
   "init-producer": 4,
@@ -92,11 +79,8 @@ export const submitTransactionCommand = Effect.fnUntraced(function* (
     ...identity
   })
   if (transactionalIdProblem(transactionalId) !== undefined) return failedReply(errorCodes.INVALID_REQUEST)
-  const isLastAttempt = isRetryUnsafe(log.state, context, command)
+  const isLastAttempt = isRetryUnsafe(context, command)
   if (!isLastAttempt && !cluster.isAdvertised(context.listener)) return failedReply(errorCodes.NOT_COORDINATOR)
-  if (!(yield* waitForTransactions(services, context, transactionalId))) {
-    return replyOf({ result: "too-early", ...NO_PRODUCER })
-  }
   const refusal = refusalBeforeSubmit(log.state, command)
   const submitted =
     refusal === undefined

@@ -42,7 +42,7 @@ import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../limits.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
-import { checkpointVersionOf, type CheckpointVersion, CHUNK_HEADER_BYTES } from "./checkpoint-chunks.ts"
+import { type CheckpointVersion, CHUNK_HEADER_BYTES } from "./checkpoint-chunks.ts"
 import {
   captureFixed,
   captureSections,
@@ -157,31 +157,27 @@ const writeBody = function* (image: StateCapture): Generator<void, Buffer> {
   }
   const resources = image.configs.map(({ resource, configs }) => [resource, [...configs]] as const)
   resourcesField.write(writer, resources, new Map())
-  const version = checkpointVersionOf(image.scalars.formatLevel)
   const writeFixed = function* (added: CheckpointVersion): Generator<void, void> {
-    for (const section of version < added ? [] : fixedSectionsOf(added))
+    for (const section of fixedSectionsOf(added))
       yield* section.write(writer, image.fixed.get(section), { topics: image.topics, timeMs })
   }
   yield* writeFixed(4)
-  if (version >= 5) writer.varint(image.scalars.formatLevel)
+  writer.varint(image.scalars.formatLevel)
   yield* writeFixed(6)
-  if (version >= 7) {
-    const keptTopics = image.kept.map(({ topic }) => topic)
-    yield* writeTopics(writer, keptTopics, image)
-    for (const kept of image.kept) writeDeletion(writer, kept)
-  }
+  const keptTopics = image.kept.map(({ topic }) => topic)
+  yield* writeTopics(writer, keptTopics, image)
+  for (const kept of image.kept) writeDeletion(writer, kept)
   yield* writeFixed(7)
   yield* writeFixed(8)
-  if (version >= 8) writeSections(writer, image.sections)
+  writeSections(writer, image.sections)
   return writer.written()
 }
 
 const writeTopics = function* (
   writer: EntryWriter,
   topics: ReadonlyArray<TopicLog>,
-  { parts, scalars: { timeMs, producerTimeMs, formatLevel } }: StateCapture
+  { parts, scalars: { timeMs, producerTimeMs } }: StateCapture
 ): Generator<void, void> {
-  const version = checkpointVersionOf(formatLevel)
   const runWriter = new RunWriter(writer)
   let items = 0
   writer.varint(topics.length)
@@ -197,7 +193,7 @@ const writeTopics = function* (
         if ((index + 1) % SLICE_ITEMS === 0) yield
       }
       if (partition.producers !== undefined) writeProducers(writer, partition, { timeMs, producerTimeMs })
-      if (partition.transactions !== undefined) writeTransactions(writer, partition.transactions, version)
+      if (partition.transactions !== undefined) writeTransactions(writer, partition.transactions)
       items += itemsOf(partition)
       if (items < SLICE_ITEMS) continue
       items = 0
@@ -230,7 +226,7 @@ const writeScalars = (writer: EntryWriter, { scalars, deletedTopicIds }: StateCa
   writer.uuid(scalars.nonce)
   writer.varint(scalars.epoch)
   writer.varint(scalars.timeMs)
-  if (checkpointVersionOf(scalars.formatLevel) >= 5) writer.varint(scalars.producerTimeMs)
+  writer.varint(scalars.producerTimeMs)
   marksField.write(writer, scalars, new Map())
   writer.varint(deletedTopicIds.size)
   for (const [topicId, seq] of deletedTopicIds) {

@@ -9,7 +9,7 @@
  *            · body bytes u32 · body crc u32 (CRC-32C of the whole body) · part of the body
  *            · crc u32 (CRC-32C of all preceding bytes)
  *
- * All numbers are big-endian. Every version can be read, and the format level determines which one is written.
+ * All numbers are big-endian. Every version can be read, and only the newest is written.
  */
 import { assert } from "#core/model/assert.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -19,9 +19,7 @@ import { type OrProblem } from "#core/model/problem.ts"
 /** One version number covers both the chunks and the body (checkpoint-body.ts). */
 export type CheckpointVersion = 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8
 
-/** Returns the checkpoint version that is written at a format level. */
-export const checkpointVersionOf = (formatLevel: number): CheckpointVersion =>
-  formatLevel < 2 ? 4 : formatLevel < 3 ? 5 : formatLevel < 4 ? 6 : formatLevel < 5 ? 7 : 8
+export const CHECKPOINT_VERSION = 8
 
 const isVersion = (version: number): version is CheckpointVersion => version >= 1 && version <= 8
 

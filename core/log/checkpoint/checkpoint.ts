@@ -10,7 +10,7 @@
  *   hold references to them. High watermarks and log starts never decrease.
  */
 import { causeText } from "#core/model/text/cause-text.ts"
-import { CheckpointError, checkpointVersionOf, cutChunks, joinChunks } from "./checkpoint-chunks.ts"
+import { CheckpointError, CHECKPOINT_VERSION, cutChunks, joinChunks } from "./checkpoint-chunks.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { decodeSlices, encodeBody, type StateImage, captureState, type TopicImage } from "./checkpoint-body.ts"
 import { restoreFixed, restoreSections } from "./checkpoint-sections.ts"
@@ -34,10 +34,10 @@ export { CheckpointError } from "./checkpoint-chunks.ts"
  */
 export const checkpointSlices = function* (state: MutableLogState): Generator<void, StateCheckpoint> {
   const capture = captureState(state)
-  const { seq, formatLevel } = capture.scalars
+  const { seq } = capture.scalars
   const body = yield* encodeBody(capture)
   yield
-  return { seq, chunks: cutChunks({ version: checkpointVersionOf(formatLevel), shard: state.shard, seq, body }) }
+  return { seq, chunks: cutChunks({ version: CHECKPOINT_VERSION, shard: state.shard, seq, body }) }
 }
 
 export interface StateCheckpoint {

@@ -119,11 +119,7 @@ const placesField = record<Omit<AbortIndex, "resident">>({
 
 const NO_PLACES = { cleanedOffset: 0, pagedOffset: 0, sealedCount: 0, sealedStableOffset: 0 }
 
-export const writeTransactions = (
-  writer: EntryWriter,
-  { open, aborted, aborts }: TransactionLog,
-  version: CheckpointVersion
-): void => {
+export const writeTransactions = (writer: EntryWriter, { open, aborted, aborts }: TransactionLog): void => {
   openField.write(writer, [...open], new Map())
   writer.varint(aborted.length)
   for (const { producerId, firstOffset, lastOffset } of aborted) {
@@ -131,7 +127,7 @@ export const writeTransactions = (
     writer.varint(firstOffset)
     writer.varint(lastOffset - firstOffset)
   }
-  if (version >= 8) placesField.write(writer, aborts, new Map())
+  placesField.write(writer, aborts, new Map())
 }
 
 export const readTransactions = (

@@ -3,13 +3,12 @@
  *
  * Invariant: every live agent can read everything that is written. An entry raises the level once all agents can read
  * the next level (format-raiser.ts). Until then, entries, checkpoints, index pages and tables keep their old formats.
- * An agent that does not report a level is assumed to read level 1.
  *
  * - A kind of effect states its level in its declaration (features/feature.ts). A rule may emit it only from then on.
- * - To add a checkpoint or page version, select it by level, as `checkpointVersionOf` does.
+ * - To add a checkpoint or page version, select it by level.
  * - To add tables, set the migration's `formatLevel`.
  *
- * A released level never changes.
+ * A released level never changes. Only the replay of old rows and a recovery see levels below `FORMAT_LEVEL_MIN`.
  */
 
 /** The highest level that this version can read. */
@@ -18,51 +17,29 @@ export const FORMAT_LEVEL = 7
 /** The level of the previous release. Agents run at no lower level, and migrate such a log first (core/log/migrate). */
 export const FORMAT_LEVEL_MIN = 6
 
-/** The level from which a cluster has each feature that several folders depend on. */
+/** The levels that the replay of old rows depends on, because they allow an effect or change how one is applied. */
 export const FEATURE_LEVELS = {
   /** Producers expire by a clock of their own, and by the configured time. */
   producerClock: 2,
-  /** All agents accept Kafka's broker configs and internal topics. */
-  kafkaConfigs: 2,
 
   /** Credentials, ACLs and the owners of producers. */
   security: 3,
   /** Mirrored runs, and the batch results that relate to them. */
   mirrors: 3,
-  /** All agents route clients by measured distances. */
-  distances: 3,
 
   /** Deleted topics can be restored, and segments are garbage collected, merged and compacted. */
   storage: 4,
 
   /** Transactions and inline runs. */
   transactions: 5,
-  /** Garbage collection stores summaries of the index. An older recovery would not delete them. */
-  indexSummaries: 5,
-  /** More rewrite plans, several swaps in one entry, and plans that do not fit into memory. */
-  largePlans: 5,
-  /** The limits on the size of the log state follow the agents' memory. */
-  largeState: 5,
-  /** All agents keep the agents of an agent group apart from the production agents. */
-  agentGroups: 5,
   /** Segments at risk, and the abandonment of a region's data. */
   risks: 5,
   snapshots: 5,
-  /** All agents understand relayed PUTs and early commands. */
-  relayedPuts: 5,
   /** Topics have placements, and their records can be moved to another bucket set. */
   placements: 5,
   /** All agents understand mirrors that write to their source. */
   sourceWrites: 5,
-  /** All agents know the topic config `meridian.record.validation.enable`. */
-  validationConfig: 5,
 
-  /** The sequencer follows PostgreSQL's primary. An older agent would hand it back to the home region. */
-  primaryRegion: 6,
-  /** All agents accept leader epochs other than 0. */
-  leaderEpochs: 6,
-  /** Transactional ids are evicted, because every sequencer keeps their producers fenced. */
-  idEviction: 6,
   /** Producer ids are unique among clusters, and the log follows the producers of a mirror's source. */
   switchedProducers: 6,
   /**
@@ -73,8 +50,6 @@ export const FEATURE_LEVELS = {
   awaitedBatches: 6,
   /** A snapshot records which of its topics were mirror topics. */
   snapshotMirrors: 6,
-  /** Topics without `meridian.inline` can be written inline, and more inline runs may wait for their pack. */
-  autoInline: 6,
   /** Several rows may be in flight, so the table of the log may have holes and strays near its end. */
   pipeline: 6,
   /** The log is archived in the buckets. */

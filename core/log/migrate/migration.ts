@@ -14,6 +14,7 @@
  */
 import { Effect, Schema } from "effect"
 import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"
@@ -39,6 +40,10 @@ export class OldAgentsRunning extends Schema.TaggedError<OldAgentsRunning>()("Ol
 }
 
 export const needsMigration = (state: { readonly formatLevel: number }): boolean => state.formatLevel < FORMAT_LEVEL_MIN
+
+/** Returns the effects that migrate the log. A recovery appends them to an old backup. */
+export const migrationOf = (state: { readonly formatLevel: number }): ReadonlyArray<LogEffect> =>
+  needsMigration(state) ? [{ kind: "format-raised", level: FORMAT_LEVEL_MIN }] : []
 
 export const migrateLog = Effect.fnUntraced(function* (
   membershipTtlMs: number
@@ -75,7 +80,7 @@ const raiseWhenStopped = Effect.fnUntraced(function* (followed: FollowedLog["Ser
     quietMs = agents?.length === 0 && state.seq === quietSeq ? quietMs + logLimits.migrationCheckMs : 0
     quietSeq = state.seq
     if (quietMs > waitMs + logLimits.migrationCheckMs) {
-      const entry = checkedEntry(state, [{ kind: "format-raised", level: FORMAT_LEVEL_MIN }], state.epoch)
+      const entry = checkedEntry(state, migrationOf(state), state.epoch)
       yield* writer.append(entry, { epoch: state.epoch, isKept: true })
     }
     yield* Effect.sleep(logLimits.migrationCheckMs)

@@ -14,7 +14,6 @@
  */
 import { FEATURES } from "#core/log/features/registry.ts"
 import { type Command, COMMAND_KINDS } from "#core/log/format/command.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import {
   beginNextEntry,
@@ -48,7 +47,7 @@ export class Lookahead {
     this.state = state
     this.deciding = createOverlay(state)
     this.checking = createOverlay(state)
-    this.isOpen = hasFeature(state, "pipeline") && !BLOCKERS.some((blocks) => blocks(state))
+    this.isOpen = !BLOCKERS.some((blocks) => blocks(state))
   }
 
   /** Returns a lookahead that can decide these commands next, or undefined if they must wait until it is applied. */

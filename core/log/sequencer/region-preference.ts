@@ -10,7 +10,6 @@
  * for a round trip between the sequencer and the database.
  */
 import { hasRole, isProduction, type PlacedAgent } from "#core/model/agent-profile.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RegionPreference {
   readonly homeRegion: string
@@ -50,8 +49,7 @@ const preferredRegionsOf = ({
 
 /** Builds `RegionPreference.primaryRegion` from what the database adapter reports. A region without agents is ignored. */
 export const followPrimary =
-  (reported: () => string | undefined, agentRegions: ReadonlyArray<string>, log: { readonly formatLevel: number }) =>
-  (): string | undefined => {
-    const primary = hasFeature(log, "primaryRegion") ? reported() : undefined
+  (reported: () => string | undefined, agentRegions: ReadonlyArray<string>) => (): string | undefined => {
+    const primary = reported()
     return agentRegions.find((region) => region === primary)
   }

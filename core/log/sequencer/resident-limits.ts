@@ -15,7 +15,6 @@ import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { type OwnerCandidate } from "#core/model/rendezvous.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface ResidentLimits {
   /** At this number of in-memory runs, a flush is due immediately. */
@@ -25,24 +24,15 @@ export interface ResidentLimits {
 }
 
 /**
- * Returns the memory from which the limits on the log state are derived. Below format level 5, an agent of an older
- * version may join at any time in a rollback, so the log state must stay within that version's fixed limits.
- */
-export const stateMemoryOf = (
-  state: Pick<MutableLogState, "formatLevel">,
-  members: ReadonlyArray<OwnerCandidate>
-): number => (hasFeature(state, "largeState") ? smallestMemoryOf(members) : BASE_MEMORY_BYTES)
-
-/**
  * Returns the current limits. If a smaller agent joins, `refuseAbove` falls from its previous value only as fast as
  * flushes make room, so that producers do not have to wait for those flushes.
  */
 export const residentLimitsOf = (
-  state: Pick<MutableLogState, "topics" | "residentRuns" | "formatLevel">,
+  state: Pick<MutableLogState, "topics" | "residentRuns">,
   members: ReadonlyArray<OwnerCandidate>,
   previous?: ResidentLimits
 ): ResidentLimits => {
-  const spareBytes = logStateBytesOf(stateMemoryOf(state, members)) - logStateBytesOf(BASE_MEMORY_BYTES)
+  const spareBytes = logStateBytesOf(smallestMemoryOf(members)) - logStateBytesOf(BASE_MEMORY_BYTES)
   // Count every partition as if it had runs, so that the limits do not move with the traffic.
   const partitionCount = state.topics().reduce((sum, { partitions }) => sum + partitions.length, 0)
   const runBytes = spareBytes * logLimits.residentMemoryShare - partitionCount * logLimits.residentPartitionBytes

@@ -5,7 +5,7 @@
  *     0                              base, from 2^37 to 2^38                  2^40
  *     | ambiguous |     foreign      | own -->      |         foreign         |
  *
- * Kafka counts its ids from 0, and so does this cluster below format level 6. It then continues at its base, which is a
+ * Kafka counts its ids from 0, and so did this cluster below format level 6. It continues at its base, which is a
  * hash of the cluster id. The ids that it has issued before are *ambiguous*, because a source may have issued them too.
  */
 import { hash } from "node:crypto"
@@ -18,7 +18,6 @@ import {
   sequenceResult,
   unlessEmpty
 } from "./producer-states.ts"
-import { hasFeature } from "../format/format-level.ts"
 import { type ConfigResource } from "../format/resource.ts"
 import { type BatchSummary, type ForwardedBatch } from "../format/run.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -36,7 +35,6 @@ const UNSEEN_IDS_MAX = 2 ** 24
 export interface Issuer {
   readonly clusterId: Uuid | undefined
   readonly nextProducerId: number
-  readonly formatLevel: number
   readonly configsOf: (resource: ConfigResource) => ReadonlyMap<string, string>
 }
 
@@ -54,11 +52,8 @@ export const producerIdKindOf = (issuer: Issuer, producerId: number): "ambiguous
   return producerId >= base && producerId < Math.max(base, nextProducerId) + UNSEEN_IDS_MAX ? "own" : "foreign"
 }
 
-export const hasOwnRange = (issuer: Pick<Issuer, "formatLevel">): boolean => hasFeature(issuer, "switchedProducers")
-
-/** Below format level 6, all ids are low, and producers cannot be switched. */
 export const isAmbiguousId = (issuer: Issuer, producerId: number): boolean =>
-  producerId >= 0 && hasOwnRange(issuer) && producerIdKindOf(issuer, producerId) === "ambiguous"
+  producerId >= 0 && producerIdKindOf(issuer, producerId) === "ambiguous"
 
 type ProducerOf = (key: number) => ProducerState | undefined
 

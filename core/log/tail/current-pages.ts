@@ -18,8 +18,6 @@ export interface PageReads<E> {
   readonly find: (generation: number, query: IndexPageQuery) => Effect.Effect<DecodedPage | undefined, E>
   /** Fails if the database has no page that contains the offset. */
   readonly at: (generation: number, offset: number) => Effect.Effect<DecodedPage, E>
-  /** True if the log's format level allows pages to be deleted. */
-  readonly mayBeDeleted: boolean
 }
 
 /**
@@ -71,7 +69,7 @@ export const searchPages = Effect.fnUntraced(function* <E>(
     const span = generationAt({ rewrittenRanges }, fromOffset)
     const found = yield* reads.find(span.generation, { ...query, fromOffset })
     // Also read the span's first page, because the query misses that page if it starts below `fromOffset`.
-    const hasFirst = reads.mayBeDeleted && fromOffset < residentOffset
+    const hasFirst = fromOffset < residentOffset
     const first = hasFirst ? yield* reads.at(span.generation, fromOffset) : undefined
     for (const stored of [first, found]) {
       // Pages beyond the span belong to a rewrite that readers do not use yet. A lower generation holds their records.

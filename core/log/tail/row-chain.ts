@@ -20,9 +20,8 @@ interface AtLevel {
   readonly formatLevel: number
 }
 
-/** Returns the number of newest rows that must not be trimmed. */
-export const untrimmedRowsAt = (state: AtLevel): number =>
-  hasFeature(state, "pipeline") ? portLimits.logRowsAhead + 1 : 1
+/** The number of newest rows that must not be trimmed. */
+export const UNTRIMMED_ROWS = portLimits.logRowsAhead + 1
 
 /** Returns how many rows after a row of this format level can be in flight together. */
 export const rowsAheadAt = (state: AtLevel): number => (hasFeature(state, "pipeline") ? portLimits.logRowsAhead : 1)

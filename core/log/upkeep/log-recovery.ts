@@ -29,16 +29,15 @@ import { type EndRecoveredTransaction } from "../features/transactions/format.ts
 import { type RewriteStep } from "../features/rewrites/format.ts"
 import { type Abandonment } from "../features/risks/segment-risks.ts"
 import { type LogEffect } from "../format/effect.ts"
+import { migrationOf, needsMigration } from "../migrate/migration.ts"
 import { decide } from "../sequencer/decide.ts"
 import { type LogTail } from "../tail/log-tail.ts"
-import { hasOwnRange, PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
+import { PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "./index-flusher.ts"
 import { buildPack } from "./pack-builder.ts"
-import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 import { type SetShareFloors } from "#core/log/features/share-floors/feature.ts"
 import { type SetArchive } from "#core/log/features/archive/feature.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
-import { type RaiseFormat } from "#core/log/features/control/feature.ts"
 import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
 import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
@@ -67,14 +66,7 @@ const HOLDER_WITH_GAPS = `${HOLDER}, with gaps`
 export const endsWithRecovery = ({ holder }: LogState): boolean =>
   holder?.name === HOLDER || holder?.name === HOLDER_WITH_GAPS
 
-type TopicCommand =
-  | CreateTopic
-  | RestoreTopic
-  | CreatePartitions
-  | Configure
-  | RaiseFormat
-  | SetArchive
-  | SetShareFloors
+type TopicCommand = CreateTopic | RestoreTopic | CreatePartitions | Configure | SetArchive | SetShareFloors
 
 /**
  * A callback that receives the result that a segment commit would have, and returns the command to commit instead. To
@@ -94,7 +86,7 @@ export interface LogRecovery {
   /**
    * Starts an epoch that has no agent as its sequencer, and that is later than all epochs in the lost rows. An agent
    * that was paused during the loss can then be recognized by its older epoch. This step also skips the producer ids
-   * that lost entries may have allocated.
+   * that lost entries may have allocated, and migrates an old backup.
    */
   readonly begin: Effect.Effect<void, RecoveryFailed>
   /**
@@ -129,10 +121,7 @@ export interface LogRecovery {
   readonly abandon: (abandonment: Abandonment) => Effect.Effect<boolean, RecoveryFailed>
   /** Appends one step of a rewrite. It fails if the log does not accept the step. */
   readonly step: (step: RewriteStep) => Effect.Effect<void, RecoveryFailed>
-  /**
-   * Raises the format level to the level that rewrites need, and moves all runs into index pages and all segments into
-   * lists.
-   */
+  /** Moves all runs into index pages and all segments into lists. */
   readonly flush: Effect.Effect<void, RecoveryFailed>
   /** Packs all inline runs, and writes a checkpoint so that agents do not replay the recovery's entries. */
   readonly checkpoint: Effect.Effect<void, RecoveryFailed>
@@ -161,7 +150,7 @@ export const cutAfter = Effect.fnUntraced(function* (
 
 const cutPages = Effect.fnUntraced(function* (
   store: MetadataStore["Service"],
-  { formatLevel, offsetMaps }: LogState,
+  { offsetMaps }: LogState,
   state: PartitionState
 ): Effect.fn.Return<void, MetadataError> {
   const { topic, partition, residentOffset: offset } = state
@@ -174,7 +163,7 @@ const cutPages = Effect.fnUntraced(function* (
   for (const key of oldCopyPageKeysOf(topicId, partition)) yield* store.cutIndexPages({ ...key, offset })
   // Delete the pages of unfinished rewrites. If the entry that sealed a rewrite was lost, that rewrite's pages would
   // conflict with those of the next rewrite. If the entry survived, the pages are written again.
-  for (const generation of hasFeature({ formatLevel }, "storage") ? generationsAtWork(state) : []) {
+  for (const generation of generationsAtWork(state)) {
     const beyond = { ...pageKeyOf(topicId, partition, generation), offset: frontierOf(state, generation) }
     yield* store.cutIndexPages(beyond)
   }
@@ -294,7 +283,7 @@ const begin = Effect.fnUntraced(function* (parts: RecoveryParts) {
   // the ids that were allocated after that earlier recovery.
   const randomCount = Number.parseInt(holder.session.slice(-RANDOM_HEX_DIGITS), 16)
   const skipped = buildIdSkips(parts.tail.state, logLimits.producerIdsSkipped + randomCount)
-  yield* append(parts, [{ kind: "epoch-begun", holder }, ...skipped])
+  yield* append(parts, [{ kind: "epoch-begun", holder }, ...skipped, ...migrationOf(parts.tail.state)])
 })
 
 /** If the backup's producer ids have not moved to the cluster's base, the lost rows may have moved them. */
@@ -302,7 +291,7 @@ const buildIdSkips = (state: LogState, count: number): ReadonlyArray<LogEffect> 
   const { clusterId, nextProducerId: first } = state
   const skip = { kind: "producer-ids-allocated", first, count } as const
   if (state.configsOf(PRODUCER_IDS_RESOURCE).size > 0) return [skip]
-  const ambiguous = hasOwnRange(state) ? [] : [skip]
+  const ambiguous = needsMigration(state) ? [skip] : []
   const { effects, base } = buildMoveToBase({ clusterId, nextProducerId: first + ambiguous.length * count })
   return [...ambiguous, ...effects, { ...skip, first: base }]
 }
@@ -313,20 +302,6 @@ const commit = Effect.fnUntraced(function* <E>(
   { amend, omitted = new Set(), after = [] }: CommitOptions<E>
 ) {
   const { state } = parts.tail
-  // A mirrored run requires format level 3, so the log must have reached that level in the lost rows.
-  if (command.runs[0]!.copied !== undefined)
-    yield* submit(parts, { kind: "raise-format", level: FEATURE_LEVELS.mirrors })
-  // Likewise, transactional, inline and carried batches exist only from level 5 on.
-  const isTransactional = command.runs.some(({ batches }) =>
-    batches.some(({ transaction }) => transaction !== undefined)
-  )
-  if (
-    isTransactional ||
-    command.kind === "commit-inline" ||
-    command.runs.some(({ carried }) => carried !== undefined)
-  ) {
-    yield* submit(parts, { kind: "raise-format", level: FEATURE_LEVELS.transactions })
-  }
   // Decide the command at the segment's creation time, so that it is not rejected as too late.
   const options = { nowMs: Math.max(command.createdAtMs, state.timeMs), isRecovery: true, omitted }
   const first = decide(state, [command, ...after], options)
@@ -458,7 +433,6 @@ const dropRuns = Effect.fnUntraced(function* (parts: RecoveryParts, droppedFrom:
 
 const flush = Effect.fnUntraced(function* (parts: RecoveryParts) {
   const { state } = parts.tail
-  yield* submit(parts, { kind: "raise-format", level: FEATURE_LEVELS.storage })
   yield* packAll(parts)
   yield* flushWhile(
     makeRecoveryFlusher(parts, { maxMs: 0 }),

@@ -12,7 +12,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { untrimmedRowsAt } from "#core/log/tail/row-chain.ts"
+import { UNTRIMMED_ROWS } from "#core/log/tail/row-chain.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Checkpointer } from "./checkpointer.ts"
 
@@ -46,7 +46,7 @@ export class LogTrimmer {
     const { seq, segments } = state
     const neededSeq = segments.oldestSeq() ?? seq
     const unwantedSeq = Math.max(seq - this.parts.options.keepRows, this.expiredSeq)
-    this.dueSeq = Math.min(checkpointSeq, neededSeq - 1, unwantedSeq, seq - untrimmedRowsAt(state))
+    this.dueSeq = Math.min(checkpointSeq, neededSeq - 1, unwantedSeq, seq - UNTRIMMED_ROWS)
   }
 
   /** From the next checkpoint on, the rows up to this seq are not kept for lagging agents. */
@@ -123,7 +123,7 @@ const expireThrough = Effect.fnUntraced(function* (parts: InlineRowExpiryParts, 
   if (state().unpacked.firstSeq <= seq || state().unpacked.deferred.size > 0) return false
   yield* noteTime
   if ((state().segments.oldestSeq() ?? Infinity) <= seq) return false
-  while (state().seq < seq + untrimmedRowsAt(state())) yield* noteTime
+  while (state().seq < seq + UNTRIMMED_ROWS) yield* noteTime
   trimmer.expire(seq)
   if (!(yield* checkpointer.checkpointNow)) return false
   yield* noteTime

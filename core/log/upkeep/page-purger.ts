@@ -11,8 +11,7 @@
  * - The log state forgets a topic's id only after its pages are deleted or its id is in the backlog.
  *
  * The *backlog* stores the ids of purged topics that the log state has forgotten before their index pages were deleted.
- * This happens only if the purge is more than `logLimits.deletedTopicIdsKept` topics behind. The
- * backlog requires format level 5.
+ * This happens only if the purge is more than `logLimits.deletedTopicIdsKept` topics behind.
  *
  * The backlog is in the `index_pages` table, under the zero topic id, which no topic can have. A row lists the topics
  * that one entry purged. Its partition is the shard, and its base offset is the entry's seq.
@@ -26,7 +25,6 @@ import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { type IndexPage, type IndexPageCursor, type MetadataError } from "#core/ports/metadata-store.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { EntryError, EntryWriter, openSealed } from "../format/entry-bytes.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "../tail/bulk-pages.ts"
@@ -64,8 +62,6 @@ export class PagePurger {
     const deletions = this.deletionsThrough(throughSeq)
     const forgotten = deletions.slice(0, Math.max(0, deletions.length - logLimits.deletedTopicIdsKept))
     const unfinished = forgotten.filter(({ topicId }) => this.progress.get(topicId) !== "done")
-    // A sequencer of an older version would not read the backlog.
-    if (!hasFeature(this.parts.state(), "transactions")) return this.purgeAll(unfinished)
     const seqs = new Set(unfinished.map(({ seq }) => seq))
     const ofSameEntries = deletions.filter(({ seq }) => seqs.has(seq))
     return addToBacklog(this.parts, ofSameEntries)

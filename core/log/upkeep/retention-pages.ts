@@ -24,8 +24,6 @@ export interface PageSource {
   readonly reads: SharedPageReads
   /** Searches one partition's pages by timestamp. Such searches cannot share a call. */
   readonly search: MetadataCalls["findIndexPage"]
-  /** True if the log's format level allows pages to be deleted. */
-  readonly mayBeDeleted: boolean
 }
 
 export class RetentionPages {
@@ -85,8 +83,7 @@ export class RetentionPages {
           this.#rows = []
           return row === undefined ? Effect.undefined : this.#decode(row)
         }),
-      at: (generation, offset) => Effect.flatMap(this.#rowAt(generation, offset, 1), (row) => this.#decode(row)),
-      mayBeDeleted: this.#source.mayBeDeleted
+      at: (generation, offset) => Effect.flatMap(this.#rowAt(generation, offset, 1), (row) => this.#decode(row))
     }
   }
 

@@ -32,7 +32,6 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages.ts"
 import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../features/topics/topic-rules.ts"
 import { expiryTimeOf } from "./clock-doubts.ts"
@@ -108,13 +107,13 @@ interface DuePartition {
 }
 
 /** Returns the access to index pages that the partitions of one check share, until the scope closes. */
-const openPageSource = Effect.fnUntraced(function* ({ store, state }: Pick<RetentionParts, "store" | "state">) {
+const openPageSource = Effect.fnUntraced(function* ({ store }: Pick<RetentionParts, "store">) {
   const callsMax = logLimits.retentionCallsInFlight
   const searches = yield* Semaphore.make(callsMax)
   const reads = new SharedPageReads({ store, purpose: "background", callsMax, scope: yield* Effect.scope })
   const search: PageSource["search"] = (request) =>
     searches.withPermits(1)(Effect.suspend(() => store.findIndexPage(request, "background")))
-  return { reads, search, mayBeDeleted: hasFeature(state(), "storage") } satisfies PageSource
+  return { reads, search } satisfies PageSource
 })
 
 const runOnce = Effect.fnUntraced(function* (state: State) {

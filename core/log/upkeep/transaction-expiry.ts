@@ -23,7 +23,6 @@ import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { buildEvictionFence } from "../features/transactions/evicted-producers.ts"
 import { type LogState } from "../state/log-state.ts"
 import { expiryTimeOf } from "./clock-doubts.ts"
@@ -153,7 +152,7 @@ export const evictTransactionalIds = Effect.fnUntraced(function* (log: Log): Eff
 const evict = Effect.fnUntraced(function* (log: Log, reason: "superseded" | "idle") {
   const { state } = log
   const excess = new Excess(state, reason === "idle" ? logLimits.idleIdsUsageMax : logLimits.supersededIdsUsageMax)
-  if (excess.isZero || !hasFeature(state, "idEviction")) return
+  if (excess.isZero) return
   const [producers, seenSeq] = [[...state.transactions.values()], state.seq]
   const candidates = reason === "idle" ? findIdle(producers, log) : yield* inSlices(findSuperseded(producers))
   const chosen = candidates

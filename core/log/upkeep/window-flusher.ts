@@ -29,7 +29,6 @@ import { type PagePurger } from "./page-purger.ts"
 import { planShares } from "./window-pages.ts"
 import { makeCheckingStore, makeTaskWriter } from "./window-tasks.ts"
 import { isOvertaken, type LastPage, nextWindowOf, type Window, type WindowParts } from "./window.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
@@ -213,7 +212,6 @@ export class WindowFlusher {
  * level 5. A list cannot grow without new runs, so one scan for each window is enough.
  */
 const hasAbortsToPage = (state: MutableLogState, window: SeenWindow): boolean =>
-  hasFeature(state, "transactions") &&
   (window.hasAborts ??= state
     .storedTopics()
     .some(({ partitions }) => partitions.some(({ transactions }) => transactions?.needsPages === true)))
@@ -228,7 +226,7 @@ const hasMisplacedRuns = (state: MutableLogState): boolean =>
   })
 
 const hasPagesToDelete = (state: MutableLogState): boolean =>
-  hasFeature(state, "storage") && state.deletedTopicIds.values().some((seq) => seq > state.indexedSeq)
+  state.deletedTopicIds.values().some((seq) => seq > state.indexedSeq)
 
 /**
  * Decides whether a window is flushed early because a topic waits for compaction.
@@ -245,7 +243,7 @@ class EarlyFlushes {
 
   /** Returns whether the window should be flushed now. If so, the flush is charged to the budget. */
   admit(state: MutableLogState, windowAgeMs: number, nowMs: number): boolean {
-    if (state.residentRuns === 0 || !hasFeature(state, "storage")) return false
+    if (state.residentRuns === 0) return false
     if (Math.min(windowAgeMs, nowMs - this.checkedAtMs) < logLimits.earlyFlushIntervalMs) return false
     this.checkedAtMs = nowMs
     const runs = Math.max(state.residentRuns, logLimits.earlyFlushRunsMin)

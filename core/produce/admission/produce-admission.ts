@@ -7,7 +7,6 @@ import { type Access } from "#core/authorization/access.ts"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
@@ -45,7 +44,6 @@ import { type BatchSummary, type TransactionRole } from "#core/log/format/run.ts
 
 type TopicData = RequestOf<typeof Produce>["topicData"][number]
 
-export const TRANSACTIONS_NOT_ENABLED = missingFeatureText("transactions", "a transaction")
 const FENCED = "this agent is stopping or cannot write: produce to another agent of the region"
 const PINNED = "this topic is pinned to another region: produce to the partition's leader"
 const SPREAD = "this producer can use further broker ids: request metadata, and send the batch again"
@@ -242,7 +240,7 @@ const admissionRefusal = (
   }
   if (transaction !== undefined && !isProducerOf(log.state, transactionalId, producerId)) {
     if (certainty === "unconfirmed") buffer.markLost(batch)
-    return unknownProducerRefusal(log.state, transactionalId ?? "", certainty)
+    return unknownProducerRefusal(transactionalId ?? "", certainty)
   }
   if (transaction !== undefined && isLate) {
     buffer.markLost(batch)
@@ -274,10 +272,9 @@ const isProducerOf = (state: LogState, transactionalId: string | null, producerI
   state.transactions.ofProducer(producerId)?.transactionalId === transactionalId
 
 /** Returns the error for a batch for which `isProducerOf` is false. It is retriable if the log state may be behind. */
-const unknownProducerRefusal = (state: LogState, transactionalId: string, certainty: Certainty): Refusal => {
+const unknownProducerRefusal = (transactionalId: string, certainty: Certainty): Refusal => {
   const problem = transactionalIdProblem(transactionalId)
   if (problem !== undefined) return [errorCodes.INVALID_REQUEST, problem]
-  if (!hasFeature(state, "transactions")) return [errorCodes.NOT_ENOUGH_REPLICAS, TRANSACTIONS_NOT_ENABLED]
   return certainty === "confirmed"
     ? [errorCodes.INVALID_PRODUCER_ID_MAPPING, "the batch's producer id does not belong to the transactional id"]
     : [errorCodes.NOT_ENOUGH_REPLICAS, "this agent cannot look up the transactional id at the moment"]

@@ -19,7 +19,6 @@ import { type Metrics } from "#core/telemetry/metrics.ts"
 import { produceLimits } from "../limits.ts"
 import { LostBatches } from "../retries/lost-batches.ts"
 import { type ProducedBatch } from "../produced-batch.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
 
@@ -43,7 +42,6 @@ export class ProducerAdmission {
 
   /** Returns the value that identifies the principal in the summaries of its batches. */
   ownerOf(principal: string): ProducerOwner {
-    if (!hasFeature(this.#state, "security")) return undefined
     if (!this.#owners.has(principal)) this.#owners.set(principal, ownerOf(principal))
     return this.#owners.get(principal)
   }
@@ -53,7 +51,7 @@ export class ProducerAdmission {
    * until the refused batch is resent.
    */
   admits(batch: ProducedBatch): boolean {
-    if (batch.summary.producerId < 0 || !hasFeature(this.#state, "security")) return true
+    if (batch.summary.producerId < 0) return true
     const isBehind = this.refusedCount > 0 && this.#refused.isBehindLost(batch, this.#state, this.#nowMs())
     if (!isBehind && this.#hasRoomFor(batch)) return true
     if (!isBehind) this.#refused.add(batch, this.#nowMs())

@@ -14,7 +14,6 @@
  * batch, because each change of lane waits for the producer's unresolved batches (lanes.ts).
  */
 import { inlineRatesOf } from "#core/config/inline-config.ts"
-import { unpackedRecordBytesMaxOf } from "#core/log/features/inline/inline-commit-rules.ts"
 import { batchCountOf } from "#core/log/features/segments/format.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -133,7 +132,7 @@ export class InlineBudget {
     const { unpacked } = this.#state
     return Math.max(
       usageOf(this.#cluster.load.perSecond(nowMs), this.rate(nowMs)),
-      usageOf(unpacked.byteLength + unpacked.deferredBytes, unpackedRecordBytesMaxOf(this.#state)),
+      usageOf(unpacked.byteLength + unpacked.deferredBytes, logLimits.unpackedRecordBytesMax),
       usageOf(this.#agent.bytes.perSecond(nowMs), this.#options.inlineBytesPerSecond),
       usageOf(this.#agent.batches.perSecond(nowMs), this.#options.inlineBatchesPerSecond),
       // The log shows a burst only after a round trip.

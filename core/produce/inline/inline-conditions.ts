@@ -1,6 +1,5 @@
 /** The conditions under which an agent writes inline, apart from the topic's mode and the budget [pure]. */
 import { autoInlineChoiceOf, type ClusterConfigs } from "#core/log/features/inline/inline-mode.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { produceLimits } from "../limits.ts"
 
 /** Returns the reason why the database must not hold the only copy of records, with the fix, or undefined if it may. */
@@ -16,19 +15,16 @@ export interface InlineOptions {
 }
 
 /** Returns the reason why the agent writes nothing inline, or undefined if it can. */
-export const inlineProblemOf = (cluster: ClusterConfigs, options: InlineOptions): string | undefined => {
+export const inlineProblemOf = (options: InlineOptions): string | undefined => {
   if (options.inlineBytesPerSecond === 0) return "inline.bytes.per.second is 0"
-  return hasFeature(cluster, "transactions") ? options.checkInline() : BEFORE_FORMAT_LEVEL
+  return options.checkInline()
 }
-
-const BEFORE_FORMAT_LEVEL = missingFeatureText("transactions", "an inline write")
 
 /** Returns whether automatic inline writes would help an upgraded cluster whose operator has not chosen yet. */
 export const isAutoInlineRecommended = (cluster: ClusterConfigs, options: InlineOptions): boolean =>
-  hasFeature(cluster, "autoInline") &&
   autoInlineChoiceOf(cluster) === undefined &&
   options.hasInstantSegments !== true &&
-  inlineProblemOf(cluster, options) === undefined
+  inlineProblemOf(options) === undefined
 
 /** A producer with a wide window fills segments by itself, so it gains little from inline writes, and costs much. */
 export const isTooLarge = (mode: "always" | "auto", batchBytes: number, windowBytes: number): boolean =>

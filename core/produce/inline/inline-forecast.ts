@@ -24,7 +24,7 @@ export const forecastInline = (cluster: ClusterConfigs, options: InlineOptions, 
   const { topicConfigs, batchBytes, windowBytes } = load
   const mode = inlineModeOf(cluster, topicConfigs)
   if (mode === "never") return segment(whyNever(topicConfigs))
-  const problem = inlineProblemOf(cluster, options)
+  const problem = inlineProblemOf(options)
   if (problem !== undefined) return segment(problem)
   if (mode === "auto" && options.hasInstantSegments === true) return segment("segments are as fast as inline writes")
   if (isTooLarge(mode, batchBytes, windowBytes)) return segment("the producer's batches or requests are large")

@@ -75,7 +75,7 @@ export class InlineLane implements Lane {
     const mode = isWaiting === true || isInline(configs) ? inlineModeOf(log.state, configs) : "never"
     if (mode === "never") return false
     const nowMs = monotonicMsOf(clock)
-    const isPossible = inlineProblemOf(log.state, this.#options) === undefined
+    const isPossible = inlineProblemOf(this.#options) === undefined
     const admission = isPossible ? this.#budget.admit(batch, mode, nowMs) : undefined
     if (admission !== undefined && admission !== "large") this.#report(admission, batch, nowMs)
     if (admission === "inline") this.isUsed = true

@@ -9,9 +9,6 @@ export const CLIENT_EVENTS = {
   "connection.check_internal_error": error("internal error during the periodic check of a connection"),
   "request.internal_error": error("internal error while handling a request"),
   "request.new_client_internal_error": error("internal error while handling a request from a new client"),
-  "produce.transactions_unsupported": warning(
-    "delayed a transactional producer: the cluster has not reached the format level of transactions"
-  ),
   "produce.producer_limit_reached": warning(
     "refused a new producer: the principal or the cluster has reached its producer limit"
   ),

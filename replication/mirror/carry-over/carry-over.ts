@@ -263,7 +263,6 @@ const unprovenIn = (to: Destination, batches: Buffer): ReadonlyArray<Retry> => {
   batchHeader.walkBatches(batches, (at, length) => {
     const sourceId = batchHeader.producerId(batches, at)
     if (sourceId < 0 || batchHeader.isTransactional(batches, at)) return
-    // Below format level 6, only a direct writer can have the id of another producer.
     const mayShareId =
       producerIdKindOf(issuer, sourceId) === "ambiguous" || isAmbiguousId(issuer, untranslatedIdOf(issuer, sourceId))
     const origin = originOf(to, batches, at)

@@ -14,7 +14,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
 import { CARRIED_EPOCH, isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { hasOwnRange, type Issuer, producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
+import { type Issuer, producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
 import { sequenceAfter } from "#core/log/state/producer-states.ts"
 import { findForwarded, listedAs } from "../forward/copied-sequences.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
@@ -137,7 +137,7 @@ const sequencesOf = (
 ): ReadonlyArray<ForwardedBatch> =>
   findForwarded(batches, (sourceId, at) => {
     const [listed, part] = [listedAs(issuer, promotion?.term ?? 0, sourceId), parts.get(at)]
-    if (listed === undefined || part === undefined || !hasOwnRange(issuer)) return undefined
+    if (listed === undefined || part === undefined) return undefined
     const carried = { ...listed, ...part, producerEpoch: batchHeader.producerEpoch(batches, at) }
     const known = producers?.get(producerIdOfKey(listed.producerId))
     // The batch has no retry here although the state suggests one, so the sequencer must not refuse the step.

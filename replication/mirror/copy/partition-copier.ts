@@ -17,7 +17,6 @@ import { type CopyBuffer } from "./copy-buffer.ts"
 import { withForwardedBatches } from "../forward/copied-sequences.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorServices } from "../mirror-services.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export class PartitionCopier {
   readonly state: PartitionState
@@ -101,7 +100,6 @@ export class PartitionCopier {
 
   #build(batches: Buffer): Copy {
     const copy = buildCopy(this.#place(), batches)
-    if (!hasFeature(this.#logState, "sourceWrites")) return copy
     return withForwardedBatches(copy, this.#logState, termOf(this.state.topic))
   }
 

@@ -24,7 +24,6 @@ import { isMirrored, shiftOf, termOf, termStartOf } from "#core/log/features/own
 import { pauseAfter } from "#core/model/backoff.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { hasOwnRange } from "#core/log/state/producer-id-ranges.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ByteLimit } from "./byte-limit.ts"
@@ -253,7 +252,7 @@ const omitStaleWrites = Effect.fnUntraced(function* (
   const isSibling = (other: TopicState): boolean =>
     other !== topic && isMirrored(other) && sourceNameOf(other) === place.topic
   const stale = found.length === 0 || log.state.topics().some(isSibling) ? [] : [...found]
-  if (document.forward === true && hasOwnRange(log.state))
+  if (document.forward === true)
     stale.push(...(yield* repeated.find(following, replaceStaleWrites(fetched.batches, stale))))
   for (const { offset: fromOffset, endOffset: nextOffset } of stale) {
     if (!(yield* missed.note({ topicId: topic.topicId, partition, fromOffset, nextOffset, kind: "stale" }))) {

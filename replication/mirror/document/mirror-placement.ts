@@ -1,5 +1,4 @@
 /** The checks of mirror commands that concern the placement of mirror topics (core/model/topic-placement.ts) [pure]. */
-import { topicConfigLevelProblem } from "#core/config/topic-config.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isClusterSpecific, PLACEMENT_CONFIG, pinnedRegionOf, placementOf } from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
@@ -8,12 +7,10 @@ import { renamed } from "./topic-patterns.ts"
 
 /** Returns an error message if this cluster cannot provide the placement in the document's `settings`. */
 export const documentPlacementProblem = (
-  { log, checkPlacement }: Pick<MirrorServices, "log" | "checkPlacement">,
+  { checkPlacement }: Pick<MirrorServices, "checkPlacement">,
   document: Pick<MirrorDocument, "settings">
 ): string | undefined => {
   const settings = new Map(pinnedSettings(document).filter(([name]) => isClusterSpecific(name)))
-  const levelProblem = topicConfigLevelProblem(settings, log.state.formatLevel)
-  if (levelProblem !== undefined) return `settings: ${levelProblem}`
   const problem = checkPlacement(placementOf(settings))
   return problem === undefined ? undefined : `settings.${PLACEMENT_CONFIG}: ${problem}`
 }

@@ -50,10 +50,7 @@ export interface SourcePreview {
   readonly groups: {
     readonly matched: number
     readonly all: number
-    /**
-     * The matched groups that have offsets in the matched topics. Older agents report neither this field nor
-     * `warnings`.
-     */
+    /** The matched groups that have offsets in the matched topics. */
     readonly copied?: ReadonlyArray<string>
   }
   readonly warnings?: ReadonlyArray<string>

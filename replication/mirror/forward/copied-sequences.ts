@@ -7,7 +7,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { ACCEPTED_COUNT_MAX, isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { collisionKeyOf, hasOwnRange, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { collisionKeyOf, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type Copy } from "../copy/copied-batches.ts"
 import { clientProducerIdOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
@@ -26,7 +26,7 @@ export const withForwardedBatches = (copy: Copy, issuer: Issuer, term: number): 
 export const listedAs = (issuer: Issuer, term: number, sourceId: number): Listed | undefined => {
   const producerId = clientProducerIdOf({ clusterId: issuer.clusterId!, term }, sourceId)
   if (producerId !== undefined) return { producerId }
-  if (sourceId < 0 || sourceId >= IDS_PER_TERM || !hasOwnRange(issuer)) return undefined
+  if (sourceId < 0 || sourceId >= IDS_PER_TERM) return undefined
   const isAmbiguous = producerIdKindOf(issuer, sourceId) === "ambiguous"
   return { producerId: isAmbiguous ? collisionKeyOf(sourceId) : sourceId, owner: SOURCE_OWNER }
 }

@@ -6,7 +6,7 @@
  * way each batch takes, but only the forwarding agents know that the producer has moved.
  */
 import { unlessEmpty } from "#core/log/state/producer-states.ts"
-import { hasOwnRange, hasUntracked, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { hasUntracked, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
@@ -21,7 +21,7 @@ import { hasAccepted } from "./write-rules.ts"
  * source would reject the gap in its sequences after a rollback.
  */
 export const keepsId = (issuer: Issuer, { producers }: PartitionState, producerId: number): boolean => {
-  if (producerId < 0 || !hasOwnRange(issuer)) return false
+  if (producerId < 0) return false
   const known = unlessEmpty(producers?.get(producerId))
   return known === undefined ? producerIdKindOf(issuer, producerId) === "foreign" : known.owner === SOURCE_OWNER
 }
@@ -46,7 +46,7 @@ export const isRetriedHere = (
   const producerId = batchHeader.producerId(batches, at)
   const known = producers?.get(producerId)
   if (known === undefined || known.owner === SOURCE_OWNER || batchHeader.isTransactional(batches, at)) return false
-  return hasOwnRange(issuer) && producerIdKindOf(issuer, producerId) !== "ambiguous" && hasAccepted(known, batches, at)
+  return producerIdKindOf(issuer, producerId) !== "ambiguous" && hasAccepted(known, batches, at)
 }
 
 /** A producer can be switched for one broker and still write to another, so its partitions are tracked separately. */

@@ -32,7 +32,7 @@ import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { awaitDurableMarkers, findDurableSeq, noteRead, type ReadOffset } from "./durable-markers.ts"
-import { noteWrites, type OffsetWriter, writeOf } from "./sent-offsets.ts"
+import { noteWrites, writeOf } from "./sent-offsets.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
@@ -44,7 +44,7 @@ export interface LocalOffset extends PartitionOffset, ReadOffset {
   readonly there?: number | undefined
 }
 
-export interface OffsetFeeder extends OpenMirror, OffsetWriter {
+export interface OffsetFeeder extends OpenMirror {
   /** Only the mirror's controller has it, because it keeps reading the source's offsets (group-homes.ts). */
   readonly order?: CommitOrder
   /** A command does not know the order of commits, and leaves most groups to the controller. This is its last report. */

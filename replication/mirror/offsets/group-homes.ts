@@ -17,7 +17,7 @@ import { type SourceGroups } from "../source/source-groups.ts"
 import { type GroupSync } from "../status/mirror-report.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { feedOffsets, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
-import { isSettled, listedWritesOf, noteWrites, type OffsetWriter } from "./sent-offsets.ts"
+import { isSettled, noteWrites } from "./sent-offsets.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toLocalOffset, toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, sourceTopicOf } from "./two-way-topics.ts"
@@ -101,11 +101,11 @@ export interface ValidGroups extends SourceGroups {
  * without the overwritten offsets, which must not be copied to this cluster.
  */
 export const undoDelayedCommits = Effect.fnUntraced(function* (
-  mirror: OpenMirror & OffsetWriter,
+  mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>,
   source: SourceGroups
 ): Effect.fn.Return<ValidGroups, Failure> {
-  const listed = listedWritesOf(mirror)
+  const listed = mirror.log.state.offsetWrites
   const overwritten = new Map<LocalOffset, CommittedOffset>()
   const ended: Array<ListedWrite> = []
   for (const { local, there } of pairOffsets(mirror, topics, source)) {

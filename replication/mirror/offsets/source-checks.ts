@@ -12,7 +12,6 @@ import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { listSourceTopics } from "../source/source-cluster.ts"
 import { type CommitOrder, type Comparison, type Latest } from "./commit-order.ts"
-import { listedWritesOf } from "./sent-offsets.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, recordedIdOf, sourceTopicOf } from "./two-way-topics.ts"
 
@@ -52,7 +51,7 @@ export const findLatestCommit = Effect.fnUntraced(function* (
     const { offset, isFinal } = yield* toSourceOffset(mirror, state, candidate)
     if (isFinal && offset === read.there) order.addSent(place, offset)
   }
-  if (read.there !== undefined && listedWritesOf(mirror).has(place, read.there)) order.addSent(place, read.there)
+  if (read.there !== undefined && mirror.log.state.offsetWrites.has(place, read.there)) order.addSent(place, read.there)
   const group = log.state.group(groupId)
   const local = group?.offsets.get(place.topicId, place.partition)
   if (local === undefined || local.offset < 0 || !isOwnedHere(local))

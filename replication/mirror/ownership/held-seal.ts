@@ -18,7 +18,7 @@ import { renewCommittedOffsets } from "../sync/mirror-groups.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { divergedOf, divergedText, isSealed, namesText } from "../mirrored-topic.ts"
 import { isUnverified, missedTombstonesText } from "../copy/missed-tombstones.ts"
-import { hasOpenTransactions, openTransactionText, requiresEndedTransactions } from "../promotion/open-transactions.ts"
+import { hasOpenTransactions, openTransactionText } from "../promotion/open-transactions.ts"
 import { withHold } from "./holds.ts"
 import { awaitCopied, type Behind, compareEnds, isCaughtUp } from "./source-ends.ts"
 
@@ -61,14 +61,14 @@ const isUnsealed = (topic: TopicState): boolean => isMirrored(topic) && !isSeale
 
 /** Repeats the checks whose result the last records can have changed. */
 const refusalOf = (
-  { document: { name }, log }: OpenMirror,
+  { document: { name } }: OpenMirror,
   topic: TopicState,
   options: DrainOptions,
   ahead: ReadonlySet<TopicState>
 ): string | undefined => {
   if (ahead.has(topic) || divergedOf(topic).length > 0) return `topic ${topic.name}: ${divergedText(name, topic.name)}`
   if (isUnverified(topic)) return `topic ${topic.name}: ${missedTombstonesText(name, topic.name)}`
-  const isOpen = requiresEndedTransactions(log.state, options) && hasOpenTransactions(topic)
+  const isOpen = !options.allowsTransactional && hasOpenTransactions(topic)
   return isOpen ? openTransactionText(topic) : undefined
 }
 

@@ -31,7 +31,6 @@ import { type CollectedReports } from "../status/collected-reports.ts"
 import { type ActiveGroup, type DirectProducer, type ForwardedWriter } from "../status/mirror-report.ts"
 import { buildStatus, type TopicStatus } from "../status/mirror-status.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
-import { formatLevelRefusals } from "../promotion/open-transactions.ts"
 import { claimsOn } from "../ownership/name-claims.ts"
 import { recordRefusals } from "../ownership/promotion-records.ts"
 import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
@@ -62,7 +61,7 @@ export interface PlanOptions {
 
 export const buildPlan = (mirror: Mirror, input: CollectedReports, options: PlanOptions): MirrorPlan => {
   const facts = gatherFacts(mirror, input, options)
-  const { name, isPaused, topics, fedBack = [], warnings = [] } = facts.status
+  const { name, isPaused, topics, fedBack, warnings = [] } = facts.status
   const isChosen = ({ topic }: { readonly topic: string }): boolean => isSelected(options.patterns, topic)
   const fed = new Set(fedBack.map(({ topic }) => topic))
   const mirrored = new Set(topics.map(({ topic }) => topic))
@@ -145,7 +144,6 @@ const mirrorProblemsOf = ({ state, document, status, problemsByTopic }: Facts, m
   return [
     ...[...problemsByTopic].flatMap(([topic, lines]) => (topic !== undefined && mirrored.has(topic) ? [] : lines)),
     ...groupProblemsOf(status),
-    ...formatLevelRefusals(state, topics, { allowsTransactional: false }),
     ...recordRefusals(state, document, topics)
   ].slice(0, mirrorLimits.mirrorProblemsShown)
 }

@@ -26,7 +26,6 @@ import {
   hasOpenTransactions,
   openTransactionText,
   pendingOffsetsText,
-  requiresEndedTransactions,
   type TransactionOptions
 } from "./open-transactions.ts"
 import { awaitCopied, type Behind, type ComparedEnds, compareEnds, isCaughtUp } from "../ownership/source-ends.ts"
@@ -111,7 +110,7 @@ export const drain = Effect.fnUntraced(function* (
   const isLastCheck = isCaughtUp(behind) && canCompareAll(comparable)
   const needsHistories = options.since === "now" || options.isDryRun || isLastCheck
   const recreated = needsHistories && checked.refusals.length === 0 ? yield* checkHistories(mirror, comparable) : []
-  const requireStable = requiresEndedTransactions(mirror.log.state, options)
+  const requireStable = !options.allowsTransactional
   // A transaction that is open in a lagging topic may have ended at the source.
   const open = requireStable ? comparable.filter((topic) => behind.get(topic) === 0 && hasOpenTransactions(topic)) : []
   const ofTopics = open.map(openTransactionText)

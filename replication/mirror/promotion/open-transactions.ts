@@ -6,32 +6,15 @@
  * matching offsets, or offsets without their output. A promotion therefore requires that no transaction is open in the
  * copied partitions, and that no group has offsets pending in a transaction.
  */
-import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
 import { mirrorLimits } from "../limits.ts"
 import { isTransactional } from "../mirrored-topic.ts"
 import { producersText } from "../status/problems.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
-
-type Level = Pick<LogState, "formatLevel">
 
 export interface TransactionOptions {
   /** `--allow-transactional`: the promotion aborts open transactions instead of being refused. */
   readonly allowsTransactional: boolean
 }
-
-export const requiresEndedTransactions = (state: Level, options: TransactionOptions): boolean =>
-  hasFeature(state, "transactions") && !options.allowsTransactional
-
-/** Below format level 5, transactional producers cannot write to this cluster. */
-export const formatLevelRefusals = (
-  state: Level,
-  topics: ReadonlyArray<TopicState>,
-  { allowsTransactional }: TransactionOptions
-): ReadonlyArray<string> =>
-  (hasFeature(state, "transactions") || allowsTransactional ? [] : topics.filter(isTransactional)).map(
-    ({ name }) =>
-      `topic ${name}: transactional producers write to it, and they cannot write here until all agents are upgraded: finish the upgrade, leave it out with --exclude-topic, or add --allow-transactional`
-  )
 
 export const hasOpenTransactions = (topic: TopicState): boolean => openProducersOf(topic).length > 0
 

@@ -24,7 +24,6 @@ import { numbersIn, numbersText } from "#core/model/number-list.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { mirrorResource } from "../mirrors-in-log.ts"
 import { changeConfigsWhile, isAnyMirrored } from "../precondition.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 
@@ -110,7 +109,7 @@ export const recordPromoted = (
       // them.
       const isDue = isAnyMirrored(some.map(({ topicId }) => topicId))
       const { errorCode } = yield* changeConfigsWhile(log, isDue, resourceOf(mirror, part), (notes) =>
-        withNotes(notes, some, log.state)
+        withNotes(notes, some)
       )
       if (errorCode === errorCodes.NONE || errorCode === errorCodes.POLICY_VIOLATION) return
       return yield* new MirrorError({
@@ -158,24 +157,20 @@ export const forgetPromotions = Effect.fnUntraced(function* (
  * precondition, because it is the only writer of the log.
  */
 export const buildPromotionNote = (
-  state: Pick<LogState, "configsOf" | "formatLevel">,
+  state: Pick<LogState, "configsOf">,
   mirror: string,
   topic: PromotedTopic
 ): Configure => {
   const resource = resourceOf(mirror, partOf(topic.sourceTopic))
   const notes = state.configsOf(resource)
-  return buildConfigure(resource, notes, withNotes(notes, [topic], state))
+  return buildConfigure(resource, notes, withNotes(notes, [topic]))
 }
 
-const withNotes = (
-  current: ReadonlyMap<string, string>,
-  topics: ReadonlyArray<PromotedTopic>,
-  { formatLevel }: Pick<LogState, "formatLevel">
-) => {
+const withNotes = (current: ReadonlyMap<string, string>, topics: ReadonlyArray<PromotedTopic>) => {
   const notes = new Map(current)
   for (const { topic, sourceTopic, copiedOffsets, aborted, topicId, sourceTopicId } of topics) {
     if (notes.has(sourceTopic)) continue
-    const ids = topicId !== undefined && hasFeature({ formatLevel }, "sourceWrites") ? [topicId, sourceTopicId] : []
+    const ids = topicId !== undefined ? [topicId, sourceTopicId] : []
     notes.set(sourceTopic, [topic, numbersText(copiedOffsets), numbersText(aborted), ...ids].join(" ").trimEnd())
     if (sizeProblem(notes) !== undefined) notes.delete(sourceTopic)
   }

@@ -26,7 +26,7 @@ import { isSealed, isTransactional, sourceNameOf } from "../mirrored-topic.ts"
 import { mayHaveForwarded, mirrorResource, mirrorsOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { isUnverified } from "../copy/missed-tombstones.ts"
 import { type OffsetForecast, offsetForecastOf } from "../offsets/forecast.ts"
-import { formatLevelRefusals, uncheckedTransactionWarnings } from "./open-transactions.ts"
+import { uncheckedTransactionWarnings } from "./open-transactions.ts"
 import { sealUnderHold } from "../ownership/held-seal.ts"
 import { liftExpiredHolds } from "../ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "../ownership/promotion-records.ts"
@@ -95,10 +95,8 @@ const advance = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Promotion, Failure> {
   const { log, document } = mirror
   const unsealed = unsealedOf(mirror, options.topics)
-  const refusalsOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> => [
-    ...formatLevelRefusals(log.state, topics, options),
-    ...recordRefusals(log.state, document, topics)
-  ]
+  const refusalsOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>
+    recordRefusals(log.state, document, topics)
   const isInTerm = inPresentTerm(unsealed)
   const needsHold = (): boolean =>
     "source" in mirror && mayHaveForwarded(log.state.configsOf(mirrorResource(document.name)))

@@ -11,8 +11,6 @@
 import { Effect } from "effect"
 import { type ListedGroup } from "#core/client/admin/groups.ts"
 import { isUnsupported } from "#core/client/leaders.ts"
-import { SHARES_FORMAT } from "#core/log/features/shares/format.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { groupIdProblem } from "#core/shares/share-errors.ts"
@@ -48,8 +46,6 @@ interface Options {
   readonly isDryRun: boolean
 }
 
-const TOO_EARLY = missingFeatureText(SHARES_FORMAT, "a share group")
-
 export const syncShareGroups = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>,
@@ -68,13 +64,7 @@ export const syncShareGroups = Effect.fnUntraced(function* (
     (groupId) =>
       syncGroup({ ...mirror, groupId, isDryRun, hasMembersThere: active.has(groupId) }, bySourceName).pipe(
         Effect.retry({ while: (failure) => failure === CONTESTED, times: mirrorLimits.mirrorConflictsMax }),
-        Effect.catch((failure) =>
-          Effect.succeed(
-            hasFeature(state, SHARES_FORMAT)
-              ? reportOfFailure(failure, hasFeed, listedIds.has(groupId))
-              : unsynced(TOO_EARLY, false)
-          )
-        ),
+        Effect.catch((failure) => Effect.succeed(reportOfFailure(failure, hasFeed, listedIds.has(groupId)))),
         Effect.map((report) => ({ ...report, group: groupId }))
       ),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }
@@ -140,7 +130,6 @@ const syncGroup = Effect.fnUntraced(function* (
 
 const creationProblem = ({ log: { state }, groupId }: GroupRound): string | undefined => {
   if (state.shares.group(groupId) !== undefined) return undefined
-  if (!hasFeature(state, SHARES_FORMAT)) return TOO_EARLY
   return state.group(groupId) === undefined ? groupIdProblem(groupId) : "a consumer group has its id in this cluster"
 }
 

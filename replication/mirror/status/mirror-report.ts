@@ -25,7 +25,7 @@ const DirectProducer = Schema.Struct({
   producerId: Count,
   isTransactional: Schema.Boolean,
   lastAtMs: Count,
-  /** The source's offset of the producer's last batch. Older agents omit it. */
+  /** The source's offset of the producer's last batch. */
   sourceOffset: Schema.optional(Count)
 })
 export type DirectProducer = typeof DirectProducer.Type
@@ -40,13 +40,10 @@ const PartitionReport = Schema.Struct({
    * so since this agent was assigned the partition.
    */
   lastContactAtMs: Schema.optional(Count),
-  /** For how long this agent has waited for its first contact. Older agents omit it. */
+  /** For how long this agent has waited for its first contact. */
   awaitedMs: Schema.optional(Count),
   trouble: Schema.optional(Schema.String),
-  /**
-   * The number of records that are not copied yet, of those that the source had when this agent started to copy. Older
-   * agents omit this field and the next two.
-   */
+  /** The number of records that are not copied yet, of those that the source had when this agent started to copy. */
   backlog: Schema.optional(Count),
   /** The number of offsets that the mirror partition has. */
   copied: Schema.optional(Count),
@@ -127,10 +124,7 @@ const ControlReport = Schema.Struct({
   troubles: Texts,
   /** Describes what is not mirrored because one of the two clusters does not support it. */
   skipped: Texts,
-  /**
-   * Warnings that an operator should read before a promotion. They do not stop the mirror. Older agents omit this
-   * field.
-   */
+  /** Warnings that an operator should read before a promotion. They do not stop the mirror. */
   warnings: Schema.optional(Texts),
   groups: Schema.Array(GroupSync),
   /**

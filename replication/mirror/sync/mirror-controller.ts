@@ -6,7 +6,6 @@
  * Each task has its own loop, so a task that is slow or that the source refuses does not delay the others.
  */
 import { Effect } from "effect"
-import { OffsetWrites } from "#core/log/features/offset-writes/offset-writes.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { truncate } from "#core/model/text/user-text.ts"
@@ -64,7 +63,6 @@ interface Controller extends OpenMirror {
   /** The groups whose offsets are fed to the source. */
   fedGroups: ReadonlyArray<GroupSync>
   fedShareGroups: ReadonlyArray<GroupSync>
-  readonly ownWrites: OffsetWrites
   readonly order: CommitOrder
   readonly groupActivity: GroupActivity
   lateWrites: ReadonlyArray<WatchedPartition>
@@ -86,7 +84,6 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     groups: [],
     fedGroups: [],
     fedShareGroups: [],
-    ownWrites: new OffsetWrites(),
     groupActivity: new GroupActivity(),
     lateWrites: []
   }

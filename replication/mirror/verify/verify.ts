@@ -42,9 +42,7 @@ export interface Verified extends Comparison {
 }
 
 export interface VerifiedPartition extends Verified {
-  /**
-   * The number of offsets that the source has beyond the end of the mirror partition. Older agents do not report it.
-   */
+  /** The number of offsets that the source has beyond the end of the mirror partition. */
   readonly uncopied?: number
   /** The number of records that only the source has, because they are stale writes (forward/stale-notes.ts). */
   readonly staleRecords?: number

@@ -13,6 +13,7 @@ import { Effect } from "effect"
 import { checkpointSlices, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { agentOf, makeWorld } from "../../unit/log/log-harness.ts"
@@ -63,7 +64,10 @@ function stateWithTopics(): MutableLogState {
   const topics = topicIds.map((topicId, n) => ({ kind: "create-topic", topicId, name: `topic-${n}` }) as const)
   settle(
     state,
-    topics.map((topic) => ({ ...topic, partitions: partitionsPerTopic, configs: [] })),
+    [
+      { kind: "raise-format", level: FORMAT_LEVEL },
+      ...topics.map((topic) => ({ ...topic, partitions: partitionsPerTopic, configs: [] }))
+    ],
     startMs
   )
   return state

@@ -14,6 +14,7 @@ import { type Command } from "#core/log/format/command.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 import { type RunSummary } from "#core/log/format/run.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { applyRow, checkedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { NODE_FLAGS } from "../../../bin/launcher/process-settings.mjs"
@@ -105,7 +106,7 @@ function sequence(shape: Case) {
   const creations = topicIds.map((topicId, index): Command => {
     return { kind: "create-topic", topicId, name: `topic-${index}`, partitions, configs: [] }
   })
-  const rows = [append(state, creations).row]
+  const rows = [append(state, [{ kind: "raise-format", level: FORMAT_LEVEL }, ...creations]).row]
   let [runs, totalMs] = [0, 0]
   for (let window = 1; window <= WINDOWS; window += 1) {
     rows.push(append(state, [{ kind: "indexed", throughSeq: Math.max(1, state.indexedAtSeq) }]).row)

@@ -17,7 +17,7 @@ import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
 import { batchOf, createTopicOf, idOf, rowAfter, runOf } from "../../unit/log/log-builders.ts"
 import { recordBytes } from "../benchmark.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export const BYTES_PER_SECOND = 100e6
@@ -48,7 +48,7 @@ export class WrittenHistory {
   /** Starts the log, with one topic that has unlimited retention. */
   readonly begin = Effect.fnUntraced(function* (this: WrittenHistory) {
     yield* this.#append([{ kind: "genesis", clusterId: CLUSTER_ID }])
-    yield* this.submitAll([{ kind: "raise-format", level: FEATURE_LEVELS.storage }])
+    yield* this.submitAll([{ kind: "raise-format", level: FORMAT_LEVEL_MIN }])
     yield* this.submitAll([{ ...createTopicOf(TOPIC_NAME, 1, this.partitions), configs: [["retention.ms", "-1"]] }])
   })
 

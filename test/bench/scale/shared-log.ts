@@ -10,11 +10,12 @@ import { Context, Effect, Layer } from "effect"
 import { CommitLog, unavailable } from "#core/log/commit-log.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type ResultOf, type SentCommand } from "#core/log/format/command.ts"
-import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogMember, LogPeers, type SubmitReply, type TaskReply, type TaskRequest } from "#core/log/log-peers.ts"
 import * as SequencedLog from "#core/log/sequenced-log.ts"
 import { type AppliedEntry, type MutableLogState } from "#core/log/state/log-state.ts"
+import { raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import * as Followed from "#core/log/tail/followed-log.ts"
 import { SlotWriter } from "#core/log/tail/slot-writer.ts"
 import { TaskServer } from "#core/log/upkeep/task-server.ts"
@@ -63,7 +64,10 @@ export class SharedLog {
       Layer.provide(Layer.succeed(Entropy, cluster))
     )
     const opened = Effect.map(Followed.FollowedLog, (followed) => void (this.followed = followed))
-    thread.fork("applying", Effect.provide(Effect.andThen(opened, Effect.never), layer))
+    thread.fork(
+      "applying",
+      Effect.provide(Effect.all([raiseFormatOfNewLog(FORMAT_LEVEL_MIN), opened, Effect.never]), layer)
+    )
     world.runUntil(Infinity, () => this.followed !== undefined)
     this.shareAppliedRows()
   }

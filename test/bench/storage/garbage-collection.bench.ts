@@ -39,7 +39,7 @@ const topicId = idOf("topic", 2)
  */
 const measure = Effect.fnUntraced(function* (store: MetadataStore["Service"], minutes: number) {
   const state = stateWithTopic()
-  settle(state, [createTopicOf("wide", 2, PARTITIONS), { kind: "raise-format", level: 5 }])
+  settle(state, [createTopicOf("wide", 2, PARTITIONS)])
   let nowMs = NOW_MS
   const flusher = makeIndexFlusher({
     store,

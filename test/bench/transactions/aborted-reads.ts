@@ -17,7 +17,7 @@ import { KafkaClient } from "../../integration/kafka-client.ts"
 import { startPlayground } from "../../system/harness.ts"
 import { type Benchmark, median, printTable, randomBatch, recordBytes, rounded } from "../benchmark.ts"
 import { cpuSeconds } from "../process-cost.ts"
-import { startTransactionLoad, untilProtocol2 } from "./transaction-load.ts"
+import { startTransactionLoad } from "./transaction-load.ts"
 
 const TOPIC = "aborts"
 const PRODUCERS = 500
@@ -31,7 +31,6 @@ export const abortedReads: Benchmark = {
     const cluster = await startPlayground(join(dir, "meridian"))
     const bootstrap = cluster.bootstrap[0]!
     await cluster.createTopic(TOPIC, 1)
-    await untilProtocol2(bootstrap)
     await writeAborts(Number(bootstrap.split(":")[1]), waves)
     const load = await startTransactionLoad(dir)
     const pid = cluster.agents[0]!.pid()

@@ -18,7 +18,7 @@ import {
 } from "../../system/regions/distant-regions.ts"
 import { type Figures, median, printTable, rounded } from "../benchmark.ts"
 import { type ProgramOptions } from "../own-network-run.ts"
-import { PARTITIONS, startTransactionLoad, untilProtocol2 } from "./transaction-load.ts"
+import { PARTITIONS, startTransactionLoad } from "./transaction-load.ts"
 
 const SETTINGS = {
   "flush 0 ms": { "flush.interval.ms": 0, "put.budget.per.second": 0 },
@@ -28,7 +28,6 @@ const SETTINGS = {
 async function measureRegion(regions: DistantRegions, region: RegionName, { dir, quick }: ProgramOptions) {
   const load = await startTransactionLoad(dir, (command) => regions.atClientsOf(region, command))
   const bootstrap = regions.bootstrap[region]
-  await untilProtocol2(bootstrap)
   if (region === DISTANT_REGIONS[0]) await load.run("fill", bootstrap)
   const logSeq = async (): Promise<number> => (await regions.agents.home.metrics())!.sum("meridian_log_seq")
   const durationsMs = { produce: [] as number[], commit: [] as number[], copy: [] as number[] }

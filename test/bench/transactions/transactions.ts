@@ -12,7 +12,7 @@ import { startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { createTopic, freePorts, startPlayground } from "../../system/harness.ts"
 import { type Benchmark, type Figures, median, printTable, rounded } from "../benchmark.ts"
 import { cpuSeconds } from "../process-cost.ts"
-import { PARTITIONS, startTransactionLoad, type TransactionLoad, untilProtocol2 } from "./transaction-load.ts"
+import { PARTITIONS, startTransactionLoad, type TransactionLoad } from "./transaction-load.ts"
 
 interface Side {
   readonly bootstrap: string
@@ -82,7 +82,6 @@ async function startSides(
 ): Promise<Record<"kafka" | "meridian" | "batching", Side>> {
   const prepare = async (bootstrap: string, pids: ReadonlyArray<number>, replicas: number): Promise<Side> => {
     for (const topic of ["input", "output"]) await createTopic(bootstrap, topic, PARTITIONS, replicas)
-    await untilProtocol2(bootstrap)
     await load.run("fill", bootstrap)
     return { bootstrap, pids }
   }

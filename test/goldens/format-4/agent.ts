@@ -87,7 +87,7 @@ export async function startAgent(
     const stopAgent = async (): Promise<void> => {
       client.close()
       await stop(running)
-      rmSync(topology)
+      rmSync(topology, { force: true })
     }
     return { port, saslPort, client, stop: stopAgent }
   } catch (error) {

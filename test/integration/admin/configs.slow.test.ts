@@ -6,7 +6,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
-import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -17,7 +16,6 @@ import { CODEC_ZSTD } from "#core/records/codec-id.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
-import { untilStepped } from "../../support/until.ts"
 import { startCluster } from "../cluster.ts"
 import { type KafkaClient } from "../kafka-client.ts"
 import { connected, withRegions } from "../connected-clients.ts"
@@ -58,13 +56,10 @@ const valueOf = async (client: KafkaClient, topic: string, name: string): Promis
   return (await client.request(DescribeConfigs, 4, { resources })).results[0]!.configs[0]?.value
 }
 
-it.effect("a topic can opt out of the validation of records from format level 5 on", () =>
+it.effect("a topic can opt out of the validation of records", () =>
   Effect.gen(function* () {
     yield* steppedClock
-    const { agents } = yield* startCluster({
-      settings: { "format.upgrade.delay.ms": 5_000 },
-      startsAtOldestFormat: true
-    })
+    const { agents } = yield* startCluster({})
     const client = yield* connected(agents[0]!.port)
     const name = "meridian.record.validation.enable"
     const optOut = () => change(client, { type: TOPIC, name: "t" }, [SET, name, "false"])
@@ -74,19 +69,8 @@ it.effect("a topic can opt out of the validation of records from format level 5 
 
     yield* Effect.promise(async () => {
       await client.createTopic("t")
-      assert.strictEqual(await optOut(), errorCodes.INVALID_CONFIG)
-      const configs = [{ name, value: "false" }]
-      const topics = [{ name: "u", numPartitions: 1, replicationFactor: -1, assignments: [], configs }]
-      const created = await client.request(CreateTopics, 7, { topics })
-      assert.include(created.topics[0]!.errorMessage, `${name} needs format level 5`)
       assert.isUndefined(await valueOf(client, "t", name))
       assert.strictEqual((await client.produce("t", undecodable)).errorCode, errorCodes.UNKNOWN_SERVER_ERROR)
-    })
-    yield* untilStepped(
-      "format level 5",
-      Effect.sync(() => agents[0]!.log.state.formatLevel >= 5)
-    )
-    yield* Effect.promise(async () => {
       assert.strictEqual(await optOut(), errorCodes.NONE)
       assert.strictEqual(await valueOf(client, "t", name), "false")
       assert.strictEqual((await client.produce("t", undecodable)).errorCode, errorCodes.NONE)

@@ -63,10 +63,3 @@ it.live("the workers run only with the permission to delete their group, and fin
     assert.isEmpty(shares.groups())
   }).pipe(Effect.provide(TcpConnector.layer))
 )
-
-it.live("the workers do not run below format level 6", () =>
-  Effect.gen(function* () {
-    const { why } = yield* Effect.flatten(startShareGroup(yield* start({ startsAtOldestFormat: true })))
-    assert.match(why, /has not reached format level 6/)
-  }).pipe(Effect.provide(TcpConnector.layer))
-)

@@ -30,7 +30,7 @@ describe("the transactional part of a drill", () => {
     Effect.gen(function* () {
       const options = yield* start()
       for (const name of ["input", "output"]) yield* createTopic(options.steady, { name, partitions: 3 }, WAIT_MS)
-      assert.isUndefined(yield* findObstacle(options, WAIT_MS))
+      assert.isUndefined(yield* findObstacle(options))
       const producer = makeProducer(options.steady)
       const write = (topic: string, key: string) => {
         const records = [{ key: Buffer.from(key), value: Buffer.from("0") }]
@@ -55,19 +55,10 @@ describe("the transactional part of a drill", () => {
     }).pipe(Effect.provide(TcpConnector.layer))
   )
 
-  it.live("is not run below format level 5", () =>
-    Effect.gen(function* () {
-      assert.match(
-        (yield* findObstacle(yield* start({ startsAtOldestFormat: true }), 0))!,
-        /has not reached format level 5/
-      )
-    }).pipe(Effect.provide(TcpConnector.layer))
-  )
-
   it.live("is not run without the permissions", () =>
     Effect.gen(function* () {
       const options = yield* start({ settings: { "acl.mode": "enforce", "super.users": "User:admin" } })
-      assert.match((yield* findObstacle(options, WAIT_MS))!, /needs Write .*TRANSACTIONAL_ID_AUTHORIZATION_FAILED/)
+      assert.match((yield* findObstacle(options))!, /needs Write .*TRANSACTIONAL_ID_AUTHORIZATION_FAILED/)
     }).pipe(Effect.provide(TcpConnector.layer))
   )
 })

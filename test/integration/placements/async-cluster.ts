@@ -18,10 +18,7 @@ export const [EAST, WEST, EUROPE] = REGIONS
 
 export const eventually = (what: string, condition: () => boolean) => untilStepped(what, Effect.sync(condition))
 
-/** With `formatLevel`, the log stays at that level, as in an upgrade. */
-type Options = Parameters<typeof startCluster>[0] & { readonly formatLevel?: number }
-
-export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...options }: Options = {}) {
+export const startAsyncCluster = Effect.fnUntraced(function* (options: Parameters<typeof startCluster>[0] = {}) {
   yield* withLimits({
     rewriteCheckMs: 50,
     rewritePatienceMs: 200,
@@ -31,14 +28,12 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
   })
   const nowMs = yield* steppedClock
   const cluster = yield* startCluster({
-    startsAtOldestFormat: formatLevel !== undefined,
     ...options,
     settings: { "merge.delay.ms": 0, ...options.settings }
   })
   const { agents, faults, stores, metadata } = cluster
-  if (formatLevel !== undefined) yield* agents[0].log.submit({ kind: "raise-format", level: formatLevel })
-  yield* eventually("all agents are at format level 5, and know each other", () =>
-    agents.every(({ log, memberCount }) => log.state.formatLevel >= 5 && memberCount() === agents.length)
+  yield* eventually("all agents know each other", () =>
+    agents.every(({ memberCount }) => memberCount() === agents.length)
   )
   const [east, west] = yield* Effect.forEach(agents, ({ port }) => connected(port))
   const { log } = agents[0]

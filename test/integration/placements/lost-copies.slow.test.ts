@@ -2,10 +2,8 @@
 // The tests run three agents in one process on a stepped clock, and lose the bucket of us-west-2.
 import { assert, it } from "@effect/vitest"
 import { Cause, Effect } from "effect"
-import { checkCommit } from "#core/agent/transactions/commit-check.ts"
 import { reviewRetry } from "#core/produce/retries/retry-review.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { unavailable } from "#core/log/commit-log.ts"
 import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
@@ -45,12 +43,12 @@ const startProducer = Effect.fnUntraced(function* ({ east, baseMs }, transaction
 })
 
 it.effect.each([
-  { placement: "async", level: 6, isPaged: false },
-  { placement: "async", level: 5, isPaged: true },
-  { placement: `local:${WEST}`, level: 6, isPaged: true }
-])("a commit waits while the only copy of its records is unreachable (%o)", ({ placement, level, isPaged }) =>
+  { placement: "async", isPaged: false },
+  { placement: "async", isPaged: true },
+  { placement: `local:${WEST}`, isPaged: true }
+])("a commit waits while the only copy of its records is unreachable (%o)", ({ placement, isPaged }) =>
   Effect.gen(function* () {
-    const cluster = yield* startAsyncCluster({ formatLevel: level })
+    const cluster = yield* startAsyncCluster()
     const { east, west, create, isolated, lose, abandon } = cluster
     yield* Effect.all([create("debits", "quorum"), create("credits", placement)])
     const producers = yield* Effect.forEach(["a", "b", "c", "d"], (id) => startProducer(cluster, id))
@@ -91,18 +89,9 @@ it.effect(
     })
 )
 
-it.effect("at format level 5, the check of a commit does not depend on an ordinary barrier", () =>
+it.effect("a retry waits only if its paged original is at risk", () =>
   Effect.gen(function* () {
-    const { log } = yield* startAsyncCluster({ formatLevel: 5 })
-    const barrier = Effect.fail(unavailable("definite", "the database is down"))
-    const command = { kind: "end-transaction", transactionalId: "a", outcome: "committed" }
-    assert.equal(yield* checkCommit({ log: { ...log, barrier } }, command), command)
-  })
-)
-
-it.effect("at format level 5, a retry waits only if its paged original is at risk", () =>
-  Effect.gen(function* () {
-    const cluster = yield* startAsyncCluster({ formatLevel: 5 })
+    const cluster = yield* startAsyncCluster()
     const { east, west, create, isolated, lose } = cluster
     yield* Effect.all([create("orders", "quorum"), create("clicks", "async")])
     const { write } = yield* startProducer(cluster)

@@ -30,7 +30,6 @@ import { connected, recordsOf } from "../connected-clients.ts"
 import { flushAll, readyToRewrite } from "../rewritten-cluster.ts"
 import { segmentBatchOf } from "../../unit/log/features/inline/inline-builders.ts"
 import { idOf } from "../../unit/log/log-builders.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 const [EAST, WEST, EUROPE] = REGIONS
 const VALUE_BYTES = 10_000
@@ -44,7 +43,6 @@ const start = Effect.fnUntraced(function* (configs: Readonly<Record<string, stri
   const cluster = yield* Effect.provide(startCluster(options), logs.layer)
   yield* readyToRewrite(cluster)
   const { log } = cluster.agents[0]!
-  yield* untilEffect("the log allows moves", () => hasFeature(log.state, "placements"))
   const clients = yield* Effect.forEach(cluster.agents, ({ port }) => connected(port))
   const clientIn = (region: string) => clients[REGIONS.indexOf(region as never)]!
   yield* Effect.promise(() => clients[0]!.createTopic("t", { configs }))

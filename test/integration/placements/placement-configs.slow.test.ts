@@ -11,7 +11,6 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { freePort } from "../../support/free-ports.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
-import { untilStepped } from "../../support/until.ts"
 import { startCluster } from "../cluster.ts"
 import { connected } from "../connected-clients.ts"
 
@@ -23,8 +22,8 @@ const [SET, DELETE] = [0, 1]
 const started = Effect.gen(function* () {
   yield* steppedClock
   const logs = new LogCollector()
-  const settings = { "format.upgrade.delay.ms": 5_000, "auto.create.topics.enable": true }
-  const cluster = yield* Effect.provide(startCluster({ settings, startsAtOldestFormat: true }), logs.layer)
+  const settings = { "auto.create.topics.enable": true }
+  const cluster = yield* Effect.provide(startCluster({ settings }), logs.layer)
   const { log, port } = cluster.agents[0]
   const client = yield* connected(port)
   const create = async (name, placement?) => {
@@ -39,11 +38,7 @@ const started = Effect.gen(function* () {
     return (await client.request(IncrementalAlterConfigs, 1, { resources, validateOnly: false })).responses[0]
   }
   const placementOf = (name) => log.state.topicByName(name).configs.get(PLACEMENT)
-  const level5 = untilStepped(
-    "format level 5",
-    Effect.sync(() => log.state.formatLevel >= 5)
-  )
-  return { ...cluster, logs, client, create, set, placementOf, level5 }
+  return { ...cluster, logs, client, create, set, placementOf }
 })
 
 it.effect("a new cluster accepts placements and inline topics in its first request", () =>
@@ -62,9 +57,7 @@ it.effect("a new cluster accepts placements and inline topics in its first reque
 
 it.effect("a placement that the cluster cannot provide is refused with the fix", () =>
   Effect.gen(function* () {
-    const { client, create, set, placementOf, level5, agents } = yield* started
-    assert.include((yield* Effect.promise(() => create("early", "async"))).errorMessage, "needs format level 5")
-    yield* level5
+    const { client, create, set, placementOf, agents } = yield* started
     yield* Effect.promise(async () => {
       await create("t")
       for (const [value, message] of [
@@ -88,8 +81,7 @@ it.effect("a placement that the cluster cannot provide is refused with the fix",
 
 it.effect("meridian topic create succeeds only if the topic has the requested placement, configs and partitions", () =>
   Effect.gen(function* () {
-    const { agents, placementOf, level5 } = yield* started
-    yield* level5
+    const { agents, placementOf } = yield* started
     const bootstrapServer = `127.0.0.1:${agents[0].port}`
     const run = (flags) => createByCommand({ name: "t", partitions: 3, topicConfigs: [], bootstrapServer, ...flags })
     const refusalOf = (flags) => Effect.map(Effect.flip(run(flags)), ({ message }) => message)
@@ -112,8 +104,7 @@ it.effect("meridian topic create succeeds only if the topic has the requested pl
 
 it.effect("the cluster's default applies to new topics, and never to existing ones", () =>
   Effect.gen(function* () {
-    const { client, create, set, placementOf, level5 } = yield* started
-    yield* level5
+    const { client, create, set, placementOf } = yield* started
     yield* Effect.promise(async () => {
       await create("old")
       assert.strictEqual((await set(BROKER, "", DEFAULT, "async")).errorCode, errorCodes.NONE)
@@ -132,8 +123,7 @@ it.effect("the cluster's default applies to new topics, and never to existing on
 
 it.effect("a tool that replaces all configs of a topic does not remove its placement", () =>
   Effect.gen(function* () {
-    const { client, create, placementOf, level5 } = yield* started
-    yield* level5
+    const { client, create, placementOf } = yield* started
     yield* Effect.promise(async () => {
       const replace = (name, value) =>
         client.request(AlterConfigs, 2, {
@@ -151,8 +141,7 @@ it.effect("a tool that replaces all configs of a topic does not remove its place
 
 it.effect("only a change that lowers durability has its own audit event", () =>
   Effect.gen(function* () {
-    const { create, set, logs, level5 } = yield* started
-    yield* level5
+    const { create, set, logs } = yield* started
     yield* Effect.promise(async () => {
       await create("t")
       for (const value of ["async", "local:us-east-1", "local:eu-west-1", "quorum"])
@@ -170,8 +159,7 @@ it.effect("only a change that lowers durability has its own audit event", () =>
 
 it.effect("the records of a local topic are written only to its region's bucket", () =>
   Effect.gen(function* () {
-    const { client, create, level5, agents } = yield* started
-    yield* level5
+    const { client, create, agents } = yield* started
     yield* Effect.promise(async () => {
       await create("t", "local:us-east-1")
       const batch = buildBatch({ records: [{ key: null, value: Buffer.from("pinned") }], timestampMs: Date.now() })

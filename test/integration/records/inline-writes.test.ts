@@ -7,7 +7,6 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
-import { untilStepped } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
 import { connected, recordsOf } from "../connected-clients.ts"
 
@@ -18,17 +17,12 @@ const started = Effect.gen(function* () {
   yield* steppedClock
   const database = { kind: "postgres", survives: "region", why: "PostgreSQL has no synchronous standby: add one" }
   const cluster = yield* startCluster({
-    settings: { "format.upgrade.delay.ms": 5_000 },
     startsAtOldestFormat: true,
     databaseDurability: () => database
   })
   const clients = yield* Effect.forEach(cluster.agents, ({ port }) => connected(port))
-  const level5 = untilStepped(
-    "format level 5",
-    Effect.sync(() => cluster.agents.every(({ log }) => log.state.formatLevel >= 5))
-  )
   const segmentCount = () => cluster.agents.reduce((sum, { metrics }) => sum + metrics.counters.segmentsWritten, 0)
-  return { ...cluster, database, clients, level5, segmentCount }
+  return { ...cluster, database, clients, segmentCount }
 })
 
 const batchOf = (value: string, timestampMs = 1_000, producer = {}) =>
@@ -38,8 +32,7 @@ it.effect("meridian.inline is refused with the fix while it would be unsafe", ()
   Effect.gen(function* () {
     const {
       clients: [client],
-      database,
-      level5
+      database
     } = yield* started
     const create = async (configs) => {
       const listed = Object.entries(configs).map(([name, value]) => ({ name, value }))
@@ -54,8 +47,6 @@ it.effect("meridian.inline is refused with the fix while it would be unsafe", ()
       assert.strictEqual(errorCode, errorCodes.INVALID_CONFIG)
       assert.include(errorMessage, text)
     }
-    assertRefused(yield* Effect.promise(() => create(INLINE)), "needs format level 5")
-    yield* level5
     yield* Effect.promise(async () => {
       const local = `local:${REGIONS[0]}`
       database.survives = "nothing"
@@ -73,8 +64,7 @@ it.effect("meridian.inline is refused with the fix while it would be unsafe", ()
 
 it.effect("every region reads inline records without a segment, until the database becomes less durable", () =>
   Effect.gen(function* () {
-    const { clients, agents, database, level5, segmentCount } = yield* started
-    yield* level5
+    const { clients, agents, database, segmentCount } = yield* started
     yield* Effect.promise(async () => {
       await clients[0].createTopic("t", { configs: INLINE })
       for (const [index, client] of clients.entries()) {
@@ -100,10 +90,8 @@ it.effect("pipelined batches keep their order and get no error when the sequence
     yield* withLimits({ unpackedRecordBytesMax: 300, inlineCommitBatchesMax: 1 })
     const {
       clients: [, client],
-      level5,
       segmentCount
     } = yield* started
-    yield* level5
     yield* Effect.promise(async () => {
       await client.createTopic("t", { configs: INLINE })
       // The third batch does not fit, but the smaller batches after it would.

@@ -26,7 +26,6 @@ import { until } from "../../support/until.ts"
 import { REGIONS, settingsOf, startAgent, startCluster, type TestAgent, type TestCluster } from "../cluster.ts"
 import { KafkaClient } from "../kafka-client.ts"
 import { fetchShare, startShareGroup } from "../share-requests.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 const { NONE, INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED: DENIED } = errorCodes
 
@@ -49,7 +48,6 @@ let cluster: TestCluster
 
 beforeAll(async () => {
   cluster = await inScope(startCluster({ settings: SETTINGS, protocols: ["SSL"] }))
-  await until("ACLs can be stored", () => cluster.agents.every(({ log }) => hasFeature(log.state, "security")))
 })
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)), 60_000)
 

@@ -138,7 +138,6 @@ describe("merging", () => {
         rewritesPerWorker: 1,
         rewritesAhead: 0,
         rewritesSwappedMax: 1,
-        rewritesSwappedMaxAtLevel4: 1,
         hiddenPagesKeptMs: NEVER
       })
       const before = yield* seenBy(clients[0]!)

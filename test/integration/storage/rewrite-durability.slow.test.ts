@@ -5,7 +5,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeDatabase } from "#backends/metadata/memory.ts"
 import { make as makeMemoryBucket } from "#backends/object/memory.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { FaultPlan, make as makeFaulty } from "../../fakes/faulty-object-store.ts"
 import { withLimits } from "../../support/limits.ts"
@@ -45,7 +44,6 @@ describe("records of a set with movesTo survive the loss of the zones' region", 
           isRewriting: true
         })
         const { state } = agent.log
-        yield* untilEffect("the log allows rewrites", () => hasFeature(state, "storage"))
         const client = yield* connected(agent.port)
         yield* Effect.promise(async () => {
           await client.createTopic("t", { configs })

@@ -1,7 +1,6 @@
 /** Checks that the archive in the buckets stands for the database. */
 import { Effect } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type LogRow, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -20,7 +19,7 @@ const CATCH_UP_MS_MAX = 90_000
 /** Waits until the archive has the current rows. Returns false if the cluster has no archive. */
 const awaitArchive = ({ world, cluster }: Parts): boolean => {
   const states = cluster.agents.flatMap(({ running }) => running?.log.state ?? [])
-  if (!cluster.settings.archiveEnabled || !states.some((state) => hasFeature(state, "archive"))) return false
+  if (!cluster.settings.archiveEnabled) return false
   const seq = Math.max(...states.map((state) => state.seq))
   const isArchived = () => cluster.agents.some(({ running }) => (running?.archive.progress.archivedSeq ?? 0) >= seq)
   world.runUntil(world.nowMs + CATCH_UP_MS_MAX, isArchived)

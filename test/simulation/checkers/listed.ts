@@ -20,7 +20,6 @@ import { INDEX_FLUSH_MAX_MS } from "../cluster/agent.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { type CommittedSegment } from "./references.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 /** The index flusher polls every 700 ms, and may be backing off after a failure. */
@@ -188,5 +187,4 @@ const seqOf = ({ agents }: Simulation["cluster"]): number =>
 const restOf = (state: LogState): boolean =>
   state.storedTopics().every(({ partitions }) => partitions.every(({ runCount }) => runCount === 0)) &&
   state.rewrites.unlisted.length === 0 &&
-  (!hasFeature(state, "storage") ||
-    (state as MutableLogState).deletedTopicIds.values().every((seq) => seq <= state.indexedSeq))
+  (state as MutableLogState).deletedTopicIds.values().every((seq) => seq <= state.indexedSeq)

@@ -18,7 +18,6 @@ const batchOf = (value: string) => ({ timestampMs: EPOCH_MS, records: [{ key: nu
 const setUpHeld = ({ fed = "", later = "", pinnedTo = "" } = {}) => {
   const m = new ScriptedMirror()
   const [orders] = m.topic("old-orders")
-  m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 5))
   m.write(orders, 3)
   m.apply({ forward: true, reverse: true, topics: { include: ["*"], rename: { "old-orders": "orders" } } })
   m.until("the topic is copied", () => m.endOf("orders") === 3)
@@ -39,7 +38,7 @@ const setUpHeld = ({ fed = "", later = "", pinnedTo = "" } = {}) => {
       changeConfigs(m.agent, resource, (configs) => new Map(configs).set("meridian.placement", `local:${pinnedTo}`))
     )
   }
-  m.run(changeOwnership(m.agent.log, [topic], () => ({ kind: "recover", mirror: "old", mayHaveReturned: true })))
+  m.run(changeOwnership(m.agent.log, [topic], () => ({ kind: "recover", mirror: "old" })))
   m.pass(1_000)
   return { m, orders, topic }
 }
@@ -71,7 +70,7 @@ it("the plan lists a held topic that was never promoted, and does not advise del
   const topicId = m.agent.mirrors.services.entropy.uuid()
   m.run(m.agent.log.submit({ kind: "create-topic", topicId, name: "later", partitions: 1, configs: [] }))
   const later = m.state.topicById(topicId)
-  m.run(changeOwnership(m.agent.log, [later], () => ({ kind: "recover", mirror: "old", mayHaveReturned: true })))
+  m.run(changeOwnership(m.agent.log, [later], () => ({ kind: "recover", mirror: "old" })))
   m.pass(10_000)
   const { shown } = m.ask("plan").topics
   assert.deepEqual(

@@ -9,7 +9,6 @@ import { ScriptedMirror } from "./scripted-mirror.ts"
 it("predicts a restart, the end of a feed and a deletion", () => {
   const m = new ScriptedMirror()
   for (const name of ["orders", "clicks"]) m.write(m.topic(name)[0], 1)
-  m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 5))
   m.apply({ reverse: true })
   m.untilCopied()
   m.ask("promote", { topics: ["orders"], allowsActiveClients: true })

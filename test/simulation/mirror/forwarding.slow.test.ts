@@ -41,7 +41,6 @@ describe("a change of forward", () => {
     const m = new ScriptedMirror()
     m.topic("orders")
     m.source.initProducerIdVersion = 2
-    m.until("the cluster has level 5", () => m.state.formatLevel >= 5)
     const { preview, applied } = m.apply({ [field]: true })
     assert.deepEqual([preview.problems[0].path, applied], [field, undefined])
     assert.include(preview.problems[0].message, "Kafka 2.5 or later")

@@ -89,7 +89,7 @@ describe("the placement of a recreated topic", () => {
     restartAs(m, "renamed")
     awaitPlacement(m, "renamed")
     pin(m, "renamed")
-    const event = { kind: "recover", mirror: "old", mayHaveReturned: true } as const
+    const event = { kind: "recover", mirror: "old" } as const
     m.run(changeOwnership(m.agent.log, [m.state.topicByName("renamed")], () => event))
     m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
     assert.strictEqual(awaitPlacement(m, "renamed"), PINNED)

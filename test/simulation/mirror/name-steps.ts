@@ -15,6 +15,6 @@ export const restart = (m: ScriptedMirror, name = "orders") =>
 export const recover = (m: ScriptedMirror, name = "orders") => {
   m.ask("promote", AT_ONCE)
   m.ask("end-feed")
-  const event = { kind: "recover", mirror: "old", mayHaveReturned: true } as const
+  const event = { kind: "recover", mirror: "old" } as const
   m.run(changeOwnership(m.agent.log, [m.state.topicByName(name)], () => event))
 }

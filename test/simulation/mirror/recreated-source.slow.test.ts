@@ -17,7 +17,6 @@ const setUpSource = (version: object, fields: object) => {
   Object.assign(m.source, version)
   const [[orders], [other]] = [m.topic("orders"), m.topic("other")]
   other.leader = orders.leader
-  m.until("the cluster can forward", () => m.state.formatLevel >= 5)
   m.write(orders, 3)
   m.apply({ forward: true, ...fields })
   m.untilCopied()
@@ -271,7 +270,6 @@ describe("a source without topic ids", () => {
       for (let count = 0; count < records; count++) m.write(used, 1)
       return { empty, used }
     }
-    m.until("the cluster can forward", () => m.state.formatLevel >= 5)
     const partitions = create(3)
     m.apply({ reverse: true })
     m.untilCopied()

@@ -64,7 +64,6 @@ it("has its last commit at the source when a rollback returns", () => {
 
 it("is not imitated by a commit that the source stores after all agents have crashed", () => {
   const { m, group, commitHere, offsets } = withGroup(setUpPromoted())
-  m.until("the cluster has level 6", () => m.state.formatLevel >= 6)
   const commit = group.commit.bind(group)
   let deliver
   group.commit = (...args) => {

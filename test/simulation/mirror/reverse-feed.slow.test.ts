@@ -27,7 +27,6 @@ class FedTopic {
 
   constructor(fields: object = {}) {
     const { m } = this
-    m.until("the format level allows a feed", () => m.state.formatLevel >= 5)
     m.write(this.source, COPIED)
     m.apply({ reverse: true, ...fields })
     m.untilCopied()

@@ -2,6 +2,7 @@
  * Three simulated agents and a simulated source cluster, for scripted tests. Time advances only during a test's calls.
  */
 import { Cause, Effect, Exit } from "effect"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { assert, onTestFinished, vi } from "vitest"
 import { type Settings } from "#core/config/settings.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -71,7 +72,7 @@ export class ScriptedMirror {
     this.source.start()
     this.cluster.start()
     this.until("the agents write copies", () =>
-      agents.every(({ running }) => (running?.log.state.formatLevel ?? 0) >= 3)
+      agents.every(({ running }) => running?.log.state.formatLevel === FORMAT_LEVEL)
     )
   }
 

@@ -29,7 +29,6 @@ const setUp = (fields = {}, { isOldKafka = false } = {}) => {
   if (!isOldKafka) m.source.lacking.clear()
   const [jobs] = m.topic("jobs")
   m.write(jobs, 10)
-  m.until("the cluster has level 6", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 6))
   m.apply({ reverse: true, ...fields })
   m.untilCopied()
   const place = { topicId: m.state.topicByName("jobs").topicId, partition: 0 }

@@ -155,7 +155,6 @@ it.each([
   const m = new ScriptedMirror()
   Object.assign(m.source, version)
   const [before] = m.topic("orders")
-  m.until("the cluster can forward", () => m.state.formatLevel >= 5)
   m.apply({ forward: true })
   m.untilCopied()
   assert.strictEqual(m.produce("orders").error, "NONE")

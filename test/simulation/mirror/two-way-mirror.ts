@@ -12,7 +12,6 @@ export const AT_ONCE = { allowsActiveClients: true }
 export const setUp = ({ fields = {}, configs = {}, partitions = 1, settings = {}, cluster = {} } = {}) => {
   const m = new ScriptedMirror(settings, cluster)
   const logs = m.topic("orders", partitions, configs)
-  m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running?.log.state.formatLevel >= 5))
   m.write(logs[0], 3)
   m.apply({ forward: true, reverse: true, ...fields })
   m.untilCopied()

@@ -7,8 +7,8 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "Meridian counts its producer ids from 0, so a switched producer's batches look like another producer's retries",
     edits: [
       {
-        file: "core/log/state/producer-id-ranges.ts",
-        find: 'hasFeature(issuer, "switchedProducers")',
+        file: "core/log/features/producers/feature.ts",
+        find: "overlay.configsOf(PRODUCER_IDS_RESOURCE).length === 0",
         replace: "false"
       }
     ],

@@ -31,7 +31,6 @@ it("a lost region is evacuated with its zones once no topic needs them, and garb
   const submit = (command) => m.run(m.agent.log.submit(command))
   const evacuate = () => m.run(m.agent.changeRegion("evacuate", LOST))
   const segments = () => m.cluster.bucketNamed(OTHER).keys("segments/")
-  m.until("the cluster has placements", () => m.state.formatLevel >= 5)
   submit(createTopicOf("orders"))
   submit({ ...createTopicOf("logs", 2), configs: PINNED })
   assert.strictEqual(m.produce("orders").error, "NONE")

@@ -13,7 +13,6 @@ const DATABASE = REGIONS.map((region) => `database@${region}`)
 const start = () => {
   const m = new ScriptedMirror()
   const { agents, links } = m.cluster
-  m.until("the cluster has placements", () => m.state.formatLevel >= 5)
   m.run(m.agent.log.submit(createTopicOf("patients")))
   assert.strictEqual(m.produce("patients").error, "NONE")
   const cutOff = (places: ReadonlyArray<string>) => {

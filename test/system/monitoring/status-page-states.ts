@@ -1,6 +1,6 @@
 /**
  * The status page in a real browser, with status documents that the test serves itself: many topics, many problems, a
- * drain, an agent of an older version, and an agent that stops responding.
+ * drain, and an agent that stops responding.
  */
 import { strict as assert } from "node:assert"
 import { once } from "node:events"
@@ -28,7 +28,7 @@ const MARKUP = "<img src=x>"
 const lagging = { topic: MARKUP, partition: 4, committedOffset: 1_000, endOffset: 2_500, lag: 1_500 }
 const groups = [
   { name: MARKUP, state: "Stable", members: 2, lag: 1_500, lagMs: 300_000, partitions: { total: 3, shown: [lagging] } },
-  { name: "from-an-older-agent", state: null, members: null, lag: 7 }
+  { name: "without-coordinator", state: null, members: null, lag: 7 }
 ]
 
 const unfinished = { topic: MARKUP, partition: 6, startOffset: 1_000, endOffset: 4_000, lag: 2_500, locked: 40 }
@@ -92,7 +92,6 @@ export const statusPageStates: SystemTest = {
       0,
       "a drain is no outage"
     )
-    await shows(desktop, "#snapshots", "unknown, because the agent that responded runs an older version")
     assert.equal(await desktop.evaluate("document.querySelectorAll('#share-groups').length"), 0)
 
     const outage = outageStatus()
@@ -154,7 +153,7 @@ async function checkShareGroup(page: Page): Promise<void> {
 }
 
 async function checkPartitions(page: Page): Promise<void> {
-  await shows(page, "#consumer-groups tbody", "1.5k 5 min from-an-older-agent unknown")
+  await shows(page, "#consumer-groups tbody", "1.5k 5 min without-coordinator unknown")
   await click(page, "#consumer-groups tr:nth-child(2) .select")
   await shows(page, "#consumer-groups .opened", "does not report lag by partition")
   await click(page, "#consumer-groups .select")
@@ -176,5 +175,5 @@ async function checkSections(page: Page): Promise<void> {
   await shows(page, "#figures", "Produce latency 76 ms median p99 215 ms")
   await shows(page, "#recent-events", "agent us-west-2-2 left the cluster 40 s ago")
   await shows(page, "#snapshots", "month-end topic-1")
-  await shows(page, "#log-format", "Format level: 5, and rises to 6")
+  await shows(page, "#log-format", "Format level: 6, and rises to 7")
 }

@@ -16,7 +16,6 @@ it.effect("an agent that catches up from a checkpoint does not attribute other u
       [DIRECT_CHANGE_KEY, JSON.stringify(author)],
       [credentialKeyOf({ user: "changed-by-an-admin", mechanism: "SCRAM-SHA-256" }), "credential"]
     ] as const
-    applyEffects(ahead, [{ kind: "format-raised", level: 4 }])
     for (const row of changes) applyEffects(ahead, [{ kind: "security-changed", table: "credentials", rows: [row] }])
     const logs = new LogCollector()
     const listeners: Array<(applied: AppliedEntry) => void> = []

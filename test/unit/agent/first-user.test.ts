@@ -23,10 +23,8 @@ const ADMIN = { name: "admin", password: "${env:ADMIN_PASSWORD}" }
 const textOf = (firstUser, settings = {}) =>
   withChange((document) => Object.assign(document, { security: { firstUser }, settings }))
 
-const cluster = (level = 3) => {
+const cluster = () => {
   const state = stateWithTopic()
-  const raise = (to) => applyEffects(state, [{ kind: "format-raised", level: to }])
-  raise(level)
   const { rows } = state.security.credentials
   const logs = new LogCollector()
   const start = (onTheWay = Effect.void) => {
@@ -45,21 +43,19 @@ const cluster = (level = 3) => {
       const stored = credentialIn(rows, { user: "admin", mechanism })!
       return credentialOf(stored, deriveSaltedPassword(stored, password)).storedKey.equals(stored.storedKey)
     })
-  return { rows, logs, raise, start, store, logsIn }
+  return { rows, logs, start, store, logsIn }
 }
 
 /** Hashing a password takes real time on another thread, and the retries wait for the test clock, so both must pass. */
 const runUntil = (what: string, condition: () => boolean) =>
   untilEffect(what, Effect.map(TestClock.adjust(1_000), condition))
 
-it.effect("is made by one of several agents, once the log holds users and a failed command was repeated", () =>
+it.effect("is made by one of several agents, after a failed command was repeated", () =>
   Effect.gen(function* () {
-    const { rows, logs, raise, start, logsIn } = cluster(2)
+    const { rows, logs, start, logsIn } = cluster()
     let failures = 2
     const flaky = Effect.suspend(() => (failures-- > 0 ? Effect.fail({ message: "away" }) : Effect.void))
     const agents = [yield* start(flaky), yield* start(flaky)]
-    yield* runUntil("the format level is reported", () => logs.lines().join().includes("format.upgrade.delay.ms"))
-    raise(3)
     yield* runUntil("all agents finish", () => agents.every((agent) => agent.pollUnsafe() !== undefined))
     assert.deepStrictEqual([logsIn("sesame"), rows.size], [[true, true], 3])
     assert.lengthOf(

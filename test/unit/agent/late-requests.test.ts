@@ -9,7 +9,6 @@ import { TestClock } from "effect/testing"
 import { vi } from "vitest"
 import { produce } from "#core/agent/handlers/00-produce.ts"
 import { offsetCommit } from "#core/agent/handlers/08-offset-commit.ts"
-import { agentLimits } from "#core/agent/limits.ts"
 import { clientOfRequest } from "#core/model/client-libraries.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
@@ -28,8 +27,8 @@ const offsetsAt = (committedOffset: number) => ({
 })
 
 /** The producer begins a transaction, ends it through another connection, and begins the next one there. */
-const failOver = Effect.fnUntraced(function* (committed: boolean, client?: typeof KAFKAJS, formatLevel?: number) {
-  const parts = yield* start({ formatLevel })
+const failOver = Effect.fnUntraced(function* (committed: boolean, client?: typeof KAFKAJS) {
+  const parts = yield* start()
   const { connect, use, init, addPartitions, addOffsets, end, state } = parts
   const [left, unused] = [connect(client), connect(client)]
   use(left)
@@ -168,42 +167,6 @@ describe("transactional offsets that arrive while the coordinator changes", () =
       assert.deepEqual([yield* stage(1), yield* end(1)], ["NONE", "NONE"])
       agent.isAdvertised = true
       assert.equal(yield* fetchOffset(true), "NONE 5")
-    })
-  )
-})
-
-describe("a send of kafkajs, to which an old agent may have given several leaders", () => {
-  const withWait = Effect.fnUntraced(function* (request: Effect.Effect<string>) {
-    const startMs = yield* Clock.currentTimeMillis
-    const code = yield* request
-    return { code, hasWaited: (yield* Clock.currentTimeMillis) - startMs >= agentLimits.closeWaitMs }
-  })
-
-  it.effect("waits for the close once after an abort, and gets no error", () =>
-    Effect.gen(function* () {
-      const { use, unused, write } = yield* failOver(false, KAFKAJS, 5)
-      use(unused)
-      assert.deepEqual(yield* withWait(write(7)), { code: "NONE", hasWaited: true })
-      assert.deepEqual(yield* withWait(write(7, "payments", undefined, 1)), { code: "NONE", hasWaited: false })
-    })
-  )
-
-  it.effect.each([
-    { formatLevel: 5, code: "NONE", hasWaited: true },
-    { formatLevel: 6, code: STALE, hasWaited: false }
-  ])(
-    "gets $code when it adds partitions on an older connection at level $formatLevel",
-    ({ formatLevel, ...expected }) =>
-      Effect.gen(function* () {
-        const { use, unused, addPartitions } = yield* failOver(false, KAFKAJS, formatLevel)
-        use(unused)
-        assert.deepEqual(yield* withWait(addPartitions([1])), expected)
-      })
-  )
-
-  it.effect("does not relax the rule for other clients", () =>
-    Effect.gen(function* () {
-      assert.equal(yield* (yield* failOver(false, undefined, 5)).write(9), "NOT_ENOUGH_REPLICAS")
     })
   )
 })

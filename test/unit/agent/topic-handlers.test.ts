@@ -24,17 +24,7 @@ import { type DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { type DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import {
-  batchOf,
-  commitOf,
-  createTopicOf,
-  applyEffects,
-  stateWithTopic,
-  idOf,
-  runOf,
-  settle,
-  TOPIC
-} from "../log/log-builders.ts"
+import { batchOf, commitOf, createTopicOf, stateWithTopic, idOf, runOf, settle, TOPIC } from "../log/log-builders.ts"
 import { fixedRoutes, NO_SPREADING } from "../../fakes/fixed-routes.ts"
 
 /** Knows the topic "orders" with two partitions; `unread` is in the log, too. */
@@ -145,16 +135,13 @@ describe("topics that clients ask for", () => {
 })
 
 describe("the topic of committed offsets", () => {
-  it.effect("is created when groups are first used, and no agent is left that would show an ordinary topic", () =>
+  it.effect("is created when groups are first used", () =>
     Effect.gen(function* () {
       const { state, services } = agentWith([])
       const coordinator = { nodeId: () => 1 } as unknown as AgentServices["coordinator"]
       const ask = findCoordinator.make({ ...services, coordinator })
       const request = { key: "g", keyType: 0, coordinatorKeys: [] }
       const isFound = (answer: unknown) => (answer as ResponseInput<typeof FindCoordinator>).errorCode === 0
-      assert.isTrue(isFound(yield* ask(request, context)))
-      assert.isUndefined(state.topicByName(CONSUMER_OFFSETS), "an older agent made a topic here")
-      applyEffects(state, [{ kind: "format-raised", level: 2 }])
       assert.isTrue(isFound(yield* ask(request, context)))
       assert.lengthOf(state.topicByName(CONSUMER_OFFSETS)!.partitions, 50)
       assert.isTrue(isFound(yield* ask(request, context)))

@@ -30,11 +30,11 @@ import { SHORT_PRODUCER_IDS } from "../log/features/transactions/transaction-dri
 const SELF = { nodeId: 2, agentId: 2, host: "self", port: 9092, rack: "a" }
 
 export const makeTransactionAgent = Effect.fnUntraced(function* (
-  options: { readonly formatLevel?: number; readonly settings?: Partial<Settings> } = {}
+  options: { readonly settings?: Partial<Settings> } = {}
 ) {
   const world = new CoordinatorWorld(options.settings)
   const { state } = world
-  settle(state, [{ kind: "raise-format", level: options.formatLevel ?? FORMAT_LEVEL }, SHORT_PRODUCER_IDS])
+  settle(state, [{ kind: "raise-format", level: FORMAT_LEVEL }, SHORT_PRODUCER_IDS])
   yield* world.add()
   const { coordinator } = yield* world.add()
   world.sequence(0)

@@ -5,7 +5,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { apiVersions } from "#core/agent/handlers/18-api-versions.ts"
 import { offsetDelete } from "#core/agent/handlers/47-offset-delete.ts"
 import { describeTransactions } from "#core/agent/handlers/65-describe-transactions.ts"
 import { listTransactions } from "#core/agent/handlers/66-list-transactions.ts"
@@ -13,7 +12,7 @@ import { clientOfSoftware } from "#core/model/client-libraries.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { withLimits } from "../../support/limits.ts"
 import { joinAlone, TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
-import { applyEffects, settle } from "../log/log-builders.ts"
+import { applyEffects } from "../log/log-builders.ts"
 import { GROUP, producerOf } from "../log/features/transactions/transaction-driver.ts"
 import { start } from "./transaction-requests.ts"
 
@@ -31,49 +30,6 @@ it.effect("closes the connection of librdkafka only while its announced offsets 
     assert.isFalse(yield* closesAfter(addPartitions()), "a later transaction")
   })
 )
-
-describe("below format level 5", () => {
-  it.effect("returns retriable errors, submits nothing, and logs the reason once", () =>
-    Effect.gen(function* () {
-      yield* withLimits({ formatLevelWaitMs: 100 })
-      const { find, init, addPartitions, stage, end, write, mark, submitted, logs } = yield* start({ formatLevel: 4 })
-      assert.deepEqual(yield* Effect.all([find(), write(9), mark(false)]), [
-        "COORDINATOR_NOT_AVAILABLE",
-        "NOT_ENOUGH_REPLICAS",
-        "NOT_LEADER_OR_FOLLOWER"
-      ])
-      const others = yield* Effect.all([init(), addPartitions(), stage(3), end(3)])
-      assert.deepEqual([...new Set(others)], ["COORDINATOR_LOAD_IN_PROGRESS"])
-      assert.deepEqual([submitted, logs.events()], [[], ["produce.transactions_unsupported"]])
-      assert.include(logs.entries[0]!.fields["fix"], "format.upgrade.delay.ms")
-    })
-  )
-
-  it.effect("serves a client that connects just before the level rises, and then reports the feature", () =>
-    Effect.gen(function* () {
-      const { state, send, init } = yield* start({ formatLevel: 4 })
-      const software = { clientSoftwareName: "test", clientSoftwareVersion: "1" }
-      const feature = Effect.map(
-        send(
-          apiVersions(() => []),
-          4,
-          software
-        ),
-        (response) => [
-          response.finalizedFeaturesEpoch,
-          response.finalizedFeatures.find((each) => each.name === "transaction.version")?.maxVersionLevel
-        ]
-      )
-      assert.deepEqual(yield* feature, [0, undefined])
-      const raise = Effect.sync(() => settle(state, [{ kind: "raise-format", level: 5 }]))
-      yield* Effect.forkChild(Effect.delay(raise, 300))
-      assert.equal(yield* init(), "NONE")
-      assert.deepEqual(yield* feature, [1, 2])
-      settle(state, [{ kind: "raise-format", level: 6 }])
-      assert.deepEqual(yield* feature, [2, 2], "the epoch rises again with share.version")
-    })
-  )
-})
 
 describe("requests of producers", () => {
   it.effect("refuses requests that arrived before the last transaction ended, also after forwarding", () =>

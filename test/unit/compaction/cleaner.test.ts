@@ -179,7 +179,7 @@ describe("the key map", () => {
   })
 })
 
-describe("the cleaner at format level 5", () => {
+describe("the cleaner with transactions", () => {
   const markerAt = (baseOffset: number): Buffer =>
     buildMarker({ outcome: "committed", producerEpoch: 1, baseOffset, producerId: 7, timestampMs: 5_000 })
   const cleanMarkers = (batches: ReadonlyArray<Buffer>, rules: Partial<CleaningRules> = {}): Array<Buffer> => {

@@ -12,7 +12,6 @@ import {
   dynamicConfigByName
 } from "#core/config/broker-config.ts"
 import { INLINE_CLUSTER_CONFIGS } from "#core/config/inline-config.ts"
-import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { PRINCIPAL_CONFIGS } from "#core/config/principal-limits.ts"
 import { TRANSACTION_CONFIGS } from "#core/config/transaction-configs.ts"
 import { connectionLimitsOf } from "#core/config/connection-limits.ts"
@@ -50,8 +49,8 @@ const KAFKA_DYNAMIC = `
   .trim()
   .split(/\s+/)
 
-const problem = (name: string, value: string, scope: "cluster" | "broker" = "broker", formatLevel = FORMAT_LEVEL) =>
-  brokerConfigsProblem(new Map([[name, value]]), { scope, formatLevel })
+const problem = (name: string, value: string, scope: "cluster" | "broker" = "broker") =>
+  brokerConfigsProblem(new Map([[name, value]]), scope)
 
 describe("what can be changed of a broker while it runs", () => {
   it("is all that can be of Kafka's", () => {
@@ -134,11 +133,6 @@ describe("what can be changed of a broker while it runs", () => {
       "Cannot update these configs at default cluster level, broker id must be specified: [ssl.protocol]"
     )
     assert.isUndefined(problem("max.connections", "5", "cluster"))
-  })
-
-  it("waits for agents that would refuse to change anything beside it", () => {
-    assert.match(problem("max.connections", "5", "cluster", 1)!, /older version may be running.*\[max\.connections\]/)
-    assert.isUndefined(problem("log.retention.ms", "5", "cluster", 1))
   })
 
   it("shows no secret", () => {

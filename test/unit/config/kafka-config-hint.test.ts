@@ -26,7 +26,7 @@ describe("a name of Kafka's among the settings", () => {
     )
     const [changed, to] = configs[0].split("=") as [string, string]
     const config = new Map([[changed, to.replace(/[[\]]/g, "")]])
-    assert.isUndefined(brokerConfigsProblem(config, { scope: "cluster", formatLevel: 2 }))
+    assert.isUndefined(brokerConfigsProblem(config, "cluster"))
   })
 
   it("is changed for one topic or for all of them", () => {

@@ -23,7 +23,7 @@ import { SequencerView } from "#core/log/sequenced-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type Api, type RequestInput, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
-import { createTopicOf, idOf, NOW_MS, rowAfter } from "../log/log-builders.ts"
+import { createTopicOf, genesisAt, NOW_MS, rowAfter } from "../log/log-builders.ts"
 
 export const TOPIC_NAME = "t"
 
@@ -59,7 +59,7 @@ export class CoordinatorWorld {
 
   constructor(settings: Partial<Settings> = {}) {
     this.#settings = { ...defaultSettings, groupInitialRebalanceDelayMs: 100, ...settings }
-    this.#append([{ kind: "genesis", clusterId: idOf("cluster", 1) }], true)
+    this.#append(genesisAt(), true)
     this.#decide(createTopicOf(TOPIC_NAME))
   }
 

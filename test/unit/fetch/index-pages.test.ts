@@ -113,13 +113,15 @@ interface Question {
 
 const AWAY = new MetadataError({ reason: "TimedOut", outcome: "definite", operation: "findIndexPage", cause: "away" })
 
-const setUp = (options: { readonly isGone?: boolean } = {}) =>
+/** A search also reads the first page. `firstPage` answers that query, which then is not among the questions. */
+const setUp = (options: { readonly isGone?: boolean; readonly firstPage?: IndexPage } = {}) =>
   Effect.gen(function* () {
     const questions: Array<Question> = []
     /** The number of ranges in each bulk call. */
     const calls: Array<number> = []
     const findIndexPage = ({ query, partition }: { readonly query: IndexPageQuery; readonly partition: number }) =>
       Effect.suspend(() => {
+        if (options.firstPage && query.kind === "offset" && query.offset === 0) return Effect.succeed(options.firstPage)
         const answer = Deferred.makeUnsafe<IndexPage | undefined, MetadataError>()
         questions.push({ query, partition, answer })
         return Deferred.await(answer)
@@ -138,10 +140,10 @@ const setUp = (options: { readonly isGone?: boolean } = {}) =>
     let onBarrier = (): void => {}
     const log = {
       state: {
-        formatLevel: 1,
         abandoned: NOTHING_ABANDONED,
         topicById: () => (options.isGone === true ? undefined : {})
       } as unknown as LogState,
+      ownBarrier: Effect.void,
       barrier: Effect.sync(() => {
         barriers += 1
         onBarrier()
@@ -269,7 +271,7 @@ describe("readers of one partition", () => {
 describe("a page that ends before the offset", () => {
   it.effect("is none: the reader has an error, and neither an empty answer nor another page's records", () =>
     Effect.gen(function* () {
-      const { pages, services, settle, start, answer } = yield* setUp()
+      const { pages, services, settle, start, answer } = yield* setUp({ firstPage: pageOf(RUNS.slice(0, 5)) })
       const { state, dropTo } = makePartition(RUNS)
       dropTo(20)
       const short = pageOf(RUNS.slice(0, 5))
@@ -446,7 +448,7 @@ describe("a fetch", () => {
 describe("a search by time", () => {
   it.effect("finds the record whose run leaves memory while the pages are asked", () =>
     Effect.gen(function* () {
-      const { services, settle, start, answer, questions } = yield* setUp()
+      const { services, settle, start, answer, questions } = yield* setUp({ firstPage: pageOf(RUNS.slice(0, 10)) })
       const { state, dropTo } = makePartition(RUNS)
       dropTo(10)
       const search = yield* start(firstAtOrAfter(services, state, START_MS + 15))
@@ -455,10 +457,8 @@ describe("a search by time", () => {
       dropTo(20)
       yield* answer(0, undefined)
       yield* settle
-      assert.deepStrictEqual(questions[1]!.query, { kind: "offset", offset: 9 })
-      yield* answer(1, pageOf(RUNS.slice(0, 10)))
-      yield* settle
-      yield* answer(2, pageOf(RUNS.slice(10, 20)))
+      assert.deepStrictEqual(questions[1]!.query, { kind: "offset", offset: 10 })
+      yield* answer(1, pageOf(RUNS.slice(10, 20)))
       assert.deepStrictEqual(yield* Fiber.join(search), { offset: 15, timestampMs: START_MS + 15 })
     })
   )
@@ -479,7 +479,9 @@ describe("a search by time", () => {
 
   it.effect("for the largest timestamp answers nothing that is not applied here", () =>
     Effect.gen(function* () {
-      const { services, settle, start, answer, setOnBarrier, barriers } = yield* setUp()
+      const { services, settle, start, answer, setOnBarrier, barriers } = yield* setUp({
+        firstPage: pageOf(RUNS.slice(0, 10))
+      })
       const { state, dropTo, applyUpTo } = makePartition(RUNS)
       dropTo(10)
       applyUpTo(15)
@@ -496,7 +498,7 @@ describe("a search by time", () => {
 
   it.effect("for the largest timestamp gives up where the log state does not get there", () =>
     Effect.gen(function* () {
-      const { services, settle, start, answer, questions } = yield* setUp()
+      const { services, settle, start, answer, questions } = yield* setUp({ firstPage: pageOf(RUNS.slice(0, 10)) })
       const { state, dropTo, applyUpTo } = makePartition(RUNS)
       dropTo(10)
       applyUpTo(15)

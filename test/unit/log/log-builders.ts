@@ -1,6 +1,7 @@
 /** Small commands, rows and seeded randomness for the tests of the log. */
 import { type Command, type CommandResult } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
+import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState, type AppliedEntry } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -102,10 +103,16 @@ export const settle = (
   return results
 }
 
+/** The first entry of a log. Agents run from format level 6, so a lower level suits only tests of the replay of old rows. */
+export const genesisAt = (level: number = FORMAT_LEVEL_MIN): ReadonlyArray<LogEffect> => [
+  { kind: "genesis", clusterId: idOf("cluster", 1) },
+  ...(level > 1 ? [{ kind: "format-raised", level } as const] : [])
+]
+
 /** A log state with one topic "orders" of two partitions. */
-export const stateWithTopic = (): MutableLogState => {
+export const stateWithTopic = (level?: number): MutableLogState => {
   const logState = createLogState(0)
-  applyEffects(logState, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  applyEffects(logState, genesisAt(level))
   settle(logState, [createTopicOf("orders")])
   return logState
 }

@@ -10,11 +10,12 @@ import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { SegmentCommits } from "#core/log/segment-commits.ts"
 import { LogPeers } from "#core/log/log-peers.ts"
 import { LogServer, SequencerView, layer as sequencedLogLayer } from "#core/log/sequenced-log.ts"
+import { createLogState } from "#core/log/state/log-state.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type LogRow, MetadataStore } from "#core/ports/metadata-store.ts"
 import { uuidFromRandom } from "#core/model/uuid.ts"
 import { makeRestorableDatabase } from "../../fakes/restorable-database.ts"
-import { NOW_MS, randomOf } from "./log-builders.ts"
+import { genesisAt, NOW_MS, randomOf, rowAfter } from "./log-builders.ts"
 import { MemoryPeers } from "./memory-peers.ts"
 
 export type Store = MetadataStore["Service"]
@@ -76,6 +77,7 @@ export const agentOf = Effect.fnUntraced(function* (world: LogWorld, options: Ag
   const session = options.profile === undefined ? entropy.uuid() : sessionWith(entropy.uuid(), options.profile)
   const entered = world.peers.enter({ name, session, nodeId, region: options.region ?? HOME })
   const store = gated(options.store ?? world.store, entered.backPressure)
+  if (nodeId === 1 && (yield* Effect.orDie(world.store.tail(0))).seq === 0) yield* Effect.orDie(startLog(world.store))
   const context = yield* Layer.build(
     sequencedLogLayer({
       ...(options.indexFlusher === undefined ? {} : { indexFlusher: options.indexFlusher }),
@@ -104,6 +106,9 @@ export const agentOf = Effect.fnUntraced(function* (world: LogWorld, options: Ag
   }
   return agent
 })
+
+/** An agent sets the format level before it starts its sequencer. Here the first row does that. */
+const startLog = (store: Store) => store.append(rowAfter(createLogState(0), genesisAt(), { isKept: true }))
 
 /** Blocks the database calls of an agent that was killed or frozen. */
 const gated = (store: Store, backPressure: Latch.Latch): Store => ({

@@ -12,6 +12,7 @@ import {
   batchOf,
   commitOf,
   createTopicOf,
+  genesisAt,
   idempotent,
   idOf,
   NOW_MS,
@@ -54,7 +55,7 @@ export const historyOf = (
     rows.push(row)
     applyRow(state, row)
   }
-  add([{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  add(genesisAt())
   for (let n = 1; n <= entries; n += 1) {
     const nowMs = NOW_MS + n * stepMs + whole(1_000)
     const draw = random()
@@ -66,7 +67,9 @@ export const historyOf = (
       add([{ kind: "indexed", throughSeq: Math.max(1, state.indexedAtSeq) }])
     } else {
       const times = { nowMs, databaseMs: nowMs - behindMs }
-      add(decide(state, commandsOf({ state, isSteady }, n, nowMs, random), times).effects)
+      const { effects } = decide(state, commandsOf({ state, isSteady }, n, nowMs, random), times)
+      // Deleted topics are purged at once, as they are when too many are kept.
+      add(effects.filter(({ kind }) => kind !== "topic-kept"))
     }
   }
   return { rows, state }

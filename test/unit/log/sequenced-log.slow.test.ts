@@ -35,11 +35,11 @@ import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 type Log = CommitLog["Service"]
 
-/** The fault at the n-th append after the genesis, the epoch and the topic; none elsewhere. */
+/** The fault at the n-th append after the epoch and the topic; none elsewhere. */
 const atAppend =
   (fault: Fault, calls: ReadonlyArray<number> = [0]): FaultPlan =>
   ({ operation, index }) =>
-    operation === "append" && calls.includes(index - 3) ? fault : undefined
+    operation === "append" && calls.includes(index - 2) ? fault : undefined
 
 const failing: Fault = { kind: "fail-before", reason: "Unavailable", outcome: "indefinite" }
 
@@ -103,7 +103,7 @@ describe("an append that goes wrong", () => {
             : { kind: "fail-after", reason: "Unavailable" }
       const log = yield* inTime(agentLog(world, { store: spying, plan }))
       yield* inTime(log.submit(createTopicOf("orders")))
-      assert.isAbove(nonces.length, 2)
+      assert.isAtLeast(nonces.length, 2)
       const bySeq = new Map<string, string>()
       for (const line of nonces) {
         const [seq, nonce] = line.split(" ") as [string, string]
@@ -503,7 +503,7 @@ describe("the start", () => {
   it.effect("is given up where rows come that do not follow on what was applied", () =>
     Effect.gen(function* () {
       const { world, store, log } = yield* withTopic()
-      for (let segment = 1; segment <= 3; segment += 1) yield* inTime(commit(log, segment))
+      for (let segment = 1; segment <= 3 + portLimits.logRowsAhead; segment += 1) yield* inTime(commit(log, segment))
       const gap: Store = {
         ...store,
         read: (range) => Effect.map(store.read(range), (rows) => rows.filter((row) => row.seq !== 4))

@@ -54,7 +54,6 @@ it.effect.each([
 ])("on an agent that has started after a deletion, %s", ([, command, isDelayed]) =>
   Effect.gen(function* () {
     const [state, clock] = [stateWithTopic(), yield* Clock.Clock]
-    applyEffects(state, [{ kind: "format-raised", level: 5 }])
     applyEffects(state, [{ kind: "configured", resource: PINNING.resource, configs: PIN }])
     settle(state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
     let submittedAtMs = 0

@@ -144,10 +144,10 @@ describe("the bytes that 0.4.0 exchanges", () => {
   })
 
   it("of PeerPing", () => {
-    assert.strictEqual(request(PeerPing, { shard: 1 }), `271300000000000700016100${"00000001"}00`)
+    assert.strictEqual(request(PeerPing, { shard: 1 }), `271300010000000700016100${"00000001"}00`)
     assert.strictEqual(
-      response(PeerPing, { epoch: 2, tailSeq: 3, isActing: true }),
-      `0000000700${"0000000000000002"}${"0000000000000003"}${"01"}00`
+      response(PeerPing, { epoch: 2, tailSeq: 3, isActing: true, tailNonce: session, formatLevel: 7 }),
+      `0000000700${"0000000000000002"}${"0000000000000003"}${"01"}${session}${"00000007"}00`
     )
   })
 

@@ -66,6 +66,7 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
     order = new ProduceOrder(order)
     const countWork = (ms: number) => (agent.threadMs += ms)
     const context = {
+      principal: "User:ANONYMOUS",
       apiVersion: 9,
       order,
       peer: "10.0.0.1:1",

@@ -43,7 +43,7 @@ it.each([
   [{ atRiskIn: "west", ackedBuckets: ["west"] }, "originalAtRisk"]
 ])("a retry that did not reach the sequencer matters only while segments are at risk (%o)", (where, expected) => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 5 }, commitOf(1, [runOf([idempotent(7, 0, 0)])], where)])
+  settle(state, [commitOf(1, [runOf([idempotent(7, 0, 0)])], where)])
   const lost = new LostBatches()
   lost.add(batch(0), 0)
   assert.equal(lost.impliedAcks.screen(batch(1), { result: "accepted" }, state).result, expected)
@@ -61,7 +61,7 @@ it.each([
   const state = stateWithTopic()
   const write = (id, producerId, sequence, where) => commitOf(id, [runOf([idempotent(producerId, 0, sequence)])], where)
   const writes = [write(1, 7, 0, original), write(2, 7, 1), write(3, 7, 2), write(4, 8, 0, other)]
-  settle(state, [{ kind: "raise-format", level: 5 }, ...writes])
+  settle(state, [...writes])
   const lost = new LostBatches()
   lost.add(stored(0), 0)
   for (const baseOffset of [1, 2]) {
@@ -75,7 +75,6 @@ it.each([
 it("the batch behind a failed retry of a pinned topic is not acknowledged, because the bucket may be a new one", () => {
   const state = stateWithTopic()
   const write = (sequence) => commitOf(1 + sequence, [runOf([idempotent(7, 0, sequence)])], { bucketSet: "local=west" })
-  settle(state, [{ kind: "raise-format", level: 5 }])
   const resource = { type: "topic", name: TOPIC }
   applyEffects(state, [{ kind: "configured", resource, configs: [["meridian.placement", "local:west"]] }])
   settle(state, [write(0), write(1)])

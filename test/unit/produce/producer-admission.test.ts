@@ -7,7 +7,6 @@ import { TestClock } from "effect/testing"
 import { assert, it } from "@effect/vitest"
 import { brokerConfigsProblem } from "#core/config/broker-config.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
-import { decide } from "#core/log/sequencer/decide.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { makeProducerAdmission } from "#core/produce/admission/producer-admission.ts"
@@ -16,10 +15,9 @@ import { ownerOf } from "#core/security/producer-owner.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { digest } from "../../support/log-digest.ts"
 import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
-import { applyEffects, commitOf, idempotent, NOW_MS, runOf, TOPIC } from "../log/log-builders.ts"
+import { applyEffects, idempotent, TOPIC } from "../log/log-builders.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { newProducers, ProducerWorld } from "./producer-world.ts"
-import { checkLevel } from "#core/log/format/effect.ts"
 
 const [LEAKY, STEADY] = ["User:leaky", "User:CN=steady,O=shop"]
 const OVERRIDES = "max.producers.per.principal.overrides"
@@ -99,21 +97,13 @@ it("keeps its counts across a checkpoint, and drops a deleted topic's producers"
   assert.deepStrictEqual([...restored.producersByOwner.entries()], [])
 })
 
-it("writes no owner while older agents may read the log", () => {
-  const world = new ProducerWorld({ level: 2 })
-  world.send(LEAKY, [{ id: 1 }])
-  assert.strictEqual(world.countOf(ANONYMOUS), 1)
-  const owned = commitOf(99, [runOf([{ ...idempotent(2, 0, 0), owner: 7 }])])
-  assert.throws(() => checkLevel(2, decide(world.state, [owned], { nowMs: NOW_MS }).effects), /needs format level 3/)
-})
-
 it("identifies a principal by the same number in every version", () => {
   assert.strictEqual(ownerOf(LEAKY), 0x41482d2fbfe1)
 })
 
 it("explains why an override is invalid", () => {
   for (const value of ["leaky:5", "User:leaky", "User:a:-1", "User:a:5,User:b:6"]) {
-    const problem = brokerConfigsProblem(new Map([[OVERRIDES, value]]), { scope: "cluster", formatLevel: 3 })
+    const problem = brokerConfigsProblem(new Map([[OVERRIDES, value]]), "cluster")
     assert.include(problem, "is not User:NAME:COUNT")
   }
 })

@@ -12,8 +12,8 @@ import {
   applyEffects,
   commitOf,
   createTopicOf,
+  genesisAt,
   idempotent,
-  idOf,
   NOW_MS,
   runOf,
   settle,
@@ -36,9 +36,8 @@ export class ProducerWorld {
   )
   #nowMs = NOW_MS
 
-  constructor({ partitions = 2, level = FORMAT_LEVEL, configs = {} as Readonly<Record<string, string>> } = {}) {
-    applyEffects(this.state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
-    applyEffects(this.state, [{ kind: "format-raised", level }])
+  constructor({ partitions = 2, configs = {} as Readonly<Record<string, string>> } = {}) {
+    applyEffects(this.state, genesisAt(FORMAT_LEVEL))
     applyEffects(this.state, [{ kind: "configured", resource: ALL_BROKERS, configs: Object.entries(configs) }])
     settle(this.state, [createTopicOf("orders", 1, partitions)])
   }

@@ -114,23 +114,13 @@ describe("an agent that joins an agent group", () => {
     return { steps, fiber: yield* Effect.forkChild(joining) }
   })
 
-  it.effect("does not register below format level 5, at which older agents would list it", () =>
+  it.effect("waits for the first production agent of a new cluster", () =>
     Effect.gen(function* () {
-      const { steps, fiber } = yield* join({ formatLevel: 4, holder })
-      yield* TestClock.adjust(60_000)
-      assert.match((yield* Effect.flip(Fiber.join(fiber))).message, /needs format level 5, but .* is at level 4/)
-      assert.isEmpty(steps)
-    })
-  )
-
-  it.effect("waits for the first production agent of a new cluster, and then for that level", () =>
-    Effect.gen(function* () {
-      const state = { formatLevel: 1 }
+      const state = {}
       const { steps, fiber } = yield* join(state, [holder])
       yield* TestClock.adjust(60_000)
       Object.assign(state, { holder })
       yield* TestClock.adjust(5_000)
-      state.formatLevel = 5
       yield* settle
       yield* Fiber.join(fiber)
       assert.deepStrictEqual(steps, ["agent.waiting_for_production", "registered"])
@@ -140,7 +130,7 @@ describe("an agent that joins an agent group", () => {
   it.effect("warns if it has less memory than the production agents", () =>
     Effect.gen(function* () {
       const large = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 4 * GiB }) }
-      const { steps, fiber } = yield* join({ formatLevel: 5, holder }, [large])
+      const { steps, fiber } = yield* join({ holder }, [large])
       yield* Fiber.join(fiber)
       assert.deepStrictEqual(steps, ["registered", "agent.smaller_than_production"])
     })

@@ -34,14 +34,14 @@ it("status reports the database's problem only if an inline topic is affected", 
 })
 
 it("status recommends automatic inline writes where they would help, until the operator has chosen", () => {
-  const shown = ({ cluster = {}, formatLevel = 6, ...options }: Record<string, any>) => {
-    const state = { formatLevel, configsOf: () => new Map<string, string>(Object.entries(cluster)) }
+  const shown = ({ cluster = {}, ...options }: Record<string, any>) => {
+    const state = { configsOf: () => new Map<string, string>(Object.entries(cluster)) }
     const isRecommended = isAutoInlineRecommended(state, { checkInline: () => undefined, ...options } as never)
     return section.view({ isAutoInlineRecommended: isRecommended })
   }
   assert.include(JSON.stringify(shown({})), `--add-config ${AUTO_INLINE_CONFIG}=true`)
   const unhelped = [{ hasInstantSegments: true }, { inlineBytesPerSecond: 0 }, { checkInline: () => "no standby" }]
-  for (const each of [{ cluster: { [AUTO_INLINE_CONFIG]: "false" } }, { formatLevel: 5 }, ...unhelped]) {
+  for (const each of [{ cluster: { [AUTO_INLINE_CONFIG]: "false" } }, ...unhelped]) {
     assert.isEmpty(shown(each))
   }
 })

@@ -121,7 +121,6 @@ describe("background work on a local bucket set", () => {
 
   it("starts when a topic is pinned to the region, and continues after the topic has been moved", () => {
     const state = stateWithTopic()
-    applyEffects(state, [{ kind: "format-raised", level: 5 }])
     assert.deepStrictEqual(namesIn(state), ["quorum"])
     place(state, "local:west")
     assert.deepStrictEqual(namesIn(state), ["quorum", "local=west"])

@@ -10,14 +10,13 @@ import { credentialIdsIn, credentialRowOf, credentialsOf } from "#core/security/
 import { CredentialLookup } from "#core/security/sasl/credential-lookup.ts"
 import { plainServer } from "#core/security/sasl/plain-server.ts"
 import { upsertionOf } from "../../samples/scram-users.ts"
-import { applyEffects, settle, stateWithTopic } from "../log/log-builders.ts"
+import { settle, stateWithTopic } from "../log/log-builders.ts"
 
 const [SHA_256, SHA_512] = ["SCRAM-SHA-256", "SCRAM-SHA-512"] as const
 const OLD = credentialsOf({ user: "app", password: "old", iterations: 4_096 })
 
 const cluster = Effect.fnUntraced(function* (credentials = OLD) {
   const state = stateWithTopic()
-  applyEffects(state, [{ kind: "format-raised", level: 3 }])
   const submit = (command) => Effect.map(Effect.yieldNow, () => settle(state, [command])[0])
   const services = { log: { state, barrier: Effect.void, submit }, entropy: { uuid: () => "secret" } }
   const actor = { principal: "User:admin" }

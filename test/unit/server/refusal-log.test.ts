@@ -16,10 +16,7 @@ const makeRefusals = Effect.map(Clock.Clock, (clock) => {
   const logs = new LogCollector()
   let port = 50_000
   const refuse = (clientId: string) =>
-    Effect.provide(
-      refusals.transactionBeforeFormatLevel({ clientId, peer: `10.0.0.7:${port++}` }, "payments-1"),
-      logs.layer
-    )
+    Effect.provide(refusals.transactionTooLarge({ clientId, peer: `10.0.0.7:${port++}` }, "payments-1"), logs.layer)
   return { entries: logs.entries, refuse }
 })
 
@@ -29,9 +26,9 @@ describe("a refused client", () => {
       const { entries, refuse } = yield* makeRefusals
       for (let attempt = 0; attempt < 5; attempt++) yield* refuse("payments")
       assert.lengthOf(entries, 1)
-      assert.strictEqual(entries[0]!.event, "produce.transactions_unsupported")
+      assert.strictEqual(entries[0]!.event, "transaction.too_large")
       assert.include(entries[0]!.fields, { clientId: "payments", transactionalId: "payments-1" })
-      assert.include(entries[0]!.fields["fix"], "upgrade")
+      assert.include(entries[0]!.fields["fix"], "smaller")
       yield* refuse("refunds")
       assert.lengthOf(entries, 2, "another client")
     })

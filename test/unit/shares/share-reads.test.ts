@@ -74,7 +74,6 @@ it.effect.each([
   Effect.gen(function* () {
     const state = stateWithTopic()
     const place = { groupId: "workers", topicId: TOPIC, partition: 0 }
-    settle(state, [{ kind: "raise-format", level: 6 }])
     settle(state, [commitOf(1, [runOf([idempotent(7, 0, 0)])])])
     state.shares.apply({ kind: "shares-reset", ...place, offsets: [{ ...place, offset: 0 }], removed: [] })
     const submit = (command) =>

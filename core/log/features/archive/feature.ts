@@ -5,7 +5,7 @@
 import { type Local, type LogFeature, type Section } from "../feature.ts"
 import { smallEffect } from "#core/log/format/checks.ts"
 import { byteArray, flag, list, number, optional, record, type Verdict } from "#core/log/format/field.ts"
-import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 
 export interface ArchiveSetting {
@@ -66,7 +66,7 @@ export const ARCHIVE: LogFeature<{
       bytesMax: smallEffect,
       decide: ({ overlay, emit }, { timeline, key, isExposed }) => {
         const next = { timeline, key, isExposed }
-        if (!hasFeature(overlay, "archive") || !isNext(overlay.archive, next)) return { result: "refused" }
+        if (!isNext(overlay.archive, next)) return { result: "refused" }
         overlay.archive = next
         emit({ kind: "archive-set", ...next })
         return { result: "set" }

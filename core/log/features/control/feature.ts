@@ -221,7 +221,7 @@ export const timesPassed = (
   const hasMove =
     !isRecovery && effects.some((effect) => effect.kind === "configured" && changesBucketSet(state, effect))
   if (databaseMs < nowMs || isLate || hasPack || hasMove) passed.push(timeEffectOf(nowMs))
-  if (hasFeature(state, "producerClock") && uncountedMs >= logLimits.producerTimeStepMs) {
+  if (uncountedMs >= logLimits.producerTimeStepMs) {
     passed.push({ kind: "time-passed", elapsedMs: uncountedMs })
   }
   return passed

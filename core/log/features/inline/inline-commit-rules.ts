@@ -28,7 +28,6 @@ import {
   refuseAll,
   resultOfCommit
 } from "../segments/segment-rules.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type DecideContext } from "../feature.ts"
 import { batchCountOf, type CommitSegmentResult } from "../segments/format.ts"
 import { assertRuns } from "../segments/segment-check.ts"
@@ -80,7 +79,7 @@ export const commitInline = (
   const first = firstCommitOf(context, command)
   if (first !== undefined) return resultOfCommit(first)
   const declined = { segmentId: declinedIdOf(segmentId), createdAtMs }
-  if (!hasFeature(overlay, "transactions") || overlay.commits.has(declined.segmentId)) {
+  if (overlay.commits.has(declined.segmentId)) {
     return refuseAll(command, "declined")
   }
   if (isAheadOfClock(context, command)) return refuseAll(command, "clockAhead")
@@ -120,23 +119,15 @@ const mayOvertakePrevious = (context: DecideContext, { previousId }: CommitInlin
 const allowsInline = ({ overlay }: DecideContext, topicId: Uuid): boolean => {
   if (overlay.topic(topicId) === undefined) return false
   const configsOf = (resource: ConfigResource): ReadonlyMap<string, string> => overlay.configMapOf(resource)
-  const cluster = { formatLevel: overlay.formatLevel, configsOf }
-  return inlineModeOf(cluster, configsOf({ type: "topic", name: topicId })) !== "never"
+  return inlineModeOf({ configsOf }, configsOf({ type: "topic", name: topicId })) !== "never"
 }
-
-/** Before format level 6, the next sequencer may be one that lets no transaction end at the higher limit. */
-export const unpackedRecordBytesMaxOf = (state: { readonly formatLevel: number }): number =>
-  Math.min(
-    logLimits.unpackedRecordBytesMax,
-    hasFeature(state, "autoInline") ? Infinity : logLimits.unpackedRecordBytesMaxAtLevel5
-  )
 
 const hasRoom = ({ overlay, nowMs }: DecideContext, command: CommitInline): boolean => {
   const { inline, commits } = overlay
   return (
     inline.commitBytes + command.bytes.length <= logLimits.inlineBytesPerEntry &&
     inline.commitBatches + batchCountOf(command) <= logLimits.inlineBatchesPerEntry &&
-    inline.unwrittenBytes + command.bytes.length <= unpackedRecordBytesMaxOf(overlay) &&
+    inline.unwrittenBytes + command.bytes.length <= logLimits.unpackedRecordBytesMax &&
     commits.countSince(nowMs - logLimits.inlineCommitsSpanMs) < logLimits.inlineCommitsMax
   )
 }

@@ -6,7 +6,6 @@
  * no client can change, and which every checkpoint and backup contains.
  */
 import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS, type ConfigResource } from "#core/log/format/resource.ts"
 import { INLINE_CONFIG, isInlineValue, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type Configured } from "../configs/format.ts"
@@ -17,7 +16,6 @@ type Configs = ReadonlyMap<string, string>
 export type InlineMode = "always" | "auto" | "never"
 
 export interface ClusterConfigs {
-  readonly formatLevel: number
   configsOf(resource: ConfigResource): Configs
 }
 
@@ -42,5 +40,5 @@ export const inlineModeOf = (cluster: ClusterConfigs, topicConfigs: Configs): In
   if (pinnedRegionOf(topicConfigs) !== undefined) return "never"
   const own = topicConfigs.get(INLINE_CONFIG)
   if (own !== undefined) return isInlineValue(own) ? "always" : "never"
-  return hasFeature(cluster, "autoInline") && autoInlineChoiceOf(cluster) === true ? "auto" : "never"
+  return autoInlineChoiceOf(cluster) === true ? "auto" : "never"
 }

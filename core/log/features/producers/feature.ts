@@ -3,7 +3,7 @@ import { type Configured } from "../configs/format.ts"
 import { type DecideContext, type LogFeature, type Sent } from "../feature.ts"
 import { always, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { number, record, resultCodec } from "#core/log/format/field.ts"
-import { baseOf, hasOwnRange, type Issuer, PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
+import { baseOf, type Issuer, PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import {
@@ -29,7 +29,7 @@ export const buildMoveToBase = ({ clusterId, nextProducerId: first }: Pick<Issue
 
 /** Returns the first of `count` consecutive ids. */
 export const allocateProducerIds = ({ overlay, emit }: DecideContext, count: number): number => {
-  if (hasOwnRange(overlay) && overlay.configsOf(PRODUCER_IDS_RESOURCE).length === 0) {
+  if (overlay.configsOf(PRODUCER_IDS_RESOURCE).length === 0) {
     const move = buildMoveToBase(overlay)
     overlay.configure(PRODUCER_IDS_RESOURCE, move.configs)
     overlay.nextProducerId = move.base

@@ -5,7 +5,7 @@ import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
 import { type Field, inOneSlice, list, number, record, text, uuid, verdict } from "#core/log/format/field.ts"
-import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Rewrite, REWRITE_RESULTS, type RewriteResult, type RewriteStepped } from "./format.ts"
 import { planField, stepField, writtenField } from "./rewrite-bytes.ts"
@@ -72,7 +72,6 @@ export const REWRITES: LogFeature<{
       check: ({ step }) => assertStep(step),
       bytesMax: ({ step }) => stepBytesMax(step),
       decide: ({ overlay, emit }, command) => {
-        if (!hasFeature(overlay, "storage")) return { result: "later" }
         const standing = overlay.rewrites.take(command.step)
         if (standing === "due") emit({ kind: "rewrite-stepped", step: command.step })
         if (standing !== "differs") return { result: standing === "due" || standing === "repeated" ? "done" : standing }

@@ -174,12 +174,6 @@ export const followsPlacement = (state: Pick<RewrittenState, "storedTopicById">,
     return topic === undefined || !isMisplaced(plan.bucketSet, topic.configs)
   })
 
-/** Returns how many plans may be open, and how many may be swapped but not ended. */
-export const rewriteCapsOf = (formatLevel: number): { readonly openMax: number; readonly swappedMax: number } =>
-  hasFeature({ formatLevel }, "largePlans")
-    ? { openMax: logLimits.rewritesOpenMax, swappedMax: logLimits.rewritesSwappedMax }
-    : { openMax: logLimits.rewritesOpenMaxAtLevel4, swappedMax: logLimits.rewritesSwappedMaxAtLevel4 }
-
 /** Compaction removes records, so it must not touch the topics of a snapshot. Other rewrites keep all records. */
 const compactsSnapshot = ({ snapshots }: RewrittenState, plan: RewritePlan): boolean =>
   plan.kind === "compact" && piecesOf(plan).some(({ topicId }) => snapshots.includes(topicId))
@@ -187,8 +181,7 @@ const compactsSnapshot = ({ snapshots }: RewrittenState, plan: RewritePlan): boo
 const standingOfPlan = (state: RewrittenState, { open, swapped }: RewritesImage, plan: RewritePlan): StepStanding => {
   if (compactsSnapshot(state, plan)) return "refused"
   if (plan.createdAtMs <= state.segments.forgottenMs || !followsPlacement(state, plan)) return "refused"
-  const { openMax, swappedMax } = rewriteCapsOf(state.formatLevel)
-  if (open.length >= openMax || swapped.length >= swappedMax) return "later"
+  if (open.length >= logLimits.rewritesOpenMax || swapped.length >= logLimits.rewritesSwappedMax) return "later"
   const earlier = open.flatMap((rewrite) => (sharePartition(rewrite.plan, plan) ? spansOf(rewrite.plan) : []))
   for (const [key, span] of spansOf(plan)) {
     const partition = partitionOf(state, span)
@@ -311,10 +304,9 @@ export class RewritesOverlay {
 
   /**
    * A swap changes its partitions' rewritten ranges, which the overlay does not track. A step that depends on those
-   * ranges must therefore wait for the next entry. Below format level 5, every step after a swap must wait.
+   * ranges must therefore wait for the next entry.
    */
   private dependsOnSwap(step: RewriteStep): boolean {
-    if (!hasFeature(this.state, "largePlans")) return this.swapped.length > 0
     const plan = step.name === "planned" ? step.plan : step.name === "sealed" ? this.openOf(step)?.plan : undefined
     return this.swapped.some(
       (swapped) => swapped.planId === step.planId || (plan !== undefined && sharePartition(swapped.plan, plan))

@@ -19,7 +19,6 @@ import { endOffsetOf, originalOffsetsOf } from "#core/log/state/producer-states.
 import { overlaps } from "./segment-risks.ts"
 import { type TransactionalProducer } from "../transactions/transaction-table.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { type PartitionRange, type TopicPartition } from "#core/log/format/partition.ts"
@@ -44,9 +43,7 @@ export const duplicateRefusal = (
   if (overlay.risks.abandoned.lastRangeIn(original) !== undefined) return "outOfOrderSequence"
   const own = retry.kind === "commit-segment" ? (retry.atRiskIn ?? regionOfLocalSet(retry.bucketSet)) : undefined
   const regions = [...soleRegionsOf(overlay.applied, original), ...soleRegionsInEntry(context, original)]
-  if (regions.every((region) => region === own)) return undefined
-  // Older agents do not know the exact result. They also return a retriable error for the other one.
-  return hasFeature(overlay, "lostCopies") ? "originalAtRisk" : "snapshotPending"
+  return regions.every((region) => region === own) ? undefined : "originalAtRisk"
 }
 
 /** The counterpart of `soleRegionsOf` for the commits of the entries in flight, and of the entry that is being decided. */

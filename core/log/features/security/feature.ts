@@ -2,7 +2,7 @@
 import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
 import { EFFECT_BYTES_MAX, nothingToCheck, VARINT_BYTES_MAX } from "#core/log/format/checks.ts"
 import { list, oneOf, optionalText, pair, record, text, verdict, type Verdict } from "#core/log/format/field.ts"
-import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import {
@@ -30,11 +30,8 @@ export interface ChangeSecurity {
   }>
 }
 
-/**
- * `conflict` means that a row matches neither `before` nor `after`. `too-early` means that the format level has no
- * security tables yet.
- */
-type ChangeSecurityResult = Verdict<"changed" | "conflict" | "full" | "too-early">
+/** `conflict` means that a row matches neither `before` nor `after`. */
+type ChangeSecurityResult = Verdict<"changed" | "conflict" | "full">
 
 /** Changes credentials or ACLs. */
 export interface SecurityChanged {
@@ -106,7 +103,7 @@ export const SECURITY: LogFeature<{
           record({ key: text("row's key"), before: optionalText("value before"), after: optionalText("value after") })
         )
       }),
-      result: verdict("changed", "conflict", "full", "too-early"),
+      result: verdict("changed", "conflict", "full"),
       check: ({ changes }) => {
         assert(changes.length <= logLimits.securityRowsPerCommand, `too many rows in one command: ${changes.length}`)
         assert(new Set(changes.map(({ key }) => key)).size === changes.length, "a command must not change a row twice")
@@ -121,7 +118,6 @@ export const SECURITY: LogFeature<{
           EFFECT_BYTES_MAX
         ),
       decide: ({ overlay, emit }, { table, changes }) => {
-        if (!hasFeature(overlay, "security")) return { result: "too-early" }
         const stored = overlay.security[table]
         const open = changes.filter(({ key, after }) => stored.get(key) !== after)
         if (open.length === 0) return { result: "changed" }

@@ -67,6 +67,7 @@ export interface ResetShares extends Reset {
 export const SHARE_VERDICTS = [
   "done",
   "deposed",
+  /** No sequencer returns this. It keeps the numbers of the results after it. */
   "too-early",
   "unknown",
   "other-type",

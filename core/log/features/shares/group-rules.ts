@@ -1,13 +1,11 @@
 /** Decides the commands that change the members and the start offsets of a share group [pure]. */
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import {
   type ChangeShareMember,
   memberBytesMax,
   type ResetShares,
   type ShareEffect,
-  SHARES_FORMAT,
   type ShareVerdict,
   type StartShares
 } from "./format.ts"
@@ -69,7 +67,6 @@ const reset = (context: ShareContext, command: Omit<ResetShares, "kind" | "group
 /** Returns undefined if the group exists or can be created. */
 const creationRefusalOf = ({ overlay }: ShareContext, groupId: string): ShareVerdict | undefined => {
   if (overlay.shares.group(groupId) !== undefined) return undefined
-  if (!hasFeature(overlay, SHARES_FORMAT)) return "too-early"
   if (overlay.groups.get(groupId) !== undefined) return "other-type"
   const { groups, groupBytes } = overlay.shares.usage
   return groups >= shareLogLimits.groupsMax || groupBytes >= shareLogLimits.groupsBytesMax ? "full" : undefined

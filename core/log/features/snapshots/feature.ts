@@ -3,7 +3,7 @@ import { type DecideContext, type LogFeature, type Section, type Sent } from "..
 import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { assertTopicId, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { list, number, oneOf, record, resultCodec, text, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
-import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import {
@@ -32,8 +32,7 @@ const REQUEST_RESULTS = [
   "busy",
   /** The snapshots would exceed the limit on their number, or on their partitions. */
   "full",
-  "unknown-topic",
-  "too-early"
+  "unknown-topic"
 ] as const
 
 export interface RequestSnapshotResult {
@@ -78,7 +77,6 @@ const requestSnapshot = (context: Context, command: RequestSnapshot): RequestSna
   const { name, ttlMs, waitMs, topics } = command
   const { snapshots } = overlay
   const { pending } = snapshots
-  if (!hasFeature(overlay, "snapshots")) return { result: "too-early", snapshotId: 0 }
   const existing = pending?.name === name ? pending : snapshots.named(name)
   if (existing !== undefined) return { result: "exists", snapshotId: existing.snapshotId }
   if (pending !== undefined) return { result: "busy", snapshotId: pending.snapshotId }

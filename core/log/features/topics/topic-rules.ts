@@ -7,7 +7,6 @@ import { isMirrored } from "../ownership/topic-ownership.ts"
 import { isEvacuated } from "../placement/placement-rules.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { hasRoomForMarkers, writeMarkers } from "../transactions/transaction-rules.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS, type Configs } from "#core/log/format/resource.ts"
 import { type Verdict } from "../../format/field.ts"
 import { type KeptGroupOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
@@ -196,7 +195,7 @@ export const deleteTopic = (context: Context, { topicId, mayBeDone }: DeleteTopi
  * collection would never delete those segments.
  */
 const keepTopic = ({ overlay, emit, databaseMs }: Context, topicId: Uuid): void => {
-  if (!hasFeature(overlay, "storage") || !overlay.takeRoomToKeep(topicId)) return
+  if (!overlay.takeRoomToKeep(topicId)) return
   const configs = new Map(overlay.configsOf({ type: "topic", name: topicId }))
   const graceMs = deleteGraceMsOf(configs, new Map(overlay.configsOf(ALL_BROKERS)))
   overlay.keepTopic(topicId)
@@ -213,8 +212,7 @@ export const restoreTopic = (context: Context, { topicId, name }: RestoreTopic):
   if (overlay.topicColliding(name) !== undefined) return { result: "exists" }
   if (missingRestrictions(restrictionsOfName(overlay, name), kept.topic.configs).size > 0) return { result: "exists" }
   if (!hasRoomForKeptOffsets(context, kept.committedOffsets)) return { result: "full" }
-  // Below level 5, applying `topic-restored` aborts these transactions without markers.
-  const abandoned = hasFeature(overlay, "transactions") ? mirroredTransactionsOf(kept) : []
+  const abandoned = mirroredTransactionsOf(kept)
   if (!hasRoomForMarkers(context, abandoned.length)) return { result: "full" }
   if (!takeName(context, name, LOCAL)) return { result: "exists" }
   const restored = { kind: "topic-restored", topicId, name, restoredAtMs: databaseMs } as const

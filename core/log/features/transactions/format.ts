@@ -123,7 +123,7 @@ export const TRANSACTION_RESULTS = [
   "too-large",
   /** The principal, or the cluster, has reached its limit of transactional ids. */
   "too-many-ids",
-  /** The log has not reached format level 5 yet. */
+  /** No sequencer returns this. It keeps the number of the result after it. */
   "too-early",
   /** The group coordinator's epoch has ended. */
   "deposed"

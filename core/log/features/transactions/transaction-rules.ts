@@ -46,7 +46,6 @@ import { hasRoomForOffsets } from "../groups/group-limits.ts"
 import { hasUncheckedRecords, mayHaveLostRecords } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback } from "../ownership/mirror-rules.ts"
 import { allocateProducerIds } from "../producers/feature.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
@@ -74,7 +73,7 @@ type Context = DecideContext<TransactionEffect>
 export const decideBy =
   <Command>(rule: (context: Context, command: Command) => Decision) =>
   (context: Context, command: Command): TransactionResult => {
-    const decision = hasFeature(context.overlay, "transactions") ? rule(context, command) : "too-early"
+    const decision = rule(context, command)
     if (typeof decision === "string") return { result: decision, ...NO_PRODUCER }
     return { result: "done", producerId: decision.producerId, producerEpoch: decision.producerEpoch }
   }

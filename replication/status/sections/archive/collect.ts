@@ -13,7 +13,7 @@ import { type ArchiveFields, type ArchiveState, section as view } from "./view.t
 
 const ArchiveReport = Schema.Struct({
   archive: Schema.Struct({
-    mode: Schema.Literals(["on", "disabled", "too-early", "unprotected"]),
+    mode: Schema.Literals(["on", "disabled", "unprotected"]),
     archivedSeq: Schema.Finite,
     lagMs: Schema.Finite,
     baseLagMs: Schema.Finite,

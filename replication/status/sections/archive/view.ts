@@ -9,7 +9,7 @@ export interface ArchiveFields {
 
 export interface ArchiveState {
   /** See `ArchiveMode` in replication/archive/archiver.ts. */
-  readonly mode: "on" | "disabled" | "too-early" | "unprotected"
+  readonly mode: "on" | "disabled" | "unprotected"
   /** The last archived row. It is null unless the archive is on and is known to have a base. */
   readonly archivedSeq: number | null
   /** The age of the oldest row that the archive lacks. It is null unless the archive is on and the sequencer has reported. */
@@ -29,7 +29,6 @@ const LABEL = "archive"
 const NEEDS_BACKUPS = "Until then, a lost database can be restored only from a backup."
 
 const ADVICE: Readonly<Record<string, ReadonlyArray<string>>> = {
-  "too-early": ["off until the commit log reaches format level 6, after all agents are upgraded", NEEDS_BACKUPS],
   disabled: ["off, because archive.enable is false", `Remove that setting to turn it on. ${NEEDS_BACKUPS}`],
   unprotected: [
     "off, because anyone who can read the only bucket could read the users and ACLs in it",

@@ -29,7 +29,7 @@ export const section: SectionView<MirrorsFields> = {
   title: "Mirrored topics",
   position: 50,
   isWide: true,
-  view: ({ mirrors = [] }) => {
+  view: ({ mirrors }) => {
     const shown = mirrors.flatMap(({ topics, time }) => topics.shown.map((each): Row => ({ ...each, time })))
     const total = mirrors.reduce((sum, { topics }) => sum + topics.total, 0)
     const topics = table(sortedBy({ shown, total }, topicOf), { nameOf: topicOf, columns: COLUMNS, details: detailsOf })

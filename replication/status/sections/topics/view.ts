@@ -19,7 +19,6 @@ export interface TopicsFields {
   }
 }
 
-/** Older agents omit the optional fields. */
 export interface TopicStatus extends Traffic {
   readonly name: string
   readonly partitions: number

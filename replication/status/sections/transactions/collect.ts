@@ -3,7 +3,6 @@
  * publishes the same facts as metrics.
  */
 import { Effect, Schema } from "effect"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { durationText, plural } from "#core/model/text/formatting.ts"
@@ -70,7 +69,7 @@ export const collect = ({ log, reports, nowMs }: StatusSource): Collected<Transa
   const shown = oldest.map(({ openForMs, ...rest }) => ({ ...rest, since: sinceOf(nowMs, openForMs)! }))
   return {
     transactions: {
-      isEnabled: hasFeature(state, "transactions"),
+      isEnabled: true,
       transactionalIds: state.transactions.count,
       committedPerSecond: sum("committedPerSecond"),
       abortedPerSecond: sum("abortedPerSecond"),

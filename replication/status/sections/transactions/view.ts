@@ -9,7 +9,7 @@ export interface TransactionsFields {
 }
 
 export interface TransactionsStatus {
-  /** False until the commit log has reached format level 5. */
+  /** Always true. Scripts and the program of 0.4.0 read this field. */
   readonly isEnabled: boolean
   readonly transactionalIds: number
   /** The two rates and `timeouts` are null if the sequencer has not reported them. */
@@ -50,7 +50,6 @@ export const section: SectionView<TransactionsFields> = {
   title: "Transactions",
   position: 100,
   view: ({ transactions, time }) => {
-    if (!transactions.isEnabled) return [note(LABEL, "not available until the commit log reaches format level 5")]
     const summary = note(LABEL, ...summaryOf(transactions, time))
     if (transactions.transactionalIds === 0 && transactions.stableOffsetLag === null) return [onPage(summary)]
     const open = table(transactions.open, {

@@ -25,16 +25,18 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import {
+  applyEffects,
+  batchOf,
   commitOf,
   createTopicOf,
-  stateWithTopic,
+  genesisAt,
   idOf,
-  batchOf,
   NOW_MS,
   randomOf,
   rowAfter,
   runOf,
   settle,
+  stateWithTopic,
   TOPIC
 } from "../log-builders.ts"
 import { assertSound, bodyOf, decodeBody, goldenOf, hexOf, rememberedOf, restored } from "./checkpoint-builders.ts"
@@ -209,7 +211,7 @@ const historyOfDeletions = (entries: number): ReadonlyArray<LogRow> => {
     rows.push(row)
     applyRow(logState, row)
   }
-  add([{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  add(genesisAt())
   const live: Array<Uuid> = []
   for (let n = 1; n <= entries; n += 1) {
     const topicId = idOf("topic", n)
@@ -272,14 +274,14 @@ describe("deleted topics", () => {
     const old = [...logState.deletedTopicIds].filter(([, seq]) => seq <= logState.indexedSeq)
     const body = bodyOf(logState)
     keepingDeleted(old.length, () =>
-      assert.equal(decodeBody(body, logState.seq, 4).deletedTopicIds.size, logState.deletedTopicIds.size)
+      assert.equal(decodeBody(body, logState.seq, 8).deletedTopicIds.size, logState.deletedTopicIds.size)
     )
     keepingDeleted(old.length - 1, () =>
-      assert.throws(() => decodeBody(body, logState.seq, 4), EntryError, /more than/)
+      assert.throws(() => decodeBody(body, logState.seq, 8), EntryError, /more than/)
     )
     const slices = encodeBody({ ...image, deletedTopicIds: new Map([...logState.deletedTopicIds].toReversed()) })
     const reversed = slices.next().value as Buffer
-    assert.throws(() => decodeBody(reversed, logState.seq, 4), EntryError, /deleted at seq/)
+    assert.throws(() => decodeBody(reversed, logState.seq, 8), EntryError, /deleted at seq/)
   })
 })
 
@@ -323,9 +325,9 @@ describe("a checkpoint that does not fit the log state", () => {
       () => stateWithTopic(),
       () => {
         const logState = createLogState(0)
+        applyEffects(logState, genesisAt())
         settle(logState, [])
         for (let n = 0; n < 5; n += 1) settle(logState, [createTopicOf(`other-${n}`, 10 + n)])
-        logState.clusterId = idOf("cluster", 1)
         return logState
       },
       /topic 70.* is missing/
@@ -345,7 +347,7 @@ describe("a checkpoint that does not fit the log state", () => {
       "where a topic lives that was deleted",
       () => {
         const logState = stateWithTopic()
-        settle(logState, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
+        applyEffects(logState, [{ kind: "topic-deleted", topicId: TOPIC }])
         return logState
       },
       () => {
@@ -360,13 +362,13 @@ describe("a checkpoint that does not fit the log state", () => {
       "where nothing is known of a topic that was deleted, though none can have been forgotten",
       () => {
         const logState = stateWithTopic()
-        settle(logState, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
+        applyEffects(logState, [{ kind: "topic-deleted", topicId: TOPIC }])
         return logState
       },
       () => {
         const logState = createLogState(0)
+        applyEffects(logState, genesisAt())
         for (let n = 0; n < 5; n += 1) settle(logState, [createTopicOf(`other-${n}`, 10 + n)])
-        logState.clusterId = idOf("cluster", 1)
         return logState
       },
       /topic 70.* was deleted, but is unknown to the checkpoint/
@@ -410,7 +412,7 @@ describe("a checkpoint that does not fit the log state", () => {
 describe("damaged checkpoints", () => {
   const { state: logState } = historyOf(21, { entries: 60, isSteady: true })
   /** In many small chunks. */
-  const chunks = cutChunks({ version: 4, shard: 0, seq: logState.seq, body: bodyOf(logState) }, 400)
+  const chunks = cutChunks({ version: 8, shard: 0, seq: logState.seq, body: bodyOf(logState) }, 400)
 
   const assertRefused = (damaged: ReadonlyArray<Uint8Array>, message = /./): void => {
     const target = createLogState(0)
@@ -446,7 +448,7 @@ describe("damaged checkpoints", () => {
 
   it("are refused when chunks are missing, doubled, in another order, or of another checkpoint", () => {
     const other = stateOf(historyOf(22, { entries: 120 }).rows)
-    const others = cutChunks({ version: 4, shard: 0, seq: logState.seq, body: bodyOf(other) }, 600)
+    const others = cutChunks({ version: 8, shard: 0, seq: logState.seq, body: bodyOf(other) }, 600)
     assertRefused([], /no chunks/)
     assertRefused(chunks.slice(0, -1), /of \d+ chunks/)
     assertRefused(chunks.slice(1))
@@ -480,7 +482,7 @@ describe("damaged checkpoints", () => {
   it("cause no error other than CheckpointError, even under valid checksums", () => {
     const random = randomOf(7)
     const old = joinChunks(goldenOf(1), { shard: 0 })
-    for (const { body, seq, version } of [{ body: bodyOf(logState), seq: logState.seq, version: 4 as const }, old]) {
+    for (const { body, seq, version } of [{ body: bodyOf(logState), seq: logState.seq, version: 8 as const }, old]) {
       let refusals = 0
       for (let at = 0; at < body.length; at += STRIDE) {
         const lying = Buffer.from(body)
@@ -518,8 +520,8 @@ describe("the format", () => {
   it("keeps seqs above 2^32", () => {
     const body = Buffer.from("body")
     const seq = 2 ** 45 + 7
-    const joined = joinChunks(cutChunks({ version: 4, shard: 3, seq, body }), { shard: 3 })
-    assert.deepEqual({ ...joined, body: Buffer.from(joined.body) }, { shard: 3, seq, body, version: 4 })
+    const joined = joinChunks(cutChunks({ version: 8, shard: 3, seq, body }), { shard: 3 })
+    assert.deepEqual({ ...joined, body: Buffer.from(joined.body) }, { shard: 3, seq, body, version: 8 })
   })
 
   it("takes few bytes for an idle partition", () => {

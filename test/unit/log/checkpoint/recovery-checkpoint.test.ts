@@ -7,7 +7,7 @@ import { LogTail } from "#core/log/tail/log-tail.ts"
 import { makeLogRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { writeCheckpoint } from "../../../contract/metadata-store/rows.ts"
 import { appendEffects } from "../upkeep/index-flusher-harness.ts"
-import { idOf, stateWithTopic } from "../log-builders.ts"
+import { genesisAt, stateWithTopic } from "../log-builders.ts"
 import { entropyOf, memoryStore } from "../log-harness.ts"
 
 it.effect("a recovery that ends at the seq of a lost checkpoint writes its own checkpoint at the next seq", () =>
@@ -16,7 +16,7 @@ it.effect("a recovery that ends at the seq of a lost checkpoint writes its own c
     const lost = stateWithTopic()
     yield* writeCheckpoint(store, { shard: 0, seq: lost.seq, chunks: encodeCheckpoint(lost) })
     const tail = new LogTail({ store, shard: 0, pollIntervalMs: 1_000, clock: yield* Clock.Clock })
-    yield* appendEffects(store, tail.state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+    yield* appendEffects(store, tail.state, genesisAt())
     yield* appendEffects(store, tail.state, [])
     assert.equal(tail.state.seq, lost.seq)
 

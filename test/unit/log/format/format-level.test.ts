@@ -5,11 +5,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Exit, Fiber, Layer } from "effect"
 import { TestClock } from "effect/testing"
-import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
+import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { checkedEntry, createLogState } from "#core/log/state/log-state.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import { requireFeature } from "#core/log/require-feature.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { autoInlineChoiceOf } from "#core/log/features/inline/inline-mode.ts"
 import { restored } from "../checkpoint/checkpoint-builders.ts"
@@ -112,7 +111,7 @@ describe("raising the level", () => {
       const world = yield* makeWorld
       const one = yield* inTime(agentOf(world, { formatUpgradeDelayMs: 2_000 }))
       const two = yield* inTime(agentOf(world, { formatUpgradeDelayMs: 2_000 }))
-      assert.equal(one.log.state.formatLevel, 1)
+      assert.equal(one.log.state.formatLevel, 6)
       yield* inTime(Effect.sleep(8_000))
       yield* inTime(two.log.barrier)
       assert.deepEqual([one.log.state.formatLevel, two.log.state.formatLevel], [FORMAT_LEVEL, FORMAT_LEVEL])
@@ -188,26 +187,12 @@ describe("a new log", () => {
       const world = yield* makeWorld
       const work = Effect.flatMap(agentOf(world), ({ log }) => log.submit({ kind: "allocate-producer-ids" }))
       yield* inTime(Effect.scoped(work))
-      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), world.store)), 1)
+      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), world.store)), 6)
     })
   )
 })
 
 describe("the format level", () => {
-  it("is kept by checkpoints, which older releases can read as long as the level is 1", () => {
-    const state = stateWithTopic()
-    const versionOf = (chunks) => Buffer.from(chunks[0])[4]
-    assert.equal(versionOf(encodeCheckpoint(state)), 4)
-    const before = digest(state)
-    settle(state, [{ kind: "raise-format", level: 2 }])
-    assert.equal(versionOf(encodeCheckpoint(state)), 5)
-    const restored = createLogState(0)
-    restoreLogState(restored, encodeCheckpoint(state))
-    assert.equal(restored.formatLevel, 2)
-    assert.equal(digest(restored), digest(state))
-    assert.notEqual(digest(state), before)
-  })
-
   it("is refused with advice if the release is too old for it", () => {
     const state = stateWithTopic()
     const raised = [{ kind: "format-raised", level: FORMAT_LEVEL + 1 }]
@@ -218,8 +203,7 @@ describe("the format level", () => {
   })
 
   it("never decreases", () => {
-    const state = stateWithTopic()
-    settle(state, [{ kind: "raise-format", level: 2 }])
+    const state = stateWithTopic(2)
     const { seq } = state
     assert.deepEqual(settle(state, [{ kind: "raise-format", level: 1 }]), [{ result: "raised" }])
     assert.deepEqual([state.formatLevel, state.seq], [2, seq + 1])
@@ -269,12 +253,3 @@ describe("an entry that no agent could apply", () => {
     })
   )
 })
-
-it.effect("a feature that declares its own level is refused below that level", () =>
-  Effect.gen(function* () {
-    yield* requireFeature({ formatLevel: 6 }, { level: 6 }, "a note")
-    const refusal = yield* Effect.forkChild(Effect.flip(requireFeature({ formatLevel: 5 }, { level: 6 }, "a note")))
-    yield* TestClock.adjust("1 minute")
-    assert.include(yield* Fiber.join(refusal), "a note needs format level 6")
-  })
-)

@@ -7,6 +7,7 @@ import { assert, describe, it } from "vitest"
 import { type Command } from "#core/log/format/command.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
+import { baseOf } from "#core/log/state/producer-id-ranges.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -312,7 +313,10 @@ describe("duplicates", () => {
     const expected = ["deleted", "unknown", "deleted", "unknown"].map((result) => ({ result }))
     const { results, effects } = decide(state, inOneEntry, { nowMs: NOW_MS })
     assert.deepEqual(results as ReadonlyArray<unknown>, expected)
-    assert.deepEqual(effects, [{ kind: "topic-deleted", topicId: TOPIC }])
+    assert.deepEqual(
+      effects.map(({ kind }) => kind),
+      ["topic-kept", "topic-deleted"]
+    )
     settle(state, [deletion(1, false)])
     assert.deepEqual(settle(state, inOneEntry) as ReadonlyArray<unknown>, [
       { result: "deleted" },
@@ -447,9 +451,12 @@ describe("commands of one entry", () => {
     const state = stateWithTopic()
     const alone = history.flatMap((command) => settle(state, [command]))
     assert.deepEqual(together, alone)
-    assert.deepEqual(together[5], { first: 0, count: limits.producerIdBlock })
+    assert.deepEqual(together[5], { first: baseOf(state.clusterId), count: limits.producerIdBlock })
     assert.deepInclude((together[8] as CommitSegmentResult).runs[0]![6], { result: "duplicateWithoutOffset" })
-    assert.deepEqual(together[11], { first: limits.producerIdBlock, count: limits.producerIdBlock })
+    assert.deepEqual(together[11], {
+      first: baseOf(state.clusterId) + limits.producerIdBlock,
+      count: limits.producerIdBlock
+    })
   })
 
   it("do not change the log state until their entry is applied", () => {

@@ -28,7 +28,6 @@ import {
   rowAfter,
   runOf,
   settle,
-  stateWithTopic,
   TOPIC
 } from "../log-builders.ts"
 
@@ -172,8 +171,7 @@ describe("a lookahead", () => {
     assert.isUndefined(after(buildState(), rare).continueWith([commit]))
   })
 
-  it("decides only one entry below format level 6, and while a snapshot is pending", () => {
-    assert.isUndefined(after(stateWithTopic(), commit).continueWith([commit]))
+  it("decides only one entry while a snapshot is pending", () => {
     const state = buildState()
     const topics = [{ topicId: TOPIC, startOffsets: [] }]
     settle(state, [{ kind: "request-snapshot", name: "daily", ttlMs: 60_000, waitMs: 1_000, topics }])

@@ -13,11 +13,10 @@ const withMemory = (gib: number) => ({
   session: sessionWith(OLDER.session, { roles: ROLES, memoryBytes: gib * GiB })
 })
 
-const stateOf = (partitionCount: number, residentRuns = 0, formatLevel = 5) =>
+const stateOf = (partitionCount: number, residentRuns = 0) =>
   ({
     topics: () => [{ partitions: { length: partitionCount } }],
-    residentRuns,
-    formatLevel
+    residentRuns
   }) as unknown as MutableLogState
 
 const flushAtOf = (partitionCount: number, ...members: ReadonlyArray<typeof OLDER>): number =>
@@ -31,15 +30,8 @@ describe("the limits on in-memory runs", () => {
     assert.equal(flushAtOf(1_000, withMemory(64)), 2_000_000)
   })
 
-  it("assume that an agent of an older version has 1 GiB", () => {
+  it("assume that an agent without a profile has 1 GiB", () => {
     assert.equal(flushAtOf(1_000, withMemory(8), OLDER), 400_000)
-  })
-
-  it("stay at the fixed limits of older versions while a rollback is possible", () => {
-    assert.deepEqual(residentLimitsOf(stateOf(1_000, 0, 4), [withMemory(8)]), {
-      flushAt: 400_000,
-      refuseAbove: 800_000
-    })
   })
 
   it("leave memory for the partitions, but never fall below the limits for 1 GiB", () => {

@@ -4,9 +4,8 @@ import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { NO_LIMITS, stateLimitsOf } from "#core/log/state/state-size.ts"
-import { stateMemoryOf } from "#core/log/sequencer/resident-limits.ts"
 import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
-import { ROLES, sessionWith } from "#core/model/agent-profile.ts"
+import { ROLES, sessionWith, smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { GiB } from "#core/model/byte-units.ts"
 import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
 import { withLimits } from "../../../support/limits.ts"
@@ -35,12 +34,8 @@ const withGiB = (gib: number) => ({ session: sessionWith(OLDER.session, { roles:
 describe("the limit on committed offsets", () => {
   it("depends on the agent with the least memory, between the limit of older versions and the maximum", () => {
     const clusters = [[withGiB(4), withGiB(2)], [withGiB(4), OLDER], [withGiB(0.5)], [withGiB(64)]]
-    const millions = clusters.map((members) => offsetsMaxOf(stateMemoryOf({ formatLevel: 5 }, members)) / 1e6)
+    const millions = clusters.map((members) => offsetsMaxOf(smallestMemoryOf(members)) / 1e6)
     assert.deepStrictEqual(millions, [2, 1, 1, 8])
-  })
-
-  it("stays at the limit of older versions while a rollback is possible", () => {
-    assert.equal(offsetsMaxOf(stateMemoryOf({ formatLevel: 4 }, [withGiB(8)])), 1_000_000)
   })
 
   it("lets groups update their existing offsets after it has fallen below the number of stored offsets", () => {

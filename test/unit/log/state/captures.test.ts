@@ -14,14 +14,14 @@ import { inSlices } from "#core/runtime/slices.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { vi } from "vitest"
 import { bodyOf } from "../checkpoint/checkpoint-builders.ts"
-import { batchOf, commitOf, createTopicOf, idempotent, NOW_MS, runOf, settle, TOPIC } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, idempotent, runOf, settle, TOPIC } from "../log-builders.ts"
 import { stateWithProducer } from "../features/inline/inline-builders.ts"
 import { historyOf } from "../log-history.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
 
 const contextOf = (partition: PartitionLog): CommitContext => ({
   segment: partition.run(0).segment,
-  producerTimeMs: NOW_MS,
+  producerTimeMs: 0,
   expirationMs: Infinity,
   totals: new Tally()
 })

@@ -257,23 +257,29 @@ describe("the producer states", () => {
   const produce = (state: MutableLogState, segment: number, batch: ReturnType<typeof batchOf>, nowMs: number): void => {
     settle(state, [commitOf(segment, [runOf([batch])], { createdAtMs: nowMs })], nowMs)
   }
+  /** The sequencer has measured the time since `NOW_MS`. */
+  const produceAfter = (state: MutableLogState, segment: number, batch: ReturnType<typeof batchOf>, nowMs: number) => {
+    const elapsedMs = nowMs - NOW_MS - state.producerTimeMs
+    if (elapsedMs > 0) applyEffects(state, [{ kind: "time-passed", elapsedMs }])
+    produce(state, segment, batch, nowMs)
+  }
   const producersOf = (state: MutableLogState, partition = 0) =>
     state.topicById(TOPIC)!.partitions[partition]!.producers
 
-  it("forgets producers that were silent for a day by the log's time, and no others", () => {
+  it("forgets producers that were silent for a day, and no others", () => {
     const state = stateWithTopic()
     produce(state, 1, idempotent(1, 0, 0), NOW_MS)
     produce(state, 2, idempotent(2, 0, 0), NOW_MS)
-    produce(state, 3, idempotent(1, 0, 1), NOW_MS + 1)
-    produce(state, 4, idempotent(3, 0, 0), NOW_MS + configLimits.producerIdExpirationMs)
+    produceAfter(state, 3, idempotent(1, 0, 1), NOW_MS + 1)
+    produceAfter(state, 4, idempotent(3, 0, 0), NOW_MS + configLimits.producerIdExpirationMs)
     assert.equal(producersOf(state)!.size, 3)
-    produce(state, 5, idempotent(3, 0, 1), NOW_MS + configLimits.producerIdExpirationMs + 1)
+    produceAfter(state, 5, idempotent(3, 0, 1), NOW_MS + configLimits.producerIdExpirationMs + 1)
     assert.isUndefined(producersOf(state)!.get(2))
     assert.equal(producersOf(state)!.get(1)?.epoch, 0)
   })
 
   it("forgets them after producer.id.expiration.ms, once all agents know that config", () => {
-    const state = stateWithTopic()
+    const state = stateWithTopic(1)
     produce(state, 1, idempotent(1, 0, 0), NOW_MS)
     const after = [["producer.id.expiration.ms", "1000"]] as const
     settle(state, [{ kind: "configure", resource: { type: "broker", name: "" }, before: [], after }], NOW_MS)
@@ -288,7 +294,7 @@ describe("the producer states", () => {
   })
 
   it("measures their idle time on the sequencers' monotonic clocks from format level 2 on", () => {
-    const state = stateWithTopic()
+    const state = stateWithTopic(1)
     produce(state, 1, idempotent(1, 0, 0), NOW_MS)
     applyEffects(state, [{ kind: "format-raised", level: 2 }])
     const laterMs = NOW_MS + 30 * configLimits.producerIdExpirationMs
@@ -319,12 +325,12 @@ describe("the producer states", () => {
     assert.equal(countOf(), 21, "refused batches do not count")
     produce(state, 12, idempotent(1, 1, 0, 2), NOW_MS)
     assert.equal(countOf(), 2)
-    produce(state, 13, idempotent(1, 1, 2, 2), NOW_MS + 1)
+    produceAfter(state, 13, idempotent(1, 1, 2, 2), NOW_MS + 1)
     assert.equal(countOf(), 4)
     const laterMs = NOW_MS + configLimits.producerIdExpirationMs + 2
-    produce(state, 14, batchOf(), laterMs)
+    produceAfter(state, 14, batchOf(), laterMs)
     assert.isUndefined(producersOf(state))
-    produce(state, 15, idempotent(1, 1, 9, 5), laterMs)
+    produceAfter(state, 15, idempotent(1, 1, 9, 5), laterMs)
     assert.equal(countOf(), 5)
   })
 
@@ -340,7 +346,7 @@ describe("the producer states", () => {
   it("forgets silent producers also of a partition that gets no records any more", () => {
     const state = stateWithTopic()
     settle(state, [commitOf(1, [runOf([idempotent(1, 0, 0)], { partition: 1 })])])
-    produce(state, 2, batchOf(), NOW_MS + configLimits.producerIdExpirationMs + 1)
+    produceAfter(state, 2, batchOf(), NOW_MS + configLimits.producerIdExpirationMs + 1)
     while (state.seq % 1_024 !== 1_023) applyEffects(state, [])
     assert.equal(producersOf(state, 1)!.size, 1)
     applyEffects(state, [])

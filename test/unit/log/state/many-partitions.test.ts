@@ -12,20 +12,33 @@ import { Tally } from "#core/model/collections/tally.ts"
 import { countReads } from "../../../support/count-reads.ts"
 import { changeLimits } from "../../../support/limits.ts"
 import { addMarkers, addRecords, stateWithProducer } from "../features/inline/inline-builders.ts"
-import { batchOf, commitOf, createTopicOf, idempotent, idOf, NOW_MS, runOf, settle, TOPIC } from "../log-builders.ts"
+import {
+  applyEffects,
+  batchOf,
+  commitOf,
+  createTopicOf,
+  genesisAt,
+  idempotent,
+  idOf,
+  NOW_MS,
+  runOf,
+  settle,
+  TOPIC
+} from "../log-builders.ts"
 
 const COUNT = 1_000
 const numbers = Array.from({ length: COUNT }, (_, index) => index + 1)
 
 it("does not sort the topics again when one is created or deleted", () => {
   const state = createLogState(0)
+  applyEffects(state, genesisAt())
   settle(
     state,
     numbers.map((number) => createTopicOf(`topic-${number}`, number, 1))
   )
   const reads = [countReads(state.topics(), "name"), countReads(state.storedTopics(), "topicId")]
   settle(state, [createTopicOf("topic-0", COUNT + 1, 1), { kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
-  assert.deepEqual([state.topics().length, state.storedTopics().length], [COUNT, COUNT])
+  assert.deepEqual([state.topics().length, state.storedTopics().length], [COUNT, COUNT + 1])
   for (const { count } of reads) assert.isBelow(count, 20)
   assert.equal(state.topics()[0]!.name, "topic-0")
 })

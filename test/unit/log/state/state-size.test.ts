@@ -11,8 +11,7 @@ import { applyEffects, createTopicOf, idOf, NOW_MS, stateWithTopic, TOPIC } from
 
 /** The cluster has one topic with two partitions. `run` decides one entry, and returns its results. */
 const clusterWith = (limits: object, level = 7) => {
-  const state = stateWithTopic()
-  applyEffects(state, [{ kind: "format-raised", level }])
+  const state = stateWithTopic(level)
   const run = (...commands) => {
     const { effects, results } = decide(state, commands, { nowMs: NOW_MS, stateLimits: { ...NO_LIMITS, ...limits } })
     applyEffects(state, effects)

@@ -12,7 +12,7 @@ import { LogTail } from "#core/log/tail/log-tail.ts"
 import { SlotWriter } from "#core/log/tail/slot-writer.ts"
 import { type LogRow, MetadataError } from "#core/ports/metadata-store.ts"
 import { make as makeFaulty } from "../../../fakes/faulty-metadata-store.ts"
-import { idOf, rowAfter } from "../log-builders.ts"
+import { genesisAt, idOf, rowAfter } from "../log-builders.ts"
 import { entropyOf, inTime, memoryStore, setClock, type Store } from "../log-harness.ts"
 
 const begun = (name: string): ReadonlyArray<LogEffect> => [
@@ -36,7 +36,7 @@ const historyOf = Effect.gen(function* () {
     applyRow(state, row)
     return store.append(row)
   }
-  yield* append([{ kind: "genesis", clusterId: idOf("cluster", 1) }], { epoch: 0, isKept: true })
+  yield* append(genesisAt(5), { epoch: 0, isKept: true })
   yield* append(begun("sequencer"), { epoch: 1, isKept: true })
   const goOn = Effect.fnUntraced(function* (throughSeq: number, isKept = false) {
     while (state.seq < throughSeq) yield* append([], { epoch: 1, isKept })

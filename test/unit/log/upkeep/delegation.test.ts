@@ -19,7 +19,7 @@ import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { memberOf } from "../../../samples/profiles.ts"
 import { appendDecided, appendEffects } from "./index-flusher-harness.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, rowAfter, runOf, TOPIC } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, idOf, NOW_MS, rowAfter, runOf, TOPIC } from "../log-builders.ts"
 import { allRows, inTime, memoryStore, nowMs, type Store } from "../log-harness.ts"
 
 type Response = Effect.Effect<TaskReply, LogPeerError>
@@ -97,7 +97,7 @@ describe("the sequencer", () => {
 const delegateOf = Effect.fnUntraced(function* ({ behind = 0, writeMs = 0 } = {}) {
   const stored = yield* memoryStore
   const state = createLogState(0)
-  yield* appendEffects(stored, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(stored, state, genesisAt())
   yield* appendDecided(stored, state, [createTopicOf("orders")], NOW_MS)
   yield* appendDecided(stored, state, [commitOf(1, [runOf([batchOf()])])], NOW_MS)
   yield* appendDecided(stored, state, [{ kind: "indexed", throughSeq: 1 }])

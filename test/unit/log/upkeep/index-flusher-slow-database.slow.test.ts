@@ -13,7 +13,7 @@ import { digest } from "../../../support/log-digest.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type CheckpointChunk, MetadataError } from "#core/ports/metadata-store.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, idOf, NOW_MS, runOf } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
 import { writeCheckpoint } from "../../../contract/metadata-store/rows.ts"
 import {
@@ -72,7 +72,7 @@ const slowly = (store: Store, operation: keyof Store, allowance: number): Slow =
 /** Builds a log with one topic, which has `rounds` runs in each partition after the first window. */
 const logOf = Effect.fnUntraced(function* (store: Store, partitions: number, rounds: number) {
   const logState = createLogState(0)
-  yield* appendEffects(store, logState, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, logState, genesisAt())
   yield* appendDecided(store, logState, [createTopicOf("orders", 1, partitions)], NOW_MS)
   yield* produce(store, logState, { first: 1, rounds })
   return logState
@@ -370,10 +370,10 @@ describe("the flush of a window", () => {
       const logState = yield* logOf(store, 2, 1)
       const topics = Array.from({ length: 30 }, (_, n) => createTopicOf(`t-${n}`, 100 + n))
       yield* appendDecided(store, logState, topics)
-      yield* appendDecided(
+      yield* appendEffects(
         store,
         logState,
-        topics.map(({ topicId }) => ({ kind: "delete-topic", topicId, mayBeDone: false }))
+        topics.map(({ topicId }) => ({ kind: "topic-deleted", topicId }))
       )
       const healthy = sequencerWith(store, logState, { keepEntries: 0, checkpointEntries: 1_000_000 })
       yield* healthy.indexFlusher.runOnce

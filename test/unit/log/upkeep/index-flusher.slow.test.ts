@@ -13,11 +13,22 @@ import { digest } from "../../../support/log-digest.ts"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { loadNewestCheckpoint } from "#core/log/tail/load-checkpoint.ts"
+import { UNTRIMMED_ROWS } from "#core/log/tail/row-chain.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRow, MetadataError } from "#core/ports/metadata-store.ts"
 import { temporaryFile } from "../../../contract/metadata-store/files.ts"
 import { deleteCheckpoints, writeCheckpoint } from "../../../contract/metadata-store/rows.ts"
-import { batchOf, commitOf, createTopicOf, stateWithTopic, idOf, NOW_MS, runOf, TOPIC } from "../log-builders.ts"
+import {
+  batchOf,
+  commitOf,
+  createTopicOf,
+  genesisAt,
+  idOf,
+  NOW_MS,
+  runOf,
+  stateWithTopic,
+  TOPIC
+} from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
 import { historyOf } from "../log-history.ts"
 import {
@@ -113,7 +124,7 @@ describe("an index flusher", () => {
         yield* agent.indexFlusher.runOnce
       }
       assert.isDefined(yield* pageOf(TOPIC))
-      yield* appendDecided(store, state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
+      yield* appendEffects(store, state, [{ kind: "topic-deleted", topicId: TOPIC }])
       for (let n = 31; n <= 60; n += 1) {
         yield* appendDecided(store, state, [commitOf(n, [runOf([batchOf()], { topicId: idOf("topic", 2) })])])
         yield* agent.indexFlusher.runOnce
@@ -127,7 +138,7 @@ describe("an index flusher", () => {
 /** Starts a log with a genesis entry and the topic "orders". */
 const logWithTopic = Effect.fnUntraced(function* (store: Store) {
   const state = createLogState(0)
-  yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, state, genesisAt())
   yield* appendDecided(store, state, [createTopicOf("orders")], NOW_MS)
   assert.equal(state.topicById(TOPIC)!.partitions.length, stateWithTopic().topicById(TOPIC)!.partitions.length)
   return state
@@ -333,7 +344,7 @@ describe("trimming", () => {
       const kept = yield* store.checkpoints(0)
       assert.equal(kept.length, 2)
       const first = yield* oldestTrimmable(store)
-      assert.equal(first, kept[1]!.seq + 1)
+      assert.equal(first, Math.min(kept[1]!.seq, kept[0]!.seq - UNTRIMMED_ROWS) + 1)
     })
   )
 

@@ -13,7 +13,7 @@ import { withLimits } from "../../../support/limits.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { appendDecided, appendEffects, catchUp } from "./index-flusher-harness.ts"
 import { inlineCommitOf, nextPack, setInlineOf } from "../features/inline/inline-builders.ts"
-import { createTopicOf, idOf, NOW_MS } from "../log-builders.ts"
+import { createTopicOf, genesisAt, NOW_MS } from "../log-builders.ts"
 import { memoryStore } from "../log-harness.ts"
 
 const SECRET = "a record that must not stay"
@@ -28,7 +28,7 @@ const start = Effect.gen(function* () {
       Effect.map(([result]) => result),
       Effect.orDie
     )
-  yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, state, genesisAt())
   yield* Effect.forEach([createTopicOf("orders"), { kind: "raise-format", level: 5 }], submit)
   yield* Effect.forEach([setInlineOf(state, "true"), inlineCommitOf(1, [{ value: SECRET }])], submit)
   const parts = { store, state: () => state, shard: 0, options: { homeRegion: "east" } }

@@ -17,7 +17,7 @@ import { ROLES } from "#core/model/agent-profile.ts"
 import { memberOf } from "../../../samples/profiles.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { digest } from "../../../support/log-digest.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, NOW_MS, runOf } from "../log-builders.ts"
 import { allRows, memoryStore, type Store } from "../log-harness.ts"
 import {
   appendDecided,
@@ -36,7 +36,7 @@ const SEGMENTS = 7
 const withWindow = Effect.gen(function* () {
   const store = yield* memoryStore
   const state = createLogState(0)
-  yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, state, genesisAt())
   yield* appendDecided(store, state, [createTopicOf("orders", 1, PARTITIONS)], NOW_MS)
   const { topicId, partitions } = state.storedTopics()[0]!
   const runs = partitions.map(({ partition }) => runOf([batchOf()], { topicId, partition }))
@@ -231,7 +231,7 @@ describe("a failover to a standby that has every log row", () => {
         Effect.suspend(() => appendEffects(store, state, [])),
         20
       )
-      yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+      yield* appendEffects(store, state, genesisAt())
       yield* appendRows
       /** For each checkpoint, the newest row at the time of its last chunk. */
       const writtenAfter = new Map<number, number>()

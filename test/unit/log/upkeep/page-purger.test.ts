@@ -12,9 +12,8 @@ import { LogCollector } from "../../../support/log-collector.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { advanceUntil } from "../../../support/until.ts"
 import { appendDecided, appendEffects, sequencerWith } from "./index-flusher-harness.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, idOf, NOW_MS, runOf } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const AT_ONCE = { keepEntries: 0, maxMs: 0, checkpointEntries: 1_000_000 }
 const [OLD, NEWER, LIVE] = [idOf("topic", 1), idOf("topic", 2), idOf("topic", 3)]
@@ -25,7 +24,7 @@ const withDeletedTopics = Effect.gen(function* () {
   yield* withLimits({ indexPagesPerDelete: 2 })
   const store = yield* memoryStore
   const state = createLogState(0)
-  yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, state, genesisAt())
   yield* appendDecided(
     store,
     state,
@@ -37,7 +36,7 @@ const withDeletedTopics = Effect.gen(function* () {
     yield* store.writeIndexPages(
       Array.from({ length: PAGES }, (_, n) => ({ ...page, baseOffset: n, nextOffset: n + 1 }))
     )
-    yield* appendDecided(store, state, [{ kind: "delete-topic", topicId, mayBeDone: false }])
+    yield* appendEffects(store, state, [{ kind: "topic-deleted", topicId }])
   }
   const hasPages = (topicId: string): boolean =>
     Effect.runSync(store.findIndexPage({ topicId, partition: 0, query: { kind: "offset", offset: PAGES } })) !==
@@ -86,25 +85,13 @@ describe("the pages of a purged topic", () => {
     })
   )
 
-  it.effect("are deleted before the log state forgets the topic's id, below format level 5", () =>
-    Effect.gen(function* () {
-      yield* withLimits({ deletedTopicIdsKept: 1 })
-      const { store, state, hasPages } = yield* withDeletedTopics
-      yield* appendDecided(store, state, [commitOf(1, [runOf([batchOf()], { topicId: LIVE })])], NOW_MS)
-      yield* Effect.forkChild(sequencerWith(store, state, AT_ONCE).indexFlusher.run)
-      yield* advanceUntil("the id is forgotten", () => !state.deletedTopicIds.has(OLD), { withinMs: 1_000 })
-      assert.isFalse(hasPages(OLD))
-    })
-  )
-
   it.effect(
     "do not delay the flush that forgets the topic's id, and the next sequencer finds them in the backlog",
     () =>
       Effect.gen(function* () {
         yield* withLimits({ deletedTopicIdsKept: 1, purgeBacklogRowsPerRead: 1 })
         const { store, state, hasPages } = yield* withDeletedTopics
-        yield* appendDecided(store, state, [{ kind: "raise-format", level: FEATURE_LEVELS.transactions }])
-        yield* appendDecided(store, state, [{ kind: "delete-topic", topicId: LIVE, mayBeDone: false }])
+        yield* appendEffects(store, state, [{ kind: "topic-deleted", topicId: LIVE }])
         const hanging: Store = { ...store, deleteIndexPages: () => Effect.never }
         const first = yield* Effect.forkChild(sequencerWith(hanging, state, AT_ONCE).indexFlusher.run)
         yield* advanceUntil("the ids are forgotten", () => state.deletedTopicIds.size === 1, { withinMs: 1_000 })

@@ -16,7 +16,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, randomOf, runOf, TOPIC } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, NOW_MS, randomOf, runOf, TOPIC } from "../log-builders.ts"
 import { memoryStore } from "../log-harness.ts"
 import { feedUpdateOf, promotionCommandOf } from "../features/feeds/feed-builders.ts"
 import { requestOf } from "../features/snapshots/snapshot-builders.ts"
@@ -32,7 +32,7 @@ interface Clock {
 const setUp = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>>) {
   const store = yield* memoryStore
   const agent = yield* sequencerOf(store)
-  yield* appendEffects(store, agent.state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, agent.state, genesisAt())
   const clock: Clock = { nowMs: NOW_MS }
   const topic = { ...createTopicOf("orders", 1, 1), configs: Object.entries(configs) }
   yield* appendDecided(store, agent.state, [topic], clock.nowMs)

@@ -111,15 +111,6 @@ describe("the eviction of transactional ids", () => {
     })
   )
 
-  it.effect("evicts nothing while an old agent, which would not fence the producers, can become the sequencer", () =>
-    Effect.gen(function* () {
-      const { state, use, evictedAt } = yield* start
-      state.formatLevel = 5
-      use(named("sink-0-", 95))
-      assert.isEmpty(yield* evictedAt(IDLE_AT_MS))
-    })
-  )
-
   it.effect("makes room in the memory that all principals share", () =>
     Effect.gen(function* () {
       yield* withLimits({ transactionalIdBytesMax: 10 * bytesOfTransactionalId("a0") })

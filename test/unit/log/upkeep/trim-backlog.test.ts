@@ -8,7 +8,7 @@ import { createLogState } from "#core/log/state/log-state.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { advanceUntil } from "../../../support/until.ts"
 import { appendDecided, appendEffects, oldestTrimmable, sequencerWith } from "./index-flusher-harness.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, idOf, NOW_MS, runOf } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
 
 const BACKLOG_ROWS = 60
@@ -23,7 +23,7 @@ it.effect.each(REASONS_TO_FLUSH)("a flush does not wait for a long trim when $re
     yield* withLimits({ logRowsPerTrim: 1 })
     const store = yield* memoryStore
     const state = createLogState(0)
-    yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+    yield* appendEffects(store, state, genesisAt())
     yield* appendDecided(store, state, [createTopicOf("orders", 1, 1)], NOW_MS)
     const neverTrims = sequencerWith(store, state, { keepRows: 1_000 }).indexFlusher
     while (state.seq < 2 * BACKLOG_ROWS) yield* Effect.andThen(appendEffects(store, state, []), neverTrims.runOnce)

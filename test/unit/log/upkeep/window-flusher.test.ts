@@ -11,7 +11,7 @@ import { type IndexPage, MetadataError } from "#core/ports/metadata-store.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { advanceUntil } from "../../../support/until.ts"
 import { appendDecided, appendEffects, sequencerWith } from "./index-flusher-harness.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, NOW_MS, runOf } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
 
 const PARTITIONS = 12
@@ -33,7 +33,7 @@ const produce = (store: Store, state: MutableLogState) => {
 const withWindow = Effect.gen(function* () {
   const store = yield* memoryStore
   const state = createLogState(0)
-  yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, state, genesisAt())
   const topics = [createTopicOf("a", 1, PARTITIONS / 2), createTopicOf("b", 2, PARTITIONS / 2)]
   yield* appendDecided(store, state, topics, NOW_MS)
   for (let round = 0; round < ROUNDS; round += 1) yield* produce(store, state)
@@ -160,7 +160,7 @@ describe("an early flush for compaction", () => {
   const countFlushes = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>>) {
     const store = yield* memoryStore
     const state = createLogState(0)
-    yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+    yield* appendEffects(store, state, genesisAt())
     const topic = { ...createTopicOf("a"), configs: Object.entries(configs) }
     const commit = commitOf(1, [runOf([batchOf()], { byteLength: 2 ** 20 })])
     yield* appendDecided(store, state, [{ kind: "raise-format", level: FORMAT_LEVEL }, topic, commit], NOW_MS)

@@ -12,7 +12,7 @@ import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
 import { withLimits } from "../../../support/limits.ts"
-import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf, TOPIC } from "../log-builders.ts"
+import { batchOf, commitOf, createTopicOf, genesisAt, idOf, NOW_MS, runOf, TOPIC } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
 import {
   appendEffects,
@@ -28,7 +28,7 @@ const PERIOD_MS = limits.segmentListPeriodMs
 /** Starts a log with a genesis entry and the topic "orders", which has two partitions. */
 const logWithTopic = Effect.fnUntraced(function* (store: Store) {
   const state = createLogState(0)
-  yield* appendEffects(store, state, [{ kind: "genesis", clusterId: idOf("cluster", 1) }])
+  yield* appendEffects(store, state, genesisAt())
   yield* appendDecided(store, state, [createTopicOf("orders", 1, 2)], NOW_MS)
   return state
 })

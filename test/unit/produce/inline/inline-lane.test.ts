@@ -172,7 +172,6 @@ describe("automatic inline writes", () => {
     { name: "an upgraded cluster", isNew: false, lane: "segment" },
     { name: "a cluster that has opted out", cluster: "false", lane: "segment" },
     { name: "an upgraded cluster that has opted in", isNew: false, cluster: "true", lane: "inline" },
-    { name: "format level 5", formatLevel: 5, lane: "segment" },
     { name: "a topic that has opted out", topic: { "meridian.inline": "false" }, lane: "segment" },
     { name: "a pinned topic", topic: { "meridian.placement": "local:eu" }, lane: "segment" },
     { name: "an async topic", topic: { "meridian.placement": "async" }, lane: "inline" },
@@ -180,9 +179,8 @@ describe("automatic inline writes", () => {
     { name: "instant segments", options: { hasInstantSegments: true }, lane: "segment" }
   ])("$name gets the lane $lane, as the forecast says", (row) =>
     Effect.gen(function* () {
-      const { isWaiting = true, isNew = true, formatLevel = 6, cluster, topic = {}, options = {}, lane } = row
+      const { isWaiting = true, isNew = true, cluster, topic = {}, options = {}, lane } = row
       const { state, configs, send, commits } = yield* setUp(options)
-      state.formatLevel = formatLevel
       if (isNew) state.configs.set(NEW_CLUSTER_DEFAULTS.resource, new Map(NEW_CLUSTER_DEFAULTS.configs))
       if (cluster !== undefined) state.configs.set(ALL_BROKERS, new Map([[AUTO_INLINE_CONFIG, cluster]]))
       const topicConfigs = new Map<string, string>(Object.entries(topic))

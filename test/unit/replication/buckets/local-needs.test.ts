@@ -34,7 +34,6 @@ const NO_AGENTS = topologyWith(({ regions }) => (regions[1].agents = false))
 
 const started = Effect.gen(function* () {
   const [state, known] = [stateWithTopic(), new KnownBuckets()]
-  applyEffects(state, [{ kind: "format-raised", level: 5 }])
   yield* Effect.provideService(known.attach(USED, undefined, new ActiveBucketSets(USED)), CommitLog, { state })
   const configure = (resource, name: string, value: string) =>
     applyEffects(state, [{ kind: "configured", resource, configs: [[name, value]] }])

@@ -9,12 +9,9 @@ import * as Memory from "#backends/metadata/memory.ts"
 import { SEED_BYTES } from "#core/compaction/key-map.ts"
 import { type AbortSearch, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
-import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { fillKeyMap, KeyMaps } from "#replication/compaction/key-maps.ts"
-import { abortMarkers, buildCopy } from "#replication/mirror/copy/copied-batches.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { scaled, testSeed } from "../../../support/random-runs.ts"
 import { type Prng, streamOf } from "../../../simulation/engine/prng.ts"
@@ -97,23 +94,6 @@ describe("compaction of transaction markers", () => {
       transact(log, "a", "committed")
       assert.equal(yield* compactAfter(HOUR_MS), "1h 4 5m 6 7m")
       assert.equal(yield* compactAfter(HOUR_MS), "4 5m 6 7m")
-    })
-  )
-
-  it.effect("leaves markers and the parameters of plans unchanged below format level 5", () =>
-    Effect.gen(function* () {
-      const { log, compactAfter } = yield* start({ [MIRROR_CONFIG]: "old" }, 4)
-      const batches = abortMarkers([7, 8, 9], { baseOffset: 0, timestampMs: log.nowMs })
-      const { summary, copied } = buildCopy({ topicId: TOPIC_ID, partition: 0, expectedOffset: 0 }, batches).batch
-      log.commit(batches, { batches: [summary], copied })
-      const resource = { type: "topic", name: TOPIC_ID } as const
-      const before = sortedConfigs(log.state.configsOf(resource))
-      log.submit({ kind: "configure", resource, before, after: before.filter(([key]) => key !== MIRROR_CONFIG) })
-      assert.equal(yield* compactAfter(1), "0m 1m 2m")
-      assert.lengthOf(log.partition.rewrittenRanges[0].parameters, 9)
-      log.submit({ kind: "raise-format", level: 5 })
-      log.write(undefined, "k", "v")
-      assert.equal(yield* compactAfter(1), "0h 1h 2h 3")
     })
   )
 

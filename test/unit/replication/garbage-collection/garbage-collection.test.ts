@@ -1,6 +1,6 @@
 /**
  * Goal: garbage collection deletes everything that nothing refers to after the delay, and nothing else, whatever fails.
- * Method: the tests run one round at a time (gc-world.ts), with full scans at format level 4 and with summaries at level 5.
+ * Method: the tests run one round at a time (gc-world.ts).
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -24,8 +24,8 @@ import { idOf, NOW_MS, TOPIC } from "../../log/log-builders.ts"
 import { ALL, DELAY_MS, SET, startWorld } from "./gc-world.ts"
 import { listResidentSegments } from "../scrub/scrub-world.ts"
 
-describe.each([4, 5])("garbage collection at format level %i", (level) => {
-  const start = () => startWorld(level)
+describe("garbage collection", () => {
+  const start = () => startWorld()
 
   it.effect("deletes a segment when all its records are deleted, with its pages, lists and rows", () =>
     Effect.gen(function* () {
@@ -240,24 +240,18 @@ describe.each([4, 5])("garbage collection at format level %i", (level) => {
   )
 })
 
-describe.each([4, 5])("at format level %i, nothing is deleted", (level) => {
-  const start = (at = level) => startWorld(at)
+describe("nothing is deleted", () => {
+  const start = () => startWorld()
   type Started = Effect.Success<ReturnType<typeof start>>
-  const nothing = (
-    name: string,
-    spoil: (started: Started) => Effect.Effect<Partial<RoundParts>, unknown>,
-    at = level
-  ) =>
+  const nothing = (name: string, spoil: (started: Started) => Effect.Effect<Partial<RoundParts>, unknown>) =>
     it.effect(name, () =>
       Effect.gen(function* () {
-        const started = yield* start(at)
+        const started = yield* start()
         yield* started.cut(1, 1)
         yield* started.twoRounds(yield* spoil(started))
         assert.deepEqual(yield* started.copies, [3, 3, 3])
       })
     )
-
-  nothing("before the log has the format level", () => Effect.succeed({}), 3)
 
   nothing("while an index page is missing", ({ store }) =>
     Effect.as(store.cutIndexPages({ topicId: TOPIC, partition: 1, offset: 2 }), {})

@@ -27,13 +27,12 @@ export const ALL = { shard: 0, bucketSet: QUORUM_SET }
  * Starts with segments that were created `gapMs` apart, and whose runs are in index pages. Each segment has one record
  * of both partitions, each run has its own page, and each partition is in its own group.
  */
-export const startWorld = Effect.fnUntraced(function* (level: number, { count = 3, gapMs = 0 } = {}) {
+export const startWorld = Effect.fnUntraced(function* ({ count = 3, gapMs = 0 } = {}) {
   yield* withLimits({ gcGroups: 2, gcAdjacentPartitions: 1 })
   const world = yield* makeWorld()
   const store = world.metadata
   const log = new ScrubLog({ store, buckets: world.buckets.map(({ inner }) => inner), nowMs: NOW_MS })
   yield* log.begin()
-  yield* log.settle([{ kind: "raise-format", level }])
   const flusher = makeIndexFlusher({
     store,
     shard: 0,

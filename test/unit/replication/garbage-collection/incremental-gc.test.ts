@@ -1,5 +1,5 @@
 /**
- * Goal: from format level 5, a round reads only the pages that a change requires, several agents share the work, and no
+ * Goal: a round reads only the pages that a change requires, several agents share the work, and no
  * stored summary or task can make an agent delete a live segment.
  * Method: the tests run single rounds (gc-world.ts) on segments that are days apart. Each round uses a new process, unless
  * the test needs the memory of one.
@@ -16,7 +16,7 @@ import { Collector, collectOnce } from "#replication/garbage-collection/collecto
 import { appendRuns, type Extent } from "#replication/garbage-collection/extents.ts"
 import { garbageSetOf, readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
-import { markRanges } from "#replication/garbage-collection/mark.ts"
+import { markLive, markRanges } from "#replication/garbage-collection/mark.ts"
 import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
@@ -35,7 +35,7 @@ const LOST = new MetadataError({ reason: "Unavailable", outcome: "definite", ope
 
 /** Four segments from different days, after the first round has summarized and audited them. */
 const start = Effect.fnUntraced(function* () {
-  const started = yield* startWorld(5, { count: 4, gapMs: 2 * DAY_MS })
+  const started = yield* startWorld({ count: 4, gapMs: 2 * DAY_MS })
   const { store, round, segments } = started
   yield* round()
   /** Returns the base offsets of the pages that a round reads. */
@@ -285,10 +285,11 @@ describe("agents that share the work", () => {
 describe("an audit", () => {
   it.effect("deletes the garbage that a collector of an older version has found", () =>
     Effect.gen(function* () {
-      const { log, cut, round, pass, copies } = yield* startWorld(4)
+      const { store, log, cut, round, pass, copies } = yield* startWorld()
       yield* cut(1, 1)
-      yield* round()
-      yield* log.settle([{ kind: "raise-format", level: 5 }])
+      const marker = yield* markLive({ store, state: log.state }, log.nowMs)
+      yield* sweepRange({ ...ALL, store, marker, confirm: Effect.succeed(log.nowMs) }, ALL_TIME)
+      assert.strictEqual((yield* readGarbageIds(store, ALL)).size, 1)
       yield* round()
       assert.deepEqual(yield* copies, [3, 3, 3])
       yield* Effect.andThen(pass(DELAY_MS), round())
@@ -329,15 +330,6 @@ describe("a summary", () => {
   const seqsOf = (parts: RoundParts) =>
     Effect.map(readGroups(parts), (groups) => groups.map(({ summary }) => summary?.seq))
 
-  it.effect("is not stored below format level 5", () =>
-    Effect.gen(function* () {
-      const { parts, cut, twoRounds } = yield* startWorld(4)
-      yield* cut(1, 1)
-      yield* twoRounds()
-      assert.deepEqual([yield* seqsOf(parts), yield* readTasks(parts)], [[undefined, undefined], []])
-    })
-  )
-
   for (const when of ["before", "after"]) {
     it.effect(`is not stored if the database is restored just ${when} the last barrier`, () =>
       Effect.gen(function* () {
@@ -359,7 +351,7 @@ describe("a summary", () => {
 
   it.effect("is ignored if it is ahead of the log state", () =>
     Effect.gen(function* () {
-      const [{ parts }, behind] = [yield* start(), yield* startWorld(5, { count: 1 })]
+      const [{ parts }, behind] = [yield* start(), yield* startWorld({ count: 1 })]
       assert.deepEqual(yield* seqsOf({ ...parts, log: behind.parts.log }), [undefined, undefined])
     })
   )
@@ -379,7 +371,7 @@ describe("a summary", () => {
   it.effect("has disjoint extents if a merge replaces the runs of a partition while they are being read", () =>
     Effect.gen(function* () {
       yield* withLimits({ indexPagesPerRead: 2 })
-      const { store, log, parts, round } = yield* startWorld(5, { count: 4, gapMs: DAY_MS })
+      const { store, log, parts, round } = yield* startWorld({ count: 4, gapMs: DAY_MS })
       const partition = log.state.topicById(TOPIC)!.partitions[1]!
       const { sizeBytes } = partition
       const row = yield* store.findIndexPage({ topicId: TOPIC, partition: 1, query: { kind: "offset", offset: 3 } })

@@ -18,7 +18,6 @@ const logOf = (state: MutableLogState) =>
 /** Returns a commit log in which the topic `orders` is deleted, and a live topic has the given name. */
 const logWith = (name: string) => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 4 }])
   settle(state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
   settle(state, [createTopicOf(name, 2)])
   return logOf(state)

@@ -11,8 +11,8 @@ import { checkUnswept } from "#replication/repair/orphans.ts"
 import { TOPIC } from "../../log/log-builders.ts"
 import { ALL, startWorld } from "./gc-world.ts"
 
-const start = Effect.fnUntraced(function* (level = 5) {
-  const world = yield* startWorld(level, { gapMs: 2 * 86_400_000 })
+const start = Effect.fnUntraced(function* () {
+  const world = yield* startWorld({ gapMs: 2 * 86_400_000 })
   yield* world.round()
   const check = Effect.suspend(() =>
     Effect.forEach(world.segments, ({ address }) => checkUnswept(world.parts, address))
@@ -36,9 +36,9 @@ it.effect("a deleted segment that a late write lists again is garbage, and the n
   })
 )
 
-it.effect.each([4, 5])("a segment that no summary covers is not garbage at format level %i", (level) =>
+it.effect("a segment that no summary covers is not garbage", () =>
   Effect.gen(function* () {
-    const { log, segments, flush, check } = yield* start(level)
+    const { log, segments, flush, check } = yield* start()
     segments.push(yield* log.lay())
     yield* flush
     assert.deepEqual(yield* check, [false, false, false, false])

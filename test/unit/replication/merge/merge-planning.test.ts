@@ -18,7 +18,6 @@ import { rewritersOf, workerAmong } from "#replication/rewrite/work-division.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { MERGE_DELAY_MS, MergingCluster } from "../../../fakes/merging-cluster.ts"
 import { memberOf } from "../../../samples/profiles.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const bytesOf = (plan: RewritePlan): number => piecesOf(plan).reduce((sum, { inputBytes }) => sum + inputBytes, 0)
 
@@ -48,22 +47,9 @@ describe("the first merge", () => {
     })
   )
 
-  it.effect("makes only plans that an older agent can hold in memory, until the format level is 5", () =>
+  it.effect("keeps a plan within its limit even if one log entry has committed more", () =>
     Effect.gen(function* () {
-      const options = { topics: [8], formatLevel: FEATURE_LEVELS.storage, rewriteMemoryBytes: 1_024 * MiB }
-      const cluster = yield* MergingCluster.start({ ...options, agentsPerRegion: 12 })
-      yield* cluster.write(200, 512 * KiB)
-      yield* cluster.plan()
-      assert.deepEqual(
-        cluster.planned.map(({ plan }) => bytesOf(plan) / MiB),
-        Array.from({ length: 8 }, () => 64)
-      )
-    })
-  )
-
-  it.effect("keeps a plan within that memory even if one log entry has committed more", () =>
-    Effect.gen(function* () {
-      const cluster = yield* MergingCluster.start({ topics: [1], formatLevel: FEATURE_LEVELS.storage })
+      const cluster = yield* MergingCluster.start({ topics: [1], rewriteBytesPerSecond: 8 * MiB })
       yield* cluster.write(48, 4 * MiB, 48)
       yield* cluster.mergeAll()
       assert.deepEqual(

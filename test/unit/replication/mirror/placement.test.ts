@@ -20,14 +20,10 @@ it("a pinned mirror topic is verified only in its region", () => {
   assert.isUndefined(foreignReadProblem(topicWith("quorum"), "r1"))
 })
 
-it("a document's placement is refused if the format level or the topology cannot provide it", () => {
+it("a document's placement is refused if the topology cannot provide it", () => {
   const checkPlacement = ({ region }) => (region === "mars" ? "there is no such region" : undefined)
-  const problemOf = (placement: string, formatLevel: number) =>
-    documentPlacementProblem(
-      { log: { state: { formatLevel } }, checkPlacement },
-      { settings: { "meridian.placement": placement } }
-    )
-  assert.match(problemOf("local:r1", 4), /^settings: meridian.placement needs format level 5/)
-  assert.strictEqual(problemOf("local:mars", 5), "settings.meridian.placement: there is no such region")
-  assert.isUndefined(problemOf("local:r1", 5))
+  const problemOf = (placement: string) =>
+    documentPlacementProblem({ checkPlacement }, { settings: { "meridian.placement": placement } })
+  assert.strictEqual(problemOf("local:mars"), "settings.meridian.placement: there is no such region")
+  assert.isUndefined(problemOf("local:r1"))
 })

@@ -13,14 +13,13 @@ import { abortOpenTransactions } from "#replication/mirror/promotion/promotion.t
 import { atOnce } from "#core/model/at-once.ts"
 import { compareBatches } from "#replication/mirror/verify/compare-batches.ts"
 import { buildPromotionRecord } from "#replication/mirror/ownership/promotion-records.ts"
-import { applyEffects, batchOf, commitOf, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
+import { batchOf, commitOf, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
 import { configDigest } from "#core/log/features/conditional/feature.ts"
 
 const OWN = ["cleanup.policy", "delete"]
 
 const withOpenTransactions = () => {
   const state = stateWithTopic()
-  applyEffects(state, [{ kind: "format-raised", level: 3 }])
   const change = { before: [OWN], after: [OWN, [MIRROR_CONFIG, "old"]] }
   settle(state, [{ kind: "configure", resource: { type: "topic", name: TOPIC }, ...change }])
   const transactions = [7, 8].map((producerId) => ({ kind: "begun", producerId, offset: producerId }))

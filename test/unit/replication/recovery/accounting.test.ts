@@ -272,8 +272,8 @@ describe("a recovery and topics that changed after the backup", () => {
     Effect.gen(function* () {
       for (const isKept of [true, false]) {
         const { put, recover, backup } = yield* makeRecoveryWorld()
-        if (isKept) yield* backup.settle([{ kind: "raise-format", level: 4 }])
-        yield* Effect.andThen(backup.deleteTopic(), put(1, [produced("a")]))
+        yield* isKept ? backup.deleteTopic() : backup.append([{ kind: "topic-deleted", topicId: TOPIC }])
+        yield* put(1, [produced("a")])
         const expected = isKept ? /undeleted \(it was orders\)[^]*^1 records are back/m : /^refused: .* purged/m
         assert.match(yield* recover(ACCEPT), expected)
       }
@@ -293,7 +293,6 @@ describe("a recovery and topics that changed after the backup", () => {
 describe("a recovery and mirrors", () => {
   const mirroredWorld = Effect.tap(makeRecoveryWorld(), ({ backup }) =>
     backup.settle([
-      { kind: "raise-format", level: 4 },
       {
         kind: "configure",
         resource: { type: "topic", name: TOPIC },
@@ -437,8 +436,7 @@ describe("a recovery and mirrors", () => {
         yield* recover({ ...ACCEPT, freeDelayMs: 1_000 }),
         /^orders\/0 offsets 2 to 3 are missing.*`meridian mirror restart old --topic orders` deletes[^]*FAILED/m
       )
-      // Format level 4 has no abandoned offsets.
-      assert.include(yield* recover({ ...ACCEPT_GAPS, freeDelayMs: 1_000 }), "cannot record a gap of a mirror topic")
+      assert.notInclude(yield* recover({ ...ACCEPT_GAPS, freeDelayMs: 1_000 }), "cannot record a gap of a mirror topic")
       assert.deepEqual(yield* read(), fromSource(0, 1, 4, 5))
     })
   )

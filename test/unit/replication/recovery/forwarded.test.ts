@@ -135,8 +135,9 @@ it.live.each([
   Effect.gen(function* () {
     const { second, level, ...fields } = { second: 4, level: 6, producerEpoch: 0, baseSequence: 1, ...options }
     const { backup, put, recover } = yield* mirroredWorld
-    yield* backup.settle([{ kind: "raise-format", level }])
-    yield* backup.settle([{ kind: "allocate-producer-ids" }])
+    yield* level === 5
+      ? backup.append([{ kind: "producer-ids-allocated", first: 0, count: 1_000 }])
+      : backup.settle([{ kind: "raise-format", level }, { kind: "allocate-producer-ids" }])
     const clientId = backup.state.nextProducerId - 1
     yield* backup.settle([{ kind: "raise-format", level: 6 }])
     const producerId = forwardedIdOf({ clusterId: backup.clusterId, term: 1 }, clientId)

@@ -104,7 +104,7 @@ describe("a recovery of inline records", () => {
   })
 })
 
-it.live("a recovery raises the format level for inline records, and recreates their topic", () =>
+it.live("a recovery restores inline records, and recreates their topic", () =>
   Effect.gen(function* () {
     const w = yield* makeTransactionWorld(2)
     yield* Effect.all([w.takeBackup, w.init])

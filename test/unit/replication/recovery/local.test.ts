@@ -48,7 +48,7 @@ it.live("topics that were pinned or created after the backup are restored as pin
       state.topics().map(({ configs }) => configs.get(PLACEMENT_CONFIG)),
       ["local:b2", "local:b2"]
     )
-    assert.strictEqual(state.formatLevel, 5)
+    assert.strictEqual(state.formatLevel, 6)
     assert.deepStrictEqual(yield* bucketsWithSegments(world), ["b2"])
   })
 )

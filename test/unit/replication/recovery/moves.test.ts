@@ -4,6 +4,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { openLoss } from "#core/log/tail/log-history.ts"
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { movedOutIdOf, outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -27,7 +28,6 @@ const makeWorld = Effect.fnUntraced(function* (values: ReadonlyArray<string>) {
     world.backup.append([
       { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: Object.entries(configs) }
     ])
-  yield* world.backup.settle([{ kind: "raise-format", level: 5 }])
   yield* configure({ [PLACEMENT_CONFIG]: "local:b2" })
   const keys = yield* Effect.forEach(values, (value) => world.put(0, [produced(value)], { ...IN_B2, isInBackup: true }))
   /** Puts the output of a move, whose batches have one offset each. */
@@ -368,6 +368,9 @@ it.live("a move needs consent if it may be from before a recovery by an earlier 
     const world = yield* makeRecoveredWorld
     const flags = { accept: true, unavailable: ["b2"] }
     assert.notInclude(yield* world.recover(flags), "before 0.4.0")
+    // Those versions left the log below format level 6, which this recovery has noted before it was interrupted.
+    const { found } = yield* openLoss(world.store, 0)
+    yield* world.store.noteProgress({ name: `recovery/level/0/${found}`, value: 5 + 1 })
     const report = yield* world.recover({ ...flags, hiddenNotes: "recovery/end/" })
     assert.match(report, /come back from.*\nwarning: a version before 0.4.0 has recovered this log[^]*FAILED/)
   })

@@ -18,10 +18,9 @@ const ROLLED_BACK = { ...MIRRORED, [config.MIRROR_TERM_CONFIG]: "1" }
 const SEALED = { ...MIRRORED, [config.MIRROR_SEALED_CONFIG]: config.SEALED_DRAINED }
 const FED_BACK = { isFedBack: true }
 
-const worldWith = Effect.fnUntraced(function* ({ configs = {}, promotion, level = 5 }) {
+const worldWith = Effect.fnUntraced(function* ({ configs = {}, promotion }) {
   const world = yield* makeRecoveryWorld()
   const { backup } = world
-  yield* backup.settle([{ kind: "raise-format", level }])
   if (promotion !== undefined) yield* backup.settle([promotionCommandOf(backup.state, promotion)])
   const resource = { type: "topic", name: TOPIC } as const
   yield* backup.append([
@@ -55,8 +54,7 @@ describe("the owner of a topic after a recovery", () => {
     ["was rolled back, and was then written to", { configs: ROLLED_BACK, promotion: FED_BACK }, [OWN], "unconfirmed"],
     ["was mirrored, and was only copied", { configs: MIRRORED }, [[copied(0, 1)]], "source"],
     ["was rolled back, and was only copied", { configs: ROLLED_BACK, promotion: FED_BACK }, [[copied(0, 1)]], "source"],
-    ["was promoted without a way back", { promotion: { isFedBack: false } }, [OWN], "meridian"],
-    ["was promoted at a format level without rollbacks", { configs: MIRRORED, level: 4 }, [OWN], "meridian"]
+    ["was promoted without a way back", { promotion: { isFedBack: false } }, [OWN], "meridian"]
   ] as const) {
     it.live(`is ${owner} if the topic ${history}`, () =>
       Effect.gen(function* () {

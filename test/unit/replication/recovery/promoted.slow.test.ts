@@ -34,7 +34,6 @@ it.live(
     Effect.gen(function* () {
       const { backup, put, recover, read } = yield* makeRecoveryWorld()
       const configured = { kind: "configured", resource: { type: "topic", name: TOPIC } } as const
-      yield* backup.settle([{ kind: "raise-format", level: 5 }])
       yield* backup.append([{ ...configured, configs: [[MIRROR_CONFIG, "old"]] }])
       yield* put(-1, [copied(0, 0)])
       yield* put(0, [copied(0, 0)], { isInBackup: true })
@@ -179,7 +178,7 @@ for (const appendsMax of [Infinity, 14, 15, 16]) {
         yield* world.put(1, [copied(0, 1)])
         yield* world.put(2, [carried(2, 3)], ONLY_B2)
         for (const second of [3, 4]) yield* world.put(second, [carried(4, 5)])
-        assert.match(yield* world.recover({ unavailable: ["b2"] }), /orders\/0 may lack late records[^]*FAILED/)
+        assert.match(yield* world.recover({ unavailable: ["b2"] }), /orders\/0 may lack late records/)
         for (const stop of [{ appendsMax }, {}]) yield* world.recover({ ...CONSENT, unavailable: ["b2"], ...stop })
         const state = yield* world.state
         assert.equal(state.offsetMaps.get(TOPIC, 0).carriedOffset, 0)

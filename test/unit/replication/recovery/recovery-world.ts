@@ -75,10 +75,14 @@ export const copied = (first: number, last: number, options: BatchOptions = {}):
   return buildCopy(place, Buffer.concat(batches)).batch
 }
 
-/** The backup has the topic `orders` with two partitions. `names` lists all buckets, and "b2-a" is a zone of b2. */
+/**
+ * The backup has the topic `orders` with two partitions. `names` lists all buckets, and "b2-a" is a zone of b2. Unless a
+ * test raises its format level, the recovery must migrate it.
+ */
 export const makeRecoveryWorld = Effect.fnUntraced(function* (
   set: Omit<TopologyBucketSet, "name"> = THREE_REGIONS,
-  names: ReadonlyArray<string> = [...set.buckets, ...(set.moves?.to ?? [])]
+  names: ReadonlyArray<string> = [...set.buckets, ...(set.moves?.to ?? [])],
+  level = 5
 ) {
   const { store, snapshot } = yield* makeRestorableDatabase
   const dropDatabase = snapshot()
@@ -90,7 +94,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
   }))
   const backupMs = (yield* store.now) - BACKUP_AGE_MS
   const backup = new ScrubLog({ store, buckets: buckets.map((bucket) => bucket.store), nowMs: backupMs })
-  yield* backup.begin()
+  yield* backup.begin(level)
   const storeOf = (name: string) => buckets.find((bucket) => bucket.name === name)!.store
   let segments = 100
 
@@ -192,11 +196,8 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
 /** In the backup, `orders` is a topic of the mirror `old`. */
 export const mirroredWorld = Effect.tap(makeRecoveryWorld(), ({ backup }) => {
   const document = { name: "old", source: { bootstrap: "old:9092" }, topics: { include: ["*"] } }
-  return Effect.andThen(
-    backup.settle([{ kind: "raise-format", level: 5 }]),
-    backup.append([
-      { kind: "configured", resource: mirrorResource("old"), configs: [...mirrorConfigs(document, undefined)] },
-      { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[MIRROR_CONFIG, "old"]] }
-    ])
-  )
+  return backup.append([
+    { kind: "configured", resource: mirrorResource("old"), configs: [...mirrorConfigs(document, undefined)] },
+    { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[MIRROR_CONFIG, "old"]] }
+  ])
 })

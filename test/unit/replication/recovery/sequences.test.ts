@@ -53,7 +53,6 @@ describe("a recovery and idempotent producers", () => {
       builder.add(sequenced("a", 0))
       const address = { segmentId: idOf("segment", 1), createdAtMs: backup.state.timeMs, bucketSet: "quorum" }
       const { segmentBytes, blockOffsets, runs } = builder.seal(address)
-      yield* backup.settle([{ kind: "raise-format", level: 4 }])
       yield* backup.settle([
         { kind: "commit-segment", ...address, ackedBuckets: ["b1", "b2"], segmentBytes, blockOffsets, runs }
       ])
@@ -75,7 +74,6 @@ describe("a recovery and idempotent producers", () => {
       const address = { segmentId: idOf("segment", 1), createdAtMs: backup.state.timeMs, bucketSet: "quorum" }
       const { segmentBytes, blockOffsets, runs, chunks } = builder.seal(address)
       yield* storeOf("b1").put(segmentKey(address), chunks)
-      yield* backup.settle([{ kind: "raise-format", level: 4 }])
       yield* backup.settle([
         { kind: "commit-segment", ...address, ackedBuckets: ["b1", "b2"], segmentBytes, blockOffsets, runs }
       ])
@@ -402,8 +400,7 @@ describe("a later invocation repeats no batch that an earlier one has restored",
     for (const lastSecond of [20, MUCH_LATER]) {
       it.live(`if the attempt in a returned bucket ${name}, and the log ends at ${lastSecond} s`, () =>
         Effect.gen(function* () {
-          const { put, recover, read, backup } = yield* makeRecoveryWorld()
-          yield* backup.settle([{ kind: "raise-format", level: 5 }])
+          const { put, recover, read } = yield* makeRecoveryWorld()
           yield* put(1, [sequenced("v0", 0)])
           for (const sequence of skipped) yield* put(2 + sequence, [sequenced(`v${sequence}`, sequence)], IN_B2)
           yield* put(10, [retry])
@@ -422,8 +419,7 @@ describe("a later invocation repeats no batch that an earlier one has restored",
 
   it.live("if a segment after the end of the log has another attempt, which is in sequence now", () =>
     Effect.gen(function* () {
-      const { put, recover, read, backup } = yield* makeRecoveryWorld()
-      yield* backup.settle([{ kind: "raise-format", level: 5 }])
+      const { put, recover, read } = yield* makeRecoveryWorld()
       for (const sequence of [0, 2]) yield* put(1 + sequence, [sequenced(`v${sequence}`, sequence)])
       yield* put(2, [sequenced("v1", 1)], IN_B2)
       yield* recover({ ...CONSENT, unavailable: ["b2"] })
@@ -439,8 +435,7 @@ describe("a later invocation repeats no batch that an earlier one has restored",
   for (const [name, batch] of Object.entries(batches)) {
     it.live(`but restores other records with the same sequence, if the log's batch is ${name}`, () =>
       Effect.gen(function* () {
-        const { put, recover, read, backup } = yield* makeRecoveryWorld()
-        yield* backup.settle([{ kind: "raise-format", level: 5 }])
+        const { put, recover, read } = yield* makeRecoveryWorld()
         yield* Effect.andThen(put(1, [sequenced("v0", 0)]), put(3, [{ ...first, batch }]))
         yield* put(2, [sequenced("other", 2)], IN_B2)
         yield* recover({ ...CONSENT, unavailable: ["b2"] })

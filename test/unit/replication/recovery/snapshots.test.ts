@@ -7,7 +7,6 @@ import { makeRecoveryWorld, produced } from "./recovery-world.ts"
 it.live("a recovery keeps a taken snapshot, and takes a pending one before it restores records", () =>
   Effect.gen(function* () {
     const { backup, put, recover, state } = yield* makeRecoveryWorld()
-    yield* backup.settle([{ kind: "raise-format", level: 5 }])
     yield* backup.settle([requestOf("taken")])
     yield* backup.lay()
     yield* backup.settle([requestOf("pending")])

@@ -21,14 +21,15 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
 import { readRunBatches } from "#replication/recovery/later-outputs.ts"
 import { idOf, settle, TOPIC } from "../../log/log-builders.ts"
+import { SHORT_PRODUCER_IDS } from "../../log/features/transactions/transaction-driver.ts"
 import { type BatchOptions, makeRecoveryWorld, produced } from "./recovery-world.ts"
 import { type TransactionOutcome } from "#core/log/format/run.ts"
 
 const transactionalId = "payments"
 const [groupId, BOTH] = ["billing", [0, 1].map((partition) => ({ topicId: TOPIC, partition }))]
 
-export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2) {
-  const world = yield* makeRecoveryWorld()
+export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2, level?: number) {
+  const world = yield* makeRecoveryWorld(undefined, undefined, level)
   const { store, buckets, backup } = world
   let lost: MutableLogState | undefined
   let objects = 0
@@ -104,6 +105,7 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
     /** Starts the producer, and fences its predecessor. */
     init: Effect.gen(function* () {
       yield* submit({ kind: "raise-format", level: 5 })
+      yield* submit(SHORT_PRODUCER_IDS)
       const seenSeq = log().seq
       yield* submit({
         kind: "init-producer",

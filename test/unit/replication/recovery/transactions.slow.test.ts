@@ -337,7 +337,7 @@ describe("a recovery of a producer that reuses the sequence of a failed write", 
 describe("a recovery of transactions", () => {
   it.live("raises the format level of a backup that is older than the first transaction", () =>
     Effect.gen(function* () {
-      const w = yield* makeTransactionWorld(2)
+      const w = yield* makeTransactionWorld(2, 1)
       yield* Effect.andThen(w.takeBackup, w.init)
       const topicId = idOf("topic", 2)
       yield* w.submit(createTopicOf("later", 2))
@@ -346,20 +346,19 @@ describe("a recovery of transactions", () => {
       yield* w.write([w.batch("b", 0, 0, { topicId, leaderEpoch: 0 })])
       yield* Effect.andThen(w.end("committed"), w.pack())
       yield* w.recover(ACCEPT)
-      assert.equal((yield* w.state).formatLevel, 5)
+      assert.equal((yield* w.state).formatLevel, 6)
       assert.deepEqual([yield* w.readCommitted(), yield* w.readCommitted(`recovered-${topicId}`)], [["a", ""], ["b"]])
     })
   )
 
-  it.live("does not raise the format level to 5 for the first transactional batch of a mirror", () =>
+  it.live("takes the first transactional batch after a backup without transactions for that of a mirror", () =>
     Effect.gen(function* () {
-      const w = yield* makeTransactionWorld(2)
+      const w = yield* makeTransactionWorld(2, 4)
       const topicId = idOf("topic", 2)
       yield* w.put(1, [
         copied(0, 0, { topicId, isTransactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 })
       ])
       yield* w.recover(ACCEPT)
-      assert.equal((yield* w.state).formatLevel, 3)
       assert.deepEqual(yield* w.readCommitted(`recovered-${topicId}`), [""])
     })
   )

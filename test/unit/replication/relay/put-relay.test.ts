@@ -141,7 +141,7 @@ const startAuthor = Effect.fnUntraced(function* (isEnabled = true) {
   const storeOf = (name: string) => remote.world.buckets.find((each) => each.name === name)!.inner
   const world = yield* makeWorld({ region: "r2", zone: "r2", storeOf })
   for (const [index, { plan }] of world.buckets.entries()) plan.add({ fault: { kind: "delay", ms: PUT_MS[index]! } })
-  const state = { holder: SEQUENCER, formatLevel: 5 }
+  const state = { holder: SEQUENCER }
   const handle = makePutHandler(remote.server)
   const cause = "no response"
   const timedOut = new PeerError({ reason: "TimedOut", outcome: "indefinite", peer: "1", operation: "put", cause })
@@ -236,14 +236,12 @@ describe("an author outside the sequencer's region", () => {
     })
   )
 
-  it.effect("writes directly if the segment is large, an agent may be older, or the sequencer is in its region", () =>
+  it.effect("writes directly if the segment is large, or the sequencer is in its region", () =>
     Effect.gen(function* () {
       const { state, write } = yield* startAuthor()
       assert.isTrue((yield* write(Buffer.alloc(MiB))).isEarly)
       assert.isFalse((yield* write(Buffer.alloc(MiB + 1))).isEarly)
-      state.formatLevel = 4
-      assert.isFalse((yield* write()).isEarly)
-      Object.assign(state, { formatLevel: 5, holder: { ...SEQUENCER, region: "r2" } })
+      Object.assign(state, { holder: { ...SEQUENCER, region: "r2" } })
       assert.isFalse((yield* write()).isEarly)
     })
   )

@@ -177,7 +177,7 @@ describe("the shares of the repairers", () => {
   }))
 
   it("are adjacent ranges that cover all segment ids", () => {
-    const shares = upgraded.map((self) => shareOf(self, upgraded, upgraded)!)
+    const shares = upgraded.map((self) => shareOf(self, upgraded)!)
     const starts = shares.map(({ firstId }) => BigInt(`0x${firstId}`))
     const ends = shares.map(({ lastId }) => BigInt(`0x${lastId}`) + 1n)
     assert.deepStrictEqual([...starts, 2n ** 128n], [0n, ...ends])

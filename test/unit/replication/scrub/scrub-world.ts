@@ -16,7 +16,7 @@ import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-stor
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { TOPIC, createTopicOf, idOf, rowAfter } from "../../log/log-builders.ts"
+import { createTopicOf, genesisAt, idOf, rowAfter, TOPIC } from "../../log/log-builders.ts"
 
 export interface LaidSegment {
   readonly address: SegmentAddress
@@ -52,11 +52,8 @@ export class ScrubLog {
   }
 
   /** Starts the log, with one topic of two partitions. */
-  begin(): Laying<void> {
-    return Effect.andThen(
-      this.append([{ kind: "genesis", clusterId: this.clusterId }]),
-      this.settle([createTopicOf("orders")])
-    )
+  begin(level?: number): Laying<void> {
+    return Effect.andThen(this.append(genesisAt(level)), this.settle([createTopicOf("orders")]))
   }
 
   /** Writes a new segment to all buckets except the `missing` ones, without committing it. */

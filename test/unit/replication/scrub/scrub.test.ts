@@ -18,7 +18,7 @@ import { type CopyEngineOptions, makeCopyEngine } from "#replication/copies/copy
 import { type ScrubSource, noteClosedThrough } from "#replication/scrub/expectations.ts"
 import { type FullScrub, scrubAll } from "#replication/scrub/full-scrub.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
-import { NOW_MS } from "../../log/log-builders.ts"
+import { NOW_MS, TOPIC } from "../../log/log-builders.ts"
 import { type LaidSegment, ScrubLog, listResidentSegments } from "./scrub-world.ts"
 import { collectGarbage } from "../../../support/collect-garbage.ts"
 
@@ -189,7 +189,7 @@ describe("an orphan", () => {
         nowMs: () => log.nowMs
       })
       yield* log.lay()
-      yield* log.deleteTopic()
+      yield* log.append([{ kind: "topic-deleted", topicId: TOPIC }])
       yield* scrub()
       assert.isTrue(yield* holds(segment, 0), "an agent that is behind still reads it")
       yield* grace

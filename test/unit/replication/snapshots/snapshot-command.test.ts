@@ -21,17 +21,16 @@ import { agentOf, inTime, makeWorld, setClock } from "../../log/log-harness.ts"
 import { ProducerDriver } from "../../log/features/transactions/transaction-driver.ts"
 
 /** Starts a sequencer and a second agent, which gets the commands. The topic "orders" has five records. */
-const start = Effect.fnUntraced(function* (formatUpgradeDelayMs = 0, retentionCheckMs = 500) {
+const start = Effect.fnUntraced(function* (retentionCheckMs = 500) {
   yield* setClock
   yield* withLimits({ retentionCheckMs, clockSteadyMs: 1_000, logClockReadMs: 400, formatCheckMs: 50 })
   const world = yield* makeWorld
-  const options = { formatUpgradeDelayMs, profile: profileWith() }
+  const options = { formatUpgradeDelayMs: 0, profile: profileWith() }
   const sequencer = yield* inTime(agentOf(world, options))
   const { log } = yield* inTime(agentOf(world, options))
   for (const [index, name] of ["orders", "payments"].entries())
     yield* inTime(log.submit(createTopicOf(name, index + 1)))
   yield* inTime(log.submit(commitOf(2_000_000, [runOf([batchOf({ offsetCount: 5 })])])))
-  if (formatUpgradeDelayMs === 0) yield* advanceUntil("the format level is raised", () => log.state.formatLevel >= 5)
   const handlers = yield* snapshotHandlers.pipe(
     Effect.provideService(CommitLog, log),
     Effect.provideService(MetadataStore, world.store)
@@ -79,7 +78,7 @@ describe("the cluster command snapshot", () => {
 
   it.effect("replaces an expired snapshot that the sequencer has not deleted yet", () =>
     Effect.gen(function* () {
-      const { log, create } = yield* start(0, 300_000)
+      const { log, create } = yield* start(300_000)
       yield* inTime(create({ ttlMs: 1_000 }))
       yield* inTime(log.submit(commitOf(2_000_001, [runOf([batchOf({ offsetCount: 1 })])])))
       yield* TestClock.adjust(1_500)
@@ -114,13 +113,6 @@ describe("the cluster command snapshot", () => {
       ] as const) {
         assert.include(yield* inTime(create(changes)), `invalid: ${expected}`)
       }
-    })
-  )
-
-  it.effect("is refused before all agents are upgraded", () =>
-    Effect.gen(function* () {
-      const { create } = yield* start(3_600_000)
-      assert.include(yield* inTime(create()), "invalid: a snapshot needs format level 5")
     })
   )
 

@@ -77,7 +77,6 @@ describe("the archive in the status", () => {
   })
 
   it.each([
-    ["too-early", "format level 6"],
     ["disabled", "archive.enable is false"],
     ["unprotected", "Set security.peers.secret"]
   ] as const)("explains the mode %s, in which the cluster is healthy", (mode, advice) => {

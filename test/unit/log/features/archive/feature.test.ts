@@ -15,15 +15,8 @@ const KEY = Uint8Array.from({ length: 32 }, (_, index) => index)
 const set = (state: MutableLogState, timeline: number, key?: Uint8Array): string =>
   settle(state, [{ kind: "set-archive", timeline, key, isExposed: false }])[0]!.result
 
-const stateAt = (level: number): MutableLogState => {
+it("starts only higher timelines, and turns one off once", () => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level }])
-  return state
-}
-
-it("starts only higher timelines, turns one off once, and needs format level 6", () => {
-  const state = stateAt(6)
-  assert.equal(set(stateAt(5), 1, KEY), "refused")
   assert.deepEqual([set(state, 2, KEY), set(state, 2, KEY), set(state, 1, KEY)], ["set", "refused", "refused"])
   assert.deepEqual([set(state, 1), set(state, 2), set(state, 2)], ["refused", "set", "refused"])
   assert.deepEqual([set(state, 2, KEY), set(state, 3, KEY)], ["refused", "set"])
@@ -33,7 +26,7 @@ it("never changes in entries and checkpoints", () => {
   const effects = [KEY, undefined].map((key) => ({ kind: "archive-set", timeline: 300, key, isExposed: !key }) as const)
   assert.equal(encodeEntry(effects).toString("hex"), readGolden("entry-v1-archive"))
   assert.deepEqual(encodeEntry(decodeEntry(readGoldenBytes("entry-v1-archive"))), encodeEntry(effects))
-  const [state, restored] = [stateAt(6), createLogState(0)]
+  const [state, restored] = [stateWithTopic(), createLogState(0)]
   set(state, 300, KEY)
   assert.include(bodyOf(state).toString("hex"), readGolden("checkpoint-sections-archive"))
   restoreLogState(restored, encodeCheckpoint(state))

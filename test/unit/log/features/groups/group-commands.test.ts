@@ -105,7 +105,7 @@ describe("offset commits during failures", () => {
   it.effect("are in the log once if the response to their INSERT was lost", () =>
     Effect.gen(function* () {
       const lost: FaultPlan = ({ operation, index }) =>
-        operation === "append" && index > 2 && index % 2 === 1
+        operation === "append" && index > 1 && index % 2 === 0
           ? { kind: "fail-after", reason: "Unavailable", outcome: "indefinite" }
           : undefined
       const { world, log } = yield* withTopic(lost)
@@ -117,7 +117,7 @@ describe("offset commits during failures", () => {
   it.effect("are refused with a definite outcome if too many are waiting", () =>
     Effect.gen(function* () {
       const hanging: FaultPlan = ({ operation, index }) =>
-        operation === "append" && index === 3 ? { kind: "hang-before" } : undefined
+        operation === "append" && index === 2 ? { kind: "hang-before" } : undefined
       const { log } = yield* withTopic(hanging)
       yield* Effect.forkChild(commit(log, 0), { startImmediately: true })
       yield* inTime(Effect.sleep(5))
@@ -178,7 +178,7 @@ describe("commits of a thousand groups at once", () => {
   it.effect("take two entries: one for the first commit, and one for all that waited behind it", () =>
     Effect.gen(function* () {
       const { world, log } = yield* withTopic(({ operation, index }) =>
-        operation === "append" && index > 2 ? { kind: "delay", delayMs: 20 } : undefined
+        operation === "append" && index > 1 ? { kind: "delay", delayMs: 20 } : undefined
       )
       const before = (yield* allRows(world.store)).length
       const commits = Array.from({ length: 1_000 }, (_, n) => commit(log, n, `group-${n}`))

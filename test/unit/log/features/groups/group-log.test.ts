@@ -342,5 +342,5 @@ const modelOf = (state: MutableLogState): ReadonlyArray<readonly [string, number
       ({ topicId, partition, offset }) => [`${group.groupId}/${topicId}/${partition}`, offset] as const
     )
   )
-  return [...offsets, ...(state.deletedTopicIds.size > 0 ? [["deleted", 1] as const] : [])].sort(byKey)
+  return [...offsets, ...(state.keptTopics.size > 0 ? [["deleted", 1] as const] : [])].sort(byKey)
 }

@@ -27,7 +27,7 @@ import {
   setInlineOf,
   stateWithProducer
 } from "./inline-builders.ts"
-import { applyEffects, batchOf, commitOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { applyEffects, batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../log-builders.ts"
 import { readGolden } from "../../goldens.ts"
 import { assertCommand } from "#core/log/format/command.ts"
 
@@ -163,12 +163,6 @@ describe("a declined inline commit", () => {
     const { results, effects } = decide(state, [setInlineOf(state, "false"), one(1)], { nowMs: NOW_MS })
     assert.equal(results[1].runs[0][0].result, "declined")
     assert.notInclude(encodeEntry(effects).toString("latin1"), "value 1")
-  })
-
-  it("has no effect below format level 5", () => {
-    const state = stateWithTopic()
-    settle(state, [setInlineOf(state, "true")])
-    assert.isEmpty(decide(state, [one(1)], { nowMs: NOW_MS }).effects)
   })
 })
 

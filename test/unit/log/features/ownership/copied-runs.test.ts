@@ -11,17 +11,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { digest } from "../../../../support/log-digest.ts"
-import {
-  applyEffects,
-  batchOf,
-  commitOf,
-  idempotent,
-  NOW_MS,
-  runOf,
-  settle,
-  stateWithTopic,
-  TOPIC
-} from "../../log-builders.ts"
+import { batchOf, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { checkLevel } from "#core/log/format/effect.ts"
 
 const RESOURCE = { type: "topic", name: TOPIC }
@@ -30,7 +20,6 @@ const MIRRORED = [OWN, [MIRROR_CONFIG, "old"]]
 
 const mirrored = () => {
   const state = stateWithTopic()
-  applyEffects(state, [{ kind: "format-raised", level: 3 }])
   settle(state, [{ kind: "configure", resource: RESOURCE, before: [OWN], after: MIRRORED }])
   return state
 }
@@ -157,10 +146,9 @@ describe("a mirrored run", () => {
     checkLevel(3, effects)
   })
 
-  it.each([4, 5])("does not block a local producer with the id of an open source transaction at level %i", (level) => {
+  it("does not block a local producer with the id of an open source transaction", () => {
     // A recovery promotes a topic first, and aborts its open transactions only at the end.
     const state = mirrored()
-    applyEffects(state, [{ kind: "format-raised", level }])
     settle(state, [commitOf(1, [copyOf(0, [4], [{ kind: "begun", producerId: 7, offset: 0 }])])])
     settle(state, [{ kind: "configure", resource: RESOURCE, before: MIRRORED, after: [OWN] }])
     assert.deepStrictEqual(resultsOf(settle(state, [commitOf(2, [runOf([idempotent(7, 0, 0)])])])), [["accepted", 4]])

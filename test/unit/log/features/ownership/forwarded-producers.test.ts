@@ -16,9 +16,10 @@ import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
 import { withForwardedBatches } from "#replication/mirror/forward/copied-sequences.ts"
 import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { digest } from "../../../../support/log-digest.ts"
-import { applyEffects, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { readGolden } from "../../goldens.ts"
 import { checkLevel } from "#core/log/format/effect.ts"
+import { SHORT_PRODUCER_IDS } from "../transactions/transaction-driver.ts"
 
 const SCOPE = { clusterId: "here", term: 0 }
 const PRODUCER = 7
@@ -33,7 +34,7 @@ const CLAIM: Command = {
 
 const mirrored = (): MutableLogState => {
   const state = stateWithTopic()
-  applyEffects(state, [{ kind: "format-raised", level: 5 }])
+  settle(state, [SHORT_PRODUCER_IDS])
   settle(state, [{ kind: "configure", resource, before: OWN, after: MIRRORED }])
   return state
 }
@@ -47,6 +48,8 @@ interface Source {
   readonly appendTimeMs?: number
 }
 
+const issuerOf = (state: MutableLogState) => ({ ...SCOPE, nextProducerId: 0, configsOf: (of) => state.configsOf(of) })
+
 /** Builds the commit of batches with one record each, which have these sequences. */
 const copyOf = (state: MutableLogState, sequences: ReadonlyArray<number>, source: Source = {}) => {
   const { producerId = forwardedIdOf(SCOPE, PRODUCER), producerEpoch = 0, appendTimeMs } = source
@@ -58,7 +61,7 @@ const copyOf = (state: MutableLogState, sequences: ReadonlyArray<number>, source
     return batch
   })
   const copy = buildCopy({ topicId: TOPIC, partition: 0, expectedOffset }, Buffer.concat(batches))
-  const { summary, copied } = withForwardedBatches(copy, { ...SCOPE, formatLevel: 5 }, SCOPE.term).batch
+  const { summary, copied } = withForwardedBatches(copy, issuerOf(state), SCOPE.term).batch
   return commitOf(state.seq, [runOf([summary], { copied })])
 }
 
@@ -114,15 +117,15 @@ describe("a forwarded producer after the promotion", () => {
     assert.deepStrictEqual([produce(state, 9, 1), produce(state, 1, 2)], ["invalidProducerEpoch -1", "accepted 2"])
   })
 
-  it("is not confused with a producer of the source, of another cluster or of another term", () => {
+  it("is not confused with a producer of another cluster or of another term", () => {
     const state = mirrored()
     const others = [
       { ...SCOPE, clusterId: "there" },
       { ...SCOPE, term: 1 }
     ].map((scope) => forwardedIdOf(scope, PRODUCER))
-    for (const producerId of [PRODUCER, ...others]) copy(state, [0], { producerId })
+    for (const producerId of others) copy(state, [0], { producerId })
     promote(state)
-    assert.strictEqual(produce(state, 0), "accepted 3")
+    assert.strictEqual(produce(state, 0), "accepted 2")
   })
 
   it("fits into a checkpoint if the source's clock is ahead", () => {

@@ -24,7 +24,6 @@ const pinsTo = (region) => {
 
 const newState = () => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 5 }])
   return state
 }
 

@@ -42,12 +42,11 @@ const OWN = [["cleanup.policy", "delete"]] as const
 const MIRRORED = [...OWN, [MIRROR_CONFIG, "old"]] as const
 
 const upgraded = () => {
-  const state = stateWithTopic()
+  const state = stateWithTopic(5)
   const partition = state.topicById(TOPIC)!.partitions[0]!
   const submit = (command) => settle(state, [command])[0]
   const ids = Effect.runSync(makeProducerIds({ state, submit: (command) => Effect.sync(() => submit(command)) }))
-  applyEffects(state, [{ kind: "format-raised", level: 5 }])
-  assert.strictEqual(Effect.runSync(ids.next), 0)
+  applyEffects(state, [{ kind: "producer-ids-allocated", first: 0, count: 1_000 }])
   applyEffects(state, [{ kind: "format-raised", level: 6 }])
   /** Copies a batch that a producer has written to the source, and promotes the topic. */
   const copy = (producerId: number, baseSequence: number): void => {

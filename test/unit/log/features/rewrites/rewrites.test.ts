@@ -22,13 +22,11 @@ import { pagesOfRewrite } from "#replication/rewrite/swap-pages.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { digest } from "../../../../support/log-digest.ts"
 import { batchOf, commitOf, idOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const indexed = (state: MutableLogState) => settle(state, [{ kind: "indexed", throughSeq: state.seq }])
 
-const withRuns = (level = FEATURE_LEVELS.storage): MutableLogState => {
+const withRuns = (): MutableLogState => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level }])
   for (let n = 1; n <= 4; n += 1) settle(state, [commitOf(n, [runOf([batchOf()])])])
   indexed(state)
   return state
@@ -136,23 +134,20 @@ describe("steps of several plans in one entry", () => {
     const outputs = first.plan.outputs.map((output) => ({ ...output, pieces: [{ ...output.pieces[0]!, partition }] }))
     return { ...first, plan: { ...first.plan, outputs } }
   }
-  const withSealed = (level: number): MutableLogState => {
-    const state = withRuns(level)
+  const withSealed = (): MutableLogState => {
+    const state = withRuns()
     for (let n = 5; n <= 6; n += 1) settle(state, [commitOf(n, [runOf([batchOf()], { partition: 1 })])])
     indexed(state)
     for (const plan of [1, 2]) take(state, ofPartition(plan - 1, plan), written(plan), step("sealed", plan))
     return state
   }
 
-  it.each([
-    [FEATURE_LEVELS.storage, "done later"],
-    [FEATURE_LEVELS.largePlans, "done done"]
-  ])("may follow a swap only from level 5 on: level %i", (level, results) => {
-    assert.strictEqual(inOneEntry(withSealed(level), [step("swapped", 1), step("swapped", 2)]), results)
+  it("may follow a swap", () => {
+    assert.strictEqual(inOneEntry(withSealed(), [step("swapped", 1), step("swapped", 2)]), "done done")
   })
 
   it("wait for the next entry if they depend on the swap", () => {
-    const state = withSealed(FEATURE_LEVELS.largePlans)
+    const state = withSealed()
     take(state, planned(3, [2, 4]), written(3))
     const steps = [step("swapped", 1), step("swapped", 1), step("sealed", 3), planned(4, [0, 2])]
     assert.strictEqual(inOneEntry(state, steps), "done later later later")
@@ -161,10 +156,6 @@ describe("steps of several plans in one entry", () => {
 })
 
 describe("a plan", () => {
-  it("waits for the format level", () => {
-    assert.strictEqual(take(withRuns(FEATURE_LEVELS.storage - 1), planned(1, [0, 2])), "later")
-  })
-
   it("is refused if it leaves a gap, overlaps a plan, includes runs in memory, or has another generation than an open plan", () => {
     const state = withRuns()
     settle(state, [commitOf(5, [runOf([batchOf()])])])

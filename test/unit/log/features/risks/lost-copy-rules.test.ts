@@ -6,9 +6,7 @@ import { assert, describe, it } from "vitest"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { findTopicsAtRisk } from "#core/log/features/risks/sole-copies.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
-import { errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"
 import { commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { producerOf, stateWithTransactions } from "../transactions/transaction-driver.ts"
@@ -80,21 +78,11 @@ it.each([AT_RISK, LOCAL])("a retry waits for an original in its own entry (%o)",
   assert.equal(lastResult(stateWithTransactions(), write(0, where), write(0)), "originalAtRisk")
 })
 
-it("at format level 5, a waiting retry gets a retriable result that older agents know", () => {
-  const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 5 }, write(0, AT_RISK)])
-  assert.equal(errorOfBatchResult(lastResult(state, write(0))), errorCodes.NOT_ENOUGH_REPLICAS)
-  assert.isEmpty(flushAndRestart(state).pagedRisks)
-})
-
-it("a retry waits for an original that was paged at format level 5, also after the level is raised", () => {
-  let state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 5 }, write(0)])
-  state = flushAndRestart(state)
+it("a retry waits for an original that was paged before the migration from format level 5", () => {
+  let state = stateWithTopic(5)
+  settle(state, [write(0)])
   settle(state, [write(1, AT_RISK)])
-  assert.equal(lastResult(state, write(0)), "duplicate", "a risk in memory does not affect index pages")
   state = flushAndRestart(state)
-  assert.equal(lastResult(state, write(1)), "snapshotPending")
   settle(state, [{ kind: "raise-format", level: 6 }])
   state = flushAndRestart(state)
   assert.equal(lastResult(state, write(1)), "originalAtRisk")
@@ -183,10 +171,10 @@ it.each([
   }
 )
 
-it.each([5, 6])("a quorum topic is at risk until its async segment is confirmed (format level %i)", (level) => {
+it("a quorum topic is at risk until its async segment is confirmed", () => {
   let state = stateWithTopic()
   const counts = () => [AT_RISK.atRiskIn, "elsewhere"].map((region) => findTopicsAtRisk(state, region).length)
-  settle(state, [{ kind: "raise-format", level }, write(0, AT_RISK)])
+  settle(state, [write(0, AT_RISK)])
   assert.deepEqual(counts(), [1, 0])
   state = flushAndRestart(state)
   assert.deepEqual(counts(), [1, 0])

@@ -41,7 +41,6 @@ const abandon = (state, change = {}) => ({
 
 const stateAfter = (...commands) => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 5 }])
   settle(state, commands)
   return state
 }
@@ -74,7 +73,7 @@ describe("a segment at risk", () => {
   it("cannot be confirmed twice by an entry, or be recorded below format level 5", () => {
     const confirmed = { kind: "copies-confirmed", segmentIds: idsOf(1) }
     assert.throws(() => checkedEntry(stateAfter(atRisk(1)), [confirmed, confirmed], 0), "is not at risk")
-    assert.throws(() => checkedEntry(stateWithTopic(), [confirmed], 0), "needs format level 5")
+    assert.throws(() => checkedEntry(stateWithTopic(4), [confirmed], 0), "needs format level 5")
   })
 })
 

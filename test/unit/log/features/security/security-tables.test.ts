@@ -12,14 +12,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { digest } from "../../../../support/log-digest.ts"
-import { applyEffects, settle, stateWithTopic } from "../../log-builders.ts"
-import { checkLevel } from "#core/log/format/effect.ts"
-
-const stateAt = (level) => {
-  const state = stateWithTopic()
-  applyEffects(state, [{ kind: "format-raised", level }])
-  return state
-}
+import { settle, stateWithTopic } from "../../log-builders.ts"
 
 const change = (...changes) => ({
   kind: "change-security",
@@ -37,7 +30,7 @@ const store = (state, rows) => {
 
 describe("credentials and ACLs in the log", () => {
   it("a command that is delivered again does not bring back an old password", () => {
-    const state = stateAt(3)
+    const state = stateWithTopic()
     const first = change(["a", undefined, "1"])
     const results = resultsOf(state, first, first, change(["a", "1", "2"]), first)
     assert.deepEqual(results, ["changed", "changed", "changed", "conflict"])
@@ -46,16 +39,8 @@ describe("credentials and ACLs in the log", () => {
     assert.strictEqual(state.security.acls.version, 0)
   })
 
-  it("nothing is written that an older agent cannot read", () => {
-    const state = stateAt(2)
-    assert.deepEqual(resultsOf(state, change(["a", undefined, "1"])), ["too-early"])
-    assert.throws(() => checkLevel(2, [{ kind: "security-changed", table: "acls", rows: [] }]), /level 3/)
-    state.epoch = 2
-    assert.include(store(state, [["a", ""]]).errorMessage, "format.upgrade.delay.ms")
-  })
-
   it("a table is filled in few entries, and takes no more until a row is deleted", () => {
-    const state = stateAt(3)
+    const state = stateWithTopic()
     const { seq } = state
     const all = Array.from({ length: logLimits.securityRowsMax.acls }, (_, index) => [String(index), ""])
     assert.strictEqual(store(state, all).errorCode, errorCodes.NONE)
@@ -66,7 +51,7 @@ describe("credentials and ACLs in the log", () => {
   })
 
   it("a checkpoint restores the rows, and tells listeners which have changed", () => {
-    const [state, behind] = [stateAt(3), createLogState(0)]
+    const [state, behind] = [stateWithTopic(), createLogState(0)]
     settle(state, [change(["a", undefined, "1"], ["b", undefined, ""], ["c", undefined, "ü"])])
     restoreLogState(behind, encodeCheckpoint(state))
     const { version } = behind.security.credentials

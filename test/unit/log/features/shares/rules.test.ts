@@ -85,7 +85,6 @@ const rangeOf = (baseOffset, nextOffset, outcome, lockId = 1) => ({
 
 const buildState = () => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level: 6 }])
   settle(state, [commitOf(1, [runOf([{ ...idempotent(7, 0, 0), offsetCount: END }])]), resetOf()])
   return state
 }
@@ -173,7 +172,7 @@ it("skips a gap of any length in one step, but never the offsets before it", () 
   assert.equal(state.shares.partition(PLACE).endOffset, 0)
 })
 
-it("refuses a reset that a member has overtaken, and any group below format level 6", () => {
+it("refuses a reset that a member has overtaken", () => {
   const results = settle(buildState(), [
     joinOf("m"),
     { ...joinOf("m"), member: undefined },
@@ -184,10 +183,6 @@ it("refuses a reset that a member has overtaken, and any group below format leve
     results.map(({ result }) => result),
     ["done", "done", "not-empty", "done"]
   )
-  assert.deepEqual(settle(stateWithTopic(), [joinOf("m"), resetOf()]), [
-    { result: "too-early" },
-    { result: "too-early" }
-  ])
 })
 
 const lowerLimits = (changes) => {

@@ -95,8 +95,7 @@ describe("a snapshot", () => {
     assert.deepEqual(state.snapshots.taken, [successor!])
   })
 
-  it("is refused below format level 5, and for a deleted topic", () => {
-    assert.equal(resultsOf(stateWithTopic(), requestOf("daily")), "too-early")
+  it("is refused for a deleted topic", () => {
     assert.equal(resultsOf(stateWithTransactions(), DELETE_TOPIC, requestOf("daily")), "deleted unknown-topic")
   })
 
@@ -119,10 +118,9 @@ describe("a snapshot", () => {
   })
 
   it.for([5, 6])("remembers a mirror topic after its promotion only from format level 6 (level %i)", (level) => {
-    const state = stateWithTopic()
+    const state = stateWithTopic(level)
     const resource = { type: "topic", name: TOPIC } as const
     const mirrored = [[MIRROR_CONFIG, "legacy"]] as const
-    settle(state, [{ kind: "raise-format", level }])
     settle(state, [{ kind: "configure", resource, before: createTopicOf("orders").configs, after: mirrored }])
     assert.isTrue(rangesOf(state, takeSnapshot(state, "before")!).topics[0]!.isMirror)
     settle(state, [{ kind: "configure", resource, before: mirrored, after: [] }])

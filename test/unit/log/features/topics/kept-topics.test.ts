@@ -32,9 +32,8 @@ const DELETE: Command = { kind: "delete-topic", topicId: TOPIC, mayBeDone: false
 const restore = (name: string): Command => ({ kind: "restore-topic", topicId: TOPIC, name })
 const POSITION = { topicId: TOPIC, partition: 0, offset: 2, leaderEpoch: 0, metadata: "mine", expiresAtMs: -1 }
 
-const written = (level = 4): MutableLogState => {
+const written = (): MutableLogState => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level }])
   settle(state, [
     commitOf(1, [runOf([idempotent(7, 0, 0, 3)])]),
     { kind: "commit-offsets", epoch: 0, groupId: "billing", offsets: [POSITION] }
@@ -122,7 +121,7 @@ describe("a deleted topic", () => {
     settle(state, [restore("orders")])
     assert.equal(state.topicById(TOPIC)!.configs.size, 0)
     const { firstOpenOffset, aborted } = state.topicById(TOPIC)!.partitions[0]!.transactions!
-    assert.deepEqual([firstOpenOffset, aborted], [undefined, [{ producerId: 9, firstOffset: 3, lastOffset: 4 }]])
+    assert.deepEqual([firstOpenOffset, aborted], [undefined, [{ producerId: 9, firstOffset: 3, lastOffset: 5 }]])
   })
 
   it("is purged when its grace period has certainly ended and its runs have left memory", () => {
@@ -146,16 +145,15 @@ describe("a deleted topic", () => {
     assert.deepEqual(settle(state, [late]), [{ result: "unknown" }])
   })
 
-  it("is gone at once before format level 4, and if too many topics are kept", () => {
-    const [old, full] = [written(3), written()]
-    settle(old, [DELETE])
+  it("is gone at once if too many topics are kept", () => {
+    const full = written()
     const turnBack = changeLimits({ keptPartitionsMax: 1 })
     try {
       settle(full, [DELETE])
     } finally {
       turnBack()
     }
-    assert.deepEqual([old.storedTopics(), full.storedTopics()], [[], []])
+    assert.deepEqual(full.storedTopics(), [])
   })
 
   it("has the bytes in entries that it was released with", () => {

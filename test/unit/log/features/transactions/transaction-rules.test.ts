@@ -7,7 +7,7 @@ import { type Command } from "#core/log/format/command.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { changeLimits } from "../../../../support/limits.ts"
-import { applyEffects, NOW_MS, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { applyEffects, NOW_MS, settle, TOPIC } from "../../log-builders.ts"
 import { GROUP, offsetOf, placeOf, ProducerDriver, producerOf, stateWithTransactions } from "./transaction-driver.ts"
 import { type TransactionOutcome } from "#core/log/format/run.ts"
 
@@ -103,12 +103,6 @@ describe("initializing a producer", () => {
     }
     assert.equal(victim.state.transactions.ofProducer(0)?.transactionalId, "payments")
     assert.isUndefined(victim.state.transactions.ofProducer(3))
-  })
-
-  it("changes nothing below format level 5", () => {
-    const state = stateWithTopic()
-    const { effects, results } = decide(state, [new ProducerDriver(state, 1).commands.init()], { nowMs: NOW_MS })
-    assert.deepEqual([effects, results], [[], [{ result: "too-early", producerId: -1, producerEpoch: -1 }]])
   })
 })
 

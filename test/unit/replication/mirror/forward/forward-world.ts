@@ -25,17 +25,9 @@ import { withForwardedBatches } from "#replication/mirror/forward/copied-sequenc
 import { ForwardingLane } from "#replication/mirror/forward/lane.ts"
 import { Lease } from "#replication/mirror/forward/lease.ts"
 import { makeSourceRoutes } from "#replication/mirror/forward/source-routes.ts"
-import {
-  applyEffects,
-  commitOf,
-  idempotent,
-  NOW_MS,
-  runOf,
-  settle,
-  stateWithTopic,
-  TOPIC
-} from "../../../log/log-builders.ts"
+import { commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../../log/log-builders.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
+import { SHORT_PRODUCER_IDS } from "../../../log/features/transactions/transaction-driver.ts"
 
 export const PRODUCER = 7
 export const NO_PRODUCER = { producerId: -1, producerEpoch: -1 }
@@ -102,7 +94,7 @@ class MirrorLog {
   readonly partition = this.state.topicById(TOPIC)!.partitions[0]!
 
   constructor() {
-    applyEffects(this.state, [{ kind: "format-raised", level: 5 }])
+    settle(this.state, [SHORT_PRODUCER_IDS])
     this.change({ [config.MIRROR_CONFIG]: "old" })
   }
 

@@ -10,7 +10,6 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { forwardLimits } from "#replication/mirror/forward/limits.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
-import { commitOf, idempotent, runOf, settle } from "../../../log/log-builders.ts"
 import { makeForwardWorld, NO_PRODUCER, PRODUCER } from "./forward-world.ts"
 
 const NOT_SENT = "NOT_ENOUGH_REPLICAS"
@@ -379,14 +378,3 @@ describe("a rollback", () => {
     })
   )
 })
-
-it.effect("at format level 5, a retry to a fed-back topic gets an error while the original is at risk", () =>
-  Effect.gen(function* () {
-    const { mirror, produce, pass, outcomes } = yield* makeForwardWorld()
-    mirror.promote()
-    settle(mirror.state, [commitOf(1_000, [runOf([idempotent(PRODUCER, 0, 0)])], { atRiskIn: "west" })])
-    produce(0)
-    yield* pass()
-    assert.deepStrictEqual(outcomes, ["snapshotPending -1"])
-  })
-)

@@ -83,7 +83,6 @@ it.effect("a search stops reading once its topic is pinned to another region", (
     test.onTestFinished(changeLimits({ forwardScanRunsAtOnce: 1 }))
     const { state, services, partition, reads } = makeWorld(Array(9).keys())
     const duplicate = { result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs: -1 } as const
-    settle(state, [{ kind: "raise-format", level: 5 }])
     const change = {
       resource: { type: "topic", name: TOPIC },
       before: [],

@@ -34,19 +34,6 @@ describe("a commit of the feed that is delayed past a newer one", () => {
     assert.deepEqual(await sync(world), [25, 20])
   })
 
-  it.for([5, 6])("is undone at format level %i by the controller that sent it at level 5", async (level) => {
-    const older = shifted()
-    older.state.formatLevel = 5
-    const world = await withDelayedCommit(older)
-    world.state.formatLevel = level
-    world.source.committed = world.source.delayed[0]
-    assert.deepEqual(await sync(world), [25, 20])
-    world.nowMs += mirrorLimits.mirrorUnconfirmedCommitMs
-    await sync(world)
-    commitThere(world, 15)
-    assert.deepEqual(await sync(world), [20, 15])
-  })
-
   it.for([
     ["at once", 0],
     ["after a long pause of the mirror", 2 * mirrorLimits.mirrorUnconfirmedCommitMs]

@@ -8,7 +8,6 @@ import { onTestFinished } from "vitest"
 import { type Cluster, ClusterError } from "#core/client/cluster.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
-import { OffsetWrites } from "#core/log/features/offset-writes/offset-writes.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { readAtSeqOf } from "#core/model/copied-offset.ts"
@@ -155,7 +154,6 @@ export class World {
     document: { name: "old", reverse: true },
     source: this.source.cluster,
     order: new CommitOrder(),
-    ownWrites: new OffsetWrites(),
     entropy: { uuid: () => idOf("nonce", (this.#writes += 1)) },
     log: {
       state: this.state,
@@ -195,7 +193,7 @@ export class World {
         onResolved([outcome])
       }
     }
-  } as unknown as OpenMirror & { readonly order: CommitOrder; readonly ownWrites: OffsetWrites }
+  } as unknown as OpenMirror & { readonly order: CommitOrder }
 
   /** Runs the real controller, which only follows the log: it owns no mirror, and its clock stands still. */
   startController(): void {
@@ -206,7 +204,6 @@ export class World {
   /** Forgets what only the controller knows. */
   replaceController(): void {
     this.mirror.order.clear()
-    this.mirror.ownWrites.replaceWith([])
   }
 
   /** Appends offsets in this cluster. */
@@ -251,7 +248,7 @@ export class World {
 
   /** Feeds the committed offsets once, as a rollback on another agent does. */
   async feedByCommand(): Promise<void> {
-    const { order: _order, ownWrites: _ownWrites, ...command } = this.mirror
+    const { order: _order, ...command } = this.mirror
     await Effect.runPromise(feedGroups(command, [this.partition.topic]))
   }
 
