@@ -14,6 +14,8 @@ import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
+import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
+import { migrateLog } from "#core/log/migrate/migration.ts"
 import { raiseFormatOfNewLog } from "#core/log/upkeep/direct-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
 import { type Role } from "#core/model/agent-profile.ts"
@@ -105,7 +107,7 @@ export interface AgentParts extends AgentStatus.StatusParts {
   readonly log?: Pick<SequencedLogOptions, "indexFlusher">
   readonly scrubCheckMs?: number
   readonly archiveTimes?: Partial<ArchiveOptions["times"]>
-  /** The simulation leaves a new log at format level 1, so that its faults also hit an upgrade. */
+  /** The simulation gives a new log the previous release's format level, so that its faults also hit an upgrade. */
   readonly startsAtOldestFormat?: boolean
   /** A test that counts or fails bucket requests replaces the layers that would add such requests, or avoid them. */
   readonly overrides?: {
@@ -161,7 +163,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     ),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(DatabaseSecret.layer),
-    andThen(membership(parts).pipe(Layer.provide(setUpNewLog(parts)))),
+    andThen(membership(parts).pipe(Layer.provide(setUpLog(parts)))),
     andThen(Layer.effectDiscard(parts.onJoined ?? Effect.void)),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveReopening.layer))),
     andThen(regionBlocks(parts)),
@@ -278,8 +280,14 @@ export const viewOptionsOf = ({ log }: Pick<AgentParts, "log">): NewestViewOptio
   pageRuns: log?.indexFlusher?.pageRuns
 })
 
-const setUpNewLog = ({ startsAtOldestFormat }: Parts) =>
-  Layer.effectDiscard(startsAtOldestFormat === true ? Effect.void : raiseFormatOfNewLog)
+/** Runs after all checks that can refuse the start, so that the old agents can still open the log after a refusal. */
+const setUpLog = ({ startsAtOldestFormat, settings }: Parts) =>
+  Layer.effectDiscard(
+    Effect.andThen(
+      raiseFormatOfNewLog(startsAtOldestFormat === true ? FORMAT_LEVEL_MIN : FORMAT_LEVEL),
+      migrateLog(settings.membershipTtlMs)
+    )
+  )
 
 const membership = (parts: Parts) => {
   const joined = Membership.layer(membershipOptionsOf(parts))
@@ -295,29 +303,25 @@ export const membershipOptionsOf = (parts: Omit<AgentParts, "process" | "changes
 
 /** The commit log with its sequencer, and the listener for other agents. */
 const commitLog = ({ topology, settings, agent, peerHost, log, gate, durability, primaryRegion }: Parts) =>
-  Layer.unwrap(
-    Effect.map(FollowedLog.FollowedLog, ({ tail }) =>
-      PeeredLog.layer({
-        shard: SHARD,
-        homeRegion: topology.home,
-        secondaryRegion: topology.secondary,
-        primaryRegion: primaryRegion && followPrimary(primaryRegion, agentRegions(topology.regions), tail.state),
-        bucketsOnlyRegions: topology.regions.filter((region) => !hasAgents(region)).map(({ name }) => name),
-        host: peerHost,
-        port: agent.peerPort,
-        settings,
-        report: gate.report,
-        commandHandlers: gate.handlers,
-        outage: { regions: agentRegions(topology.regions), durability },
-        log: {
-          ...log,
-          retentionCheckMs: settings.retentionCheckMs,
-          formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
-          pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth
-        }
-      })
-    )
-  )
+  PeeredLog.layer({
+    shard: SHARD,
+    homeRegion: topology.home,
+    secondaryRegion: topology.secondary,
+    primaryRegion: primaryRegion && followPrimary(primaryRegion, agentRegions(topology.regions)),
+    bucketsOnlyRegions: topology.regions.filter((region) => !hasAgents(region)).map(({ name }) => name),
+    host: peerHost,
+    port: agent.peerPort,
+    settings,
+    report: gate.report,
+    commandHandlers: gate.handlers,
+    outage: { regions: agentRegions(topology.regions), durability },
+    log: {
+      ...log,
+      retentionCheckMs: settings.retentionCheckMs,
+      formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
+      pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth
+    }
+  })
 
 /** SQLite syncs one commit after the other, so concurrent entries would only wait for each other. */
 const commitsSerially = ({ metadata, emulation }: Parts["topology"]): boolean =>

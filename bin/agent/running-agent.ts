@@ -22,6 +22,7 @@ import { type ListenError } from "#core/ports/network.ts"
 import { StopTimeLeftMs } from "#core/runtime/stop-deadline.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
+import { type OldAgentsRunning } from "#core/log/migrate/migration.ts"
 import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
@@ -66,7 +67,6 @@ import { reportToSupervisor } from "./supervisor-message.ts"
 import * as Telemetry from "./telemetry.ts"
 import { configureBufferPool, observeBufferPool, observeThreads, threadsLayer } from "./threads.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { type AgentGroupTooEarly } from "#regions/agent-group-join.ts"
 import { programLimits } from "../limits.ts"
 import { writeErrorLine } from "../process/error-line.ts"
 import { endProcess } from "../process/process-end.ts"
@@ -252,7 +252,7 @@ const explain = (
     | CommandFailed
     | MetadataError
     | NameTaken
-    | AgentGroupTooEarly
+    | OldAgentsRunning
     | AclModeMissing
     | MirrorsWouldStop
     | CommitLogError
@@ -264,11 +264,10 @@ const explain = (
     case "ListenError":
       return explainListenError(plan, error)
     case "NameTaken":
+    case "OldAgentsRunning":
     case "AclModeMissing":
     case "MirrorsWouldStop":
       return invalid(error.message)
-    case "AgentGroupTooEarly":
-      return failed(error.message)
     case "MetadataError":
       return explainMetadata(error)
     case "CommitLogError":

@@ -10,7 +10,6 @@
  * for a round trip between the sequencer and the database.
  */
 import { hasRole, isProduction, type PlacedAgent } from "#core/model/agent-profile.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RegionPreference {
   readonly homeRegion: string
@@ -26,9 +25,9 @@ export interface RegionPreference {
 export const maySequence = ({ bucketsOnlyRegions = [] }: RegionPreference, agent: PlacedAgent): boolean =>
   isProduction(agent) && !bucketsOnlyRegions.includes(agent.region)
 
-/** Ranks an agent by its region and then, if roles are in effect, by its role. A lower rank is better. */
-export const agentRankOf = (preference: RegionPreference, agent: PlacedAgent, hasRoles: boolean): number =>
-  2 * rankOf(preference, agent.region) + (hasRoles && !hasRole(agent, "sequence") ? 1 : 0)
+/** Ranks an agent by its region and then by its role. A lower rank is better. */
+export const agentRankOf = (preference: RegionPreference, agent: PlacedAgent): number =>
+  2 * rankOf(preference, agent.region) + (hasRole(agent, "sequence") ? 0 : 1)
 
 /** A lower rank is better. The best region has rank 0, and ranks have no gaps. */
 export const rankOf = (preference: RegionPreference, region: string): number => {
@@ -50,8 +49,7 @@ const preferredRegionsOf = ({
 
 /** Builds `RegionPreference.primaryRegion` from what the database adapter reports. A region without agents is ignored. */
 export const followPrimary =
-  (reported: () => string | undefined, agentRegions: ReadonlyArray<string>, log: { readonly formatLevel: number }) =>
-  (): string | undefined => {
-    const primary = hasFeature(log, "primaryRegion") ? reported() : undefined
+  (reported: () => string | undefined, agentRegions: ReadonlyArray<string>) => (): string | undefined => {
+    const primary = reported()
     return agentRegions.find((region) => region === primary)
   }

@@ -50,16 +50,13 @@ export interface SourcePreview {
   readonly groups: {
     readonly matched: number
     readonly all: number
-    /**
-     * The matched groups that have offsets in the matched topics. Older agents report neither this field nor
-     * `warnings`.
-     */
+    /** The matched groups that have offsets in the matched topics. */
     readonly copied?: ReadonlyArray<string>
   }
   readonly warnings?: ReadonlyArray<string>
   /** With `reverse`, whether the offsets of each topic will stay the same as the source's after its promotion. */
   readonly forecasts?: ReadonlyArray<OffsetForecast>
-  /** The placements that the document changes. Older agents omit this field. */
+  /** The placements that the document changes. */
   readonly placements?: ReadonlyArray<PlacementChange>
   readonly acls: { readonly here: number; readonly all: number } | undefined
   readonly skipped: ReadonlyArray<string>

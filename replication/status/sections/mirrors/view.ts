@@ -20,8 +20,8 @@ import { type Column, type Tone } from "../../cell.ts"
 import { type Block, facts, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface MirrorsFields {
-  /** The plan of each mirror, which may be a few seconds old. Older agents omit this field. */
-  readonly mirrors?: ReadonlyArray<MirrorPlan>
+  /** The plan of each mirror, which may be a few seconds old. */
+  readonly mirrors: ReadonlyArray<MirrorPlan>
 }
 
 /** In a terminal, `meridian mirror plan` shows the same information. */
@@ -29,7 +29,7 @@ export const section: SectionView<MirrorsFields> = {
   title: "Mirrored topics",
   position: 50,
   isWide: true,
-  view: ({ mirrors = [] }) => {
+  view: ({ mirrors }) => {
     const shown = mirrors.flatMap(({ topics, time }) => topics.shown.map((each): Row => ({ ...each, time })))
     const total = mirrors.reduce((sum, { topics }) => sum + topics.total, 0)
     const topics = table(sortedBy({ shown, total }, topicOf), { nameOf: topicOf, columns: COLUMNS, details: detailsOf })

@@ -177,7 +177,7 @@ describe("the shares of the repairers", () => {
   }))
 
   it("are adjacent ranges that cover all segment ids", () => {
-    const shares = upgraded.map((self) => shareOf(self, upgraded, upgraded)!)
+    const shares = upgraded.map((self) => shareOf(self, upgraded)!)
     const starts = shares.map(({ firstId }) => BigInt(`0x${firstId}`))
     const ends = shares.map(({ lastId }) => BigInt(`0x${lastId}`) + 1n)
     assert.deepStrictEqual([...starts, 2n ** 128n], [0n, ...ends])
@@ -188,14 +188,6 @@ describe("the shares of the repairers", () => {
           [share]
         )
       }
-    }
-  })
-
-  it("match the choice of older agents while one of them is a member", () => {
-    const repairers = upgraded.slice(0, 3)
-    const share = shareOf(repairers[0]!, repairers, [...repairers, AGENTS[4]!])!
-    for (let number = 0; number < 50; number++) {
-      assert.strictEqual(share.includes(id(number)), isOwner(repairers[0]!, repairers, id(number)))
     }
   })
 })
