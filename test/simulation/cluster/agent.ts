@@ -165,8 +165,10 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
         Layer.succeed(MetadataStore, parts.store),
         Layer.succeed(Entropy, parts.process.entropy),
         Layer.succeed(Workers, parts.workers),
-        // The simulated source admits everyone, whatever credentials a mirror has.
-        Layer.succeed(SourceSecurity, () => Effect.succeed({ protocol: "PLAINTEXT" })),
+        // The simulated source admits everyone, whatever credentials a mirror has. It has no TLS.
+        Layer.succeed(SourceSecurity, ({ protocol }) =>
+          protocol === "SSL" ? Effect.fail("protocol: TLS is not simulated") : Effect.succeed({ protocol: "PLAINTEXT" })
+        ),
         gauges.layer,
         parts.network
       )

@@ -84,8 +84,8 @@ describe("the status of forwarded topics", () => {
 
   it("reports the partitions of an agent that has started without the secrets", () => {
     const { m } = setUp({ partitions: 12, cluster: { isExpected: (event) => event === "mirror.login_unavailable" } })
-    // Simulated agents cannot resolve `security`, so they continue with their old credentials until they restart.
-    const source = { bootstrap: m.source.bootstrap, security: { protocol: "PLAINTEXT" } }
+    // Simulated agents cannot resolve TLS, so they continue with their old credentials until they restart.
+    const source = { bootstrap: m.source.bootstrap, security: { protocol: "SSL" } }
     const document = { ...storedDocumentOf(m.state, "old"), source }
     m.run(changeConfigs(m.agent, mirrorResource("old"), (current) => mirrorConfigs(document, undefined, current)))
     assert.deepEqual(watch(m, 10), [FINE])

@@ -106,15 +106,15 @@ describe("a promotion", () => {
     assert.match(text, /1 open transaction aborted[^]*payments: its last transactions may be copied only in part/)
   })
 
-  it("warns that share groups may skip jobs if the log has no room for their deadline", () => {
+  it("keeps share groups from skipping jobs, even at the limit on config resources", () => {
     const m = new ScriptedMirror()
     m.write(m.topic("orders")[0], 1)
     m.apply()
     m.untilCopied()
     onTestFinished(changeLimits({ configResourcesMax: m.state.configs.count }))
     const text = promotionText(m.ask("promote"))
-    assert.match(text, /orders is writable here[^]*warnings:\n +share groups .* may skip jobs/)
-    assert.notInclude(text, "7 days")
+    assert.match(text, /orders is writable here[^]*7 days/)
+    assert.notInclude(text, "may skip jobs")
   })
 
   it("brings the last positions of 4,000 groups within one command", () => {
