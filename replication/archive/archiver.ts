@@ -38,7 +38,7 @@ import { ArchiveProgress } from "./progress.ts"
 import { RecentRows } from "./recent-rows.ts"
 import { startRescue } from "./rescue.ts"
 import { newSecret } from "./sealing.ts"
-import { timelineIn } from "./timelines.ts"
+import { mayHaveSuccessor, timelineIn } from "./timelines.ts"
 import { urgencyOf } from "./urgency.ts"
 
 /**
@@ -138,7 +138,7 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
     yield* Effect.raceFirst(term.hasEnded.await, term.name === false ? Effect.never : Effect.scoped(lead(archiver)))
   })
   yield* Effect.forkScoped(Effect.forever(runTerm))
-  yield* repeat(archiver, "claim", checkClaim(archiver), archiveLimits.claimCheckMs)
+  yield* repeat(archiver, "claim", checkClaim(archiver, isHolder), archiveLimits.claimCheckMs)
   const failure = (): string | undefined => archiver.failures.values().next().value ?? archiver.keeper?.repairFailure
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
   const baseLagMs = (): number => archiver.keeper?.lagMsAt(monotonicMsOf(clock)) ?? 0
@@ -153,11 +153,13 @@ const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =
     ? Effect.void
     : Effect.ignore(withinStopTime(flush, archiveLimits.stopFlushMs))
 
-const checkClaim = (archiver: Archiver): Work<unknown> =>
-  Effect.suspend(() => {
-    const timeline = timelineIn(archiver.state)
-    return timeline === undefined ? Effect.void : requireNoSuccessor({ ...archiver, timeline }, archiver.tail)
-  })
+/** Each read costs a request, so agents other than the sequencer start with their nearest bucket. */
+const checkClaim = Effect.fnUntraced(function* (archiver: Archiver, isHolder: () => boolean) {
+  const timeline = timelineIn(archiver.state)
+  if (timeline === undefined) return
+  const access = { ...archiver, timeline }
+  if (isHolder() || (yield* mayHaveSuccessor(access))) yield* requireNoSuccessor(access, archiver.tail)
+})
 
 /** A repeated request may find its change made by another agent. The barrier ensures that this agent knows that entry. */
 const waitsOf = ({ tail, state, mode, progress }: Archiver): ArchiveWaits => {

@@ -135,6 +135,14 @@ export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Eff
     return buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined)) ? "none" : "unknown"
   })
 
+/** Reads only the nearest bucket. Returns true if that bucket has the next timeline's claim, or does not respond. */
+export const mayHaveSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> => {
+  const [nearest] = buckets.members()
+  if (nearest === undefined) return Effect.succeed(true)
+  const copy = getFrom(nearest, claimKeyOf(timeline.number + 1))
+  return Effect.match(copy, { onFailure: () => true, onSuccess: (bytes) => bytes !== undefined })
+}
+
 /**
  * Returns whether a quorum may have the next timeline's claim without a proof. One copy with a proof does not rule that
  * out, because a recovery adds the copies that earlier claims lack.
