@@ -10,6 +10,7 @@ import { changeOwnership } from "#replication/mirror/ownership/topic-changes.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { EPOCH_MS } from "../engine/world.ts"
+import { holdBack } from "./delayed-commands.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 const batchOf = (value: string) => ({ timestampMs: EPOCH_MS, records: [{ key: null, value: Buffer.from(value) }] })
@@ -101,7 +102,7 @@ it("the plan does not advise deleting the mirror while its last mirror topic res
   m.write(m.topic("clicks")[0], 1)
   m.until("the topic is copied", () => m.endOf("clicks") === 1)
   m.pass(10_000)
-  m.ask("restart", { topicIds: [m.state.topicByName("clicks").topicId] })
+  holdBack(m, /create-topic/, () => m.ask("restart", { topicIds: [m.state.topicByName("clicks").topicId] }))
   const { topics, problems } = m.ask("plan")
   assert.deepEqual(
     topics.shown.map(({ topic, step }) => `${topic} ${step}`),
