@@ -5,7 +5,7 @@
  * *backup*, and call the rows after it the *lost log*.
  */
 import { Effect } from "effect"
-import { hasFeature } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { isOpen, type LogLosses, readLosses } from "#core/log/tail/log-history.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { endsWithRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -128,7 +128,7 @@ export const inspect = Effect.fnUntraced(function* (
   const notedGaps = flags.searchAgain === true ? earlierGaps : yield* readGaps(store, state.shard, ["gap"])
   if (!isBehind && notedGaps.length === 0 && flags.command !== "rebuild") yield* report(NOTHING_MISSING)
   if (isBehind) yield* report(blindSpotsText(visibility, exactUntilText(parts)))
-  const isForgone = isBehind && hasForgoneArchive(parts, flags)
+  const isForgone = isBehind && hasForgoneArchive(parts, flags, backupLevel)
   if (isForgone) yield* report(UNKNOWN_REGIONS)
   const mayLackPins = isForgone || (isBehind && hasArchiveStalled(parts, counts))
   const unseen = isBehind ? visibility : { ...visibility, blindSpots: [], unsearched: undefined }
@@ -153,9 +153,13 @@ export const inspect = Effect.fnUntraced(function* (
  * Returns whether the recovery lacks an archive that the cluster could have had. Only the archive shows the pins after a
  * backup, so a lost region then needs consent. An older backup gets only a warning.
  */
-const hasForgoneArchive = ({ log, archiveEnd, isArchiveEnabled }: InspectionSources, flags: InspectionFlags): boolean =>
+const hasForgoneArchive = (
+  { archiveEnd, isArchiveEnabled }: InspectionSources,
+  flags: InspectionFlags,
+  backupLevel: number
+): boolean =>
   archiveEnd === undefined &&
-  (flags.withoutArchive === true || !isArchiveEnabled || hasFeature(log.tail.state, "archive"))
+  (flags.withoutArchive === true || !isArchiveEnabled || backupLevel >= FEATURE_LEVELS.archive)
 
 /** A pin may have been in use for as long as the cluster kept writing after the end of its archive. */
 const hasArchiveStalled = (

@@ -315,3 +315,15 @@ for (const [cluster, level, options] of [
     )
   }
 }
+
+it.live("a recovery that was interrupted after it migrated the backup needs no further consent", () =>
+  Effect.gen(function* () {
+    const world = yield* makeRecoveryWorld()
+    yield* world.put(1, [produced("kept")])
+    const flags = { accept: true, unavailable: ["b2"] }
+    assert.include(yield* world.recover({ ...flags, appendsMax: 10 }), "another process is also appending")
+    assert.strictEqual((yield* world.state).formatLevel, 6)
+    assert.include(yield* world.recover(flags), "agents can start now")
+    assert.deepStrictEqual(yield* world.read(), ["0 kept"])
+  })
+)
