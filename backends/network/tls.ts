@@ -9,7 +9,7 @@ import { isIP, type Socket } from "node:net"
 import * as tls from "node:tls"
 import { type TlsSettings } from "#core/ports/connector.ts"
 import { type TlsSession } from "#core/ports/network.ts"
-import { certificateNames } from "#core/security/certificate-names.ts"
+import { certificateNames } from "#core/security/rules/certificate-names.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
 /**

@@ -12,7 +12,7 @@ import { validBatchesJob } from "#core/client/reading/valid-batches.ts"
 import { matchJob } from "#core/records/compare-records.ts"
 import { timestampLookupJob } from "#core/records/timestamp-lookup.ts"
 import { outgoingJob } from "#replication/mirror/reverse/outgoing-batches.ts"
-import { cleanerJob } from "#replication/compaction/cleaner-job.ts"
+import { cleanerJob } from "#replication/rewrite/compaction/cleaner-job.ts"
 import { copyRunsJob } from "#replication/rewrite/copy-runs-job.ts"
 
 const JOBS: ReadonlyArray<AnyJob> = [

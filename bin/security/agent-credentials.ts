@@ -3,7 +3,7 @@
  * uses them.
  */
 import { Effect } from "effect"
-import { certificateNames, hasMatchingName } from "#core/security/certificate-names.ts"
+import { certificateNames, hasMatchingName } from "#core/security/rules/certificate-names.ts"
 import { type SecretReference, type TopologySecurity } from "#regions/topology/security.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { custodyIn, type KeyCustody } from "#replication/archive/key-shares.ts"

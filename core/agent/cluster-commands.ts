@@ -16,7 +16,7 @@
  * The program may send a request to several agents, so every request must be safe to repeat.
  */
 import { Effect, Schema, SchemaIssue, SchemaParser } from "effect"
-import { type Actor, type AuditFields } from "#core/authorization/change-audit.ts"
+import { type Actor, type AuditFields } from "#core/security/authorization/change-audit.ts"
 import { isObject } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"

@@ -1,5 +1,5 @@
 /** The settings of merging, compaction, mirrors and repair [pure]. They are part of SETTINGS (settings.ts). */
-import { compactionLimits } from "#core/compaction/limits.ts"
+import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
 import { GiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { configLimits } from "./limits.ts"

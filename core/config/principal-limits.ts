@@ -4,8 +4,8 @@
  *
  * All unauthenticated clients share the principal User:ANONYMOUS, so only an explicit override changes its limits.
  */
-import { ANONYMOUS } from "#core/security/principal.ts"
-import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
+import { ANONYMOUS } from "#core/security/rules/principal.ts"
+import { ownerOf, type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { atLeast, type Check, type DynamicConfig, invalid, principalItems } from "./config-definition.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 

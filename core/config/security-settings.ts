@@ -1,6 +1,6 @@
 /** The settings of SASL, TLS and ACLs [pure]. They are part of SETTINGS (settings.ts). */
 import { KiB } from "#core/model/byte-units.ts"
-import { parseMappingRules } from "#core/security/principal-mapping.ts"
+import { parseMappingRules } from "#core/security/rules/principal-mapping.ts"
 import { listItems, principalItems } from "./config-definition.ts"
 import { type Problem, showValue } from "./problem.ts"
 import { boolean, choice, integer, list, type Setting, text, type ValueOf } from "./setting.ts"

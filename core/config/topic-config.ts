@@ -4,7 +4,7 @@
  * Configs are stored and returned as the client wrote them, so tools that read, change and write them back work.
  * Configs that do not apply to object storage (flush.ms, index.interval.bytes, …) are stored but have no effect.
  */
-import { type CompactionConfig } from "#core/compaction/pass.ts"
+import { type CompactionConfig } from "#core/log/features/rewrites/compaction-pass.ts"
 import { INLINE_DEFINITION, inlineConflictProblem } from "./inline-config.ts"
 import { PLACEMENT_DEFINITION } from "./placement-config.ts"
 import {

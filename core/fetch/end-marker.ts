@@ -1,7 +1,7 @@
 /**
  * Lets consumers reach the end of a compacted partition whose last offset has no record [pure].
  *
- * Compaction keeps the last record (core/compaction/pass.ts). But earlier versions of Meridian removed an expired
+ * Compaction keeps the last record (core/log/features/rewrites/compaction-pass.ts). But earlier versions of Meridian removed an expired
  * tombstone at the last offset, and left only its batch header. In such a partition, kafkajs fetches the last offset in
  * a tight loop, and librdkafka never commits it. Both clients advance past a control record without delivering it, so
  * the agent adds a control record to the response at that offset. This "end marker" belongs to no producer or

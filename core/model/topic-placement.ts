@@ -18,16 +18,16 @@
  *     core/agent/handlers/02-list-offsets.ts          so does a search by timestamp
  *     core/fetch/partition-watches.ts                 a waiting fetch ends when its topic's region changes
  *     core/fetch/cache/read-policy.ts                 the cache reads only the requested runs of a foreign set
- *     core/shares/delivery.ts, start-offsets.ts       a share group repeats the check before each read
+ *     core/groups/shares/delivery.ts, start-offsets.ts       a share group repeats the check before each read
  *     core/produce/placement-gate.ts                  a write waits for a barrier if the log state may lack a pin
  *     core/log/pin-delay.ts                           a pin waits until no agent can know only a deleted namesake
  *     core/produce/write-policy.ts                    a batch goes to its placement's set
  *     core/log/features/inline/inline-mode.ts         a pinned topic is never inline
  *     replication/rewrite/work-division.ts            the region's agents plan and execute rewrites
  *     replication/rewrite/input-reader.ts             only a move reads a foreign set, and only the runs that it moves
- *     replication/repair/repairer.ts                  the region's agents repair copies
- *     replication/scrub/bucket-scrub.ts               a scrub only lists a foreign set
- *     replication/tiering/tiering-plan.ts             the region's agents move segments between its buckets
+ *     replication/copies/repair/repairer.ts                  the region's agents repair copies
+ *     replication/copies/scrub/bucket-scrub.ts               a scrub only lists a foreign set
+ *     replication/copies/tiering/tiering-plan.ts             the region's agents move segments between its buckets
  *     replication/buckets/restorable-runs.ts          an abandonment does not read a foreign set
  *     replication/buckets/restore-runs.ts             it restores no foreign topic either
  *     replication/mirror/mirrored-topic.ts            the region's agents copy a mirror topic, and feed it back

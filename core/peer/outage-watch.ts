@@ -7,7 +7,7 @@
  * Every conclusion expires by the monotonic clock, so an agent that was frozen does not act on an old one.
  */
 import { Clock, Effect, Latch, Layer } from "effect"
-import { coordinatorLimits } from "#core/coordinator/limits.ts"
+import { coordinatorLimits } from "#core/groups/coordinator/limits.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { isProduction } from "#core/model/agent-profile.ts"

@@ -1,10 +1,10 @@
 /**
- * Proxies clients' group requests to the coordinator's agent (core/coordinator), and handles the requests that other
+ * Proxies clients' group requests to the coordinator's agent (core/groups/coordinator), and handles the requests that other
  * agents proxy.
  */
 import { Effect, Layer } from "effect"
-import { CoordinatorPeerError, CoordinatorPeers } from "#core/coordinator/coordinator-peers.ts"
-import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
+import { CoordinatorPeerError, CoordinatorPeers } from "#core/groups/coordinator/coordinator-peers.ts"
+import { type GroupCoordinator } from "#core/groups/coordinator/group-coordinator.ts"
 import { awaitState, CommitLog } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogMember } from "#core/log/log-peers.ts"

@@ -1,9 +1,9 @@
 /** Collects the authorization denials of all agents, and serves this agent's own (api/10010-peer-denials.ts). */
 import { Effect, Layer } from "effect"
-import { Authorization } from "#core/authorization/authorization.ts"
-import { makeAuthorizer } from "#core/authorization/authorizer.ts"
-import { type AgentDenials, type DenialReport, buildDenialReport } from "#core/authorization/denial-report.ts"
-import { authorizationLimits } from "#core/authorization/limits.ts"
+import { Authorization } from "#core/security/authorization/authorization.ts"
+import { makeAuthorizer } from "#core/security/authorization/authorizer.ts"
+import { type AgentDenials, type DenialReport, buildDenialReport } from "#core/security/authorization/denial-report.ts"
+import { authorizationLimits } from "#core/security/authorization/limits.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"

@@ -10,7 +10,7 @@
  */
 import { Context } from "effect"
 import { type TlsIdentity, type TlsSession } from "#core/ports/network.ts"
-import { hasMatchingName } from "#core/security/certificate-names.ts"
+import { hasMatchingName } from "#core/security/rules/certificate-names.ts"
 import { peerLimits } from "./limits.ts"
 
 export interface PeerSecurity {

@@ -85,11 +85,11 @@ export type Handshake = (done: (outcome: AcceptedTransport | { readonly problem:
 
 export interface TlsSession {
   /**
-   * The subject of the client's trusted certificate (core/security/distinguished-name.ts), or undefined if it presented
+   * The subject of the client's trusted certificate (core/security/rules/distinguished-name.ts), or undefined if it presented
    * none.
    */
   readonly subject?: string
-  /** All names in the other end's certificate, if that certificate is trusted (core/security/certificate-names.ts). */
+  /** All names in the other end's certificate, if that certificate is trusted (core/security/rules/certificate-names.ts). */
   readonly names?: ReadonlyArray<string>
   /** Set if the other end has proved that it has the pre-shared key. */
   readonly hasSharedKey?: true

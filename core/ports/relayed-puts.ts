@@ -1,6 +1,6 @@
 /**
  * Port: the copies that this agent writes for agents in other regions. It is implemented in
- * replication/relay/put-server.ts.
+ * replication/quorum/relay/put-server.ts.
  */
 import { Context, Effect } from "effect"
 import { type RelayedPutOutcome, type SegmentAddress } from "./segment-store.ts"

@@ -9,7 +9,7 @@
  *
  * One confirmation is in flight at a time, and the next one carries all segments that have finished meanwhile. Nothing
  * is retried, and a write that misses its quorum reports no missing copies, because its segment may never be committed.
- * Repair finds the committed ones in the log state, and confirms them (replication/repair/at-risk-repair.ts).
+ * Repair finds the committed ones in the log state, and confirms them (replication/copies/repair/at-risk-repair.ts).
  *
  * Invariant: a copy in a bucket that is being evacuated confirms nothing. The writer may have chosen its buckets from
  * an outdated log state, so it checks them after it has applied the segment's commit. An evacuation that starts later

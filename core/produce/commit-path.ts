@@ -3,7 +3,7 @@
  *
  *     placement      path                             the command is submitted when
  *     local:REGION   `directPathOf`                   the bucket set has a quorum
- *     quorum         replication/relay/put-relay.ts   it has a quorum, or lacks only the copy of the sequencer's agent
+ *     quorum         replication/quorum/relay/put-relay.ts   it has a quorum, or lacks only the copy of the sequencer's agent
  *     async          async-path.ts                    the writer's region has the segment
  */
 import { Context, Effect, type Fiber, type Scope } from "effect"

@@ -11,7 +11,7 @@ export interface RequestContext extends RequestHandles {
   readonly listener: string
   /** The client's address and port. */
   readonly peer: string
-  /** The client's authenticated principal when the request arrived (core/security/principal.ts). */
+  /** The client's authenticated principal when the request arrived (core/security/rules/principal.ts). */
   readonly principal: string
   /** Counts time that worker threads spent on the request against its quota. It is undefined if there are no quotas. */
   readonly countWork?: ((ms: number) => void) | undefined

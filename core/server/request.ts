@@ -5,7 +5,7 @@
 import { type Effect } from "effect"
 import { type Client } from "#core/model/client-libraries.ts"
 import { type TlsSession } from "#core/ports/network.ts"
-import { type SecurityProtocol } from "#core/security/security-protocol.ts"
+import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
 import { type ConnectionHistory } from "./connection-history.ts"
 import { type ProduceOrder } from "./produce-order.ts"
 import { type SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
@@ -148,7 +148,7 @@ export interface ConnectionInfo {
   /** Undefined if the connection is not encrypted. */
   readonly tls: TlsSession | undefined
   /**
-   * The client's authenticated principal (core/security/principal.ts). It changes when the client authenticates with
+   * The client's authenticated principal (core/security/rules/principal.ts). It changes when the client authenticates with
    * SASL.
    */
   principal: string

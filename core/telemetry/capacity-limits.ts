@@ -9,7 +9,7 @@ import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
-import { shareLimits } from "#core/shares/limits.ts"
+import { shareLimits } from "#core/groups/shares/limits.ts"
 
 export interface CapacityLimit {
   /** Each agent reports its own usage of an `agent` limit. Only the sequencer reports a `cluster` limit. */

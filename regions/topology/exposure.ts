@@ -5,11 +5,11 @@
  * setting says otherwise. An agent that would break one of these rules does not start. If it closed the port instead, an
  * upgrade or a changed topology would cut off clients and metrics collectors without notice.
  */
-import { aclModeMissingText, lacksAclMode } from "#core/authorization/stated-mode.ts"
+import { aclModeMissingText, lacksAclMode } from "#core/security/authorization/stated-mode.ts"
 import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
 import { isLoopback } from "#core/model/host.ts"
 import { settingAdvice } from "#core/model/text/setting-advice.ts"
-import { hasSasl, hasTls } from "#core/security/security-protocol.ts"
+import { hasSasl, hasTls } from "#core/security/rules/security-protocol.ts"
 import { type Topology } from "./topology.ts"
 
 type Exposed = Pick<Topology, "listeners" | "security" | "settings">

@@ -4,7 +4,7 @@
  */
 import { listItems, principalItems } from "#core/config/config-definition.ts"
 import { isLoopback } from "#core/model/host.ts"
-import { principalOf } from "#core/security/principal.ts"
+import { principalOf } from "#core/security/rules/principal.ts"
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "./topology.ts"
 
 export const topologyWarnings = (topology: Topology): ReadonlyArray<string> => [

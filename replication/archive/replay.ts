@@ -18,7 +18,7 @@ import { encodeJumpPages } from "#core/log/checkpoint/jump-page.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type LogRow, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { inSlices, makeYielder } from "#core/runtime/slices.ts"
-import { recordOldCopies } from "../move/old-copy-pages.ts"
+import { recordOldCopies } from "../rewrite/move/old-copy-pages.ts"
 import { deleteHiddenPages, pagesOfRewrite } from "../rewrite/swap-pages.ts"
 import { archiveLimits } from "./limits.ts"
 

@@ -5,8 +5,8 @@
  * 1. The agent that receives `meridian region evacuate` (region-command.ts) requests a full scrub. It then marks the
  *    region as drained, and the region's buckets as `leaving`, in the log. Agents write no new segments to those
  *    buckets.
- * 2. The ordinary background scrub (replication/scrub) finds the segments that the remaining buckets lack, and ordinary
- *    repair (replication/repair) copies them.
+ * 2. The ordinary background scrub (replication/copies/scrub) finds the segments that the remaining buckets lack, and ordinary
+ *    repair (replication/copies/repair) copies them.
  * 3. One agent, chosen by rendezvous hashing, periodically checks the conditions below (quorum-membership.ts). When
  *    they hold, it marks the leaving bucket as `left`.
  *
@@ -28,11 +28,11 @@ import { type MetadataError, type MetadataStore, type MissingCopy } from "#core/
 import { type BucketMember } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { copiedNoteOf } from "../archive/notes.ts"
-import { addressOf } from "../repair/repair-plan.ts"
+import { addressOf } from "../copies/repair/repair-plan.ts"
 import { type IncarnationOf } from "./incarnation.ts"
-import { repairLimits } from "#replication/repair/limits.ts"
-import { namesOf } from "#replication/scrub/background-scrub.ts"
-import { scrubLimits } from "#replication/scrub/limits.ts"
+import { repairLimits } from "#replication/copies/repair/limits.ts"
+import { namesOf } from "#replication/copies/scrub/background-scrub.ts"
+import { scrubLimits } from "#replication/copies/scrub/limits.ts"
 
 /** The work that remains until a bucket is evacuated. */
 export interface EvacuationProgress {

@@ -19,9 +19,9 @@ import {
 } from "#regions/bucket-members.ts"
 import { REGIONS_RESOURCE } from "#regions/drained-regions.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
-import { type MoveStatus } from "#replication/tiering/tiering.ts"
+import { type MoveStatus } from "#replication/copies/tiering/tiering.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { movesRefusal, movesWarnings } from "../tiering/moved-segments.ts"
+import { movesRefusal, movesWarnings } from "../copies/tiering/moved-segments.ts"
 import { localLossOf, localNeedOf, type LocalRegion } from "./local-needs.ts"
 
 type Declared = Pick<Topology, "regions" | "buckets" | "bucketSets">

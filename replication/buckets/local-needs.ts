@@ -11,7 +11,7 @@ import { mirrorFileHint, pinnedTopicsOf, topicsText } from "#regions/pinned-topi
 import { storedTopicText } from "#regions/status/words.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { topicsStoredIn } from "../move/move-progress.ts"
+import { topicsStoredIn } from "../rewrite/move/move-progress.ts"
 import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 

@@ -10,7 +10,7 @@
  * - Every health probe reads the identity. The agent stops using a bucket that was replaced. When the right bucket is
  *   back, the agent uses it again without a restart.
  * - Copies that were acknowledged before a replacement was noticed may be in the wrong bucket. So every replacement is
- *   recorded in the database, and the scrub then checks the whole bucket (replication/scrub/background-scrub.ts). When
+ *   recorded in the database, and the scrub then checks the whole bucket (replication/copies/scrub/background-scrub.ts). When
  *   the agent claims an empty bucket, it records the replacement before it writes the identity.
  */
 import { Effect, type Scope } from "effect"

@@ -10,7 +10,7 @@
  * An anonymous client with its library's default id could be any application, so its host identifies it.
  */
 import { type ClientConnection } from "#core/agent/client-table.ts"
-import { ANONYMOUS } from "#core/security/principal.ts"
+import { ANONYMOUS } from "#core/security/rules/principal.ts"
 import { sumOfTraffic } from "#regions/status/agent-report.ts"
 import { type Shortened } from "#regions/status/overview.ts"
 import { roundRate } from "#regions/status/words.ts"

@@ -19,7 +19,7 @@ import { Effect, Result } from "effect"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
-import { type ExpectedSegment } from "../scrub/scrub-plan.ts"
+import { type ExpectedSegment } from "./scrub/scrub-plan.ts"
 import {
   type CopyEngine,
   type CopyResult,

@@ -8,8 +8,8 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { durationText } from "#core/model/text/formatting.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { isRetainedTooBriefly } from "#replication/merge/merge-backlog.ts"
-import { allowanceOf, regionsWithoutAgentsOf } from "#replication/merge/transfer-allowance.ts"
+import { isRetainedTooBriefly } from "#replication/rewrite/merge/merge-backlog.ts"
+import { allowanceOf, regionsWithoutAgentsOf } from "#replication/rewrite/merge/transfer-allowance.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import {
   type BetweenRegions,

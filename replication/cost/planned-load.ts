@@ -7,15 +7,15 @@
  * - Consumers read the tail, so each region with consumers reads each block once from its own bucket
  *   (core/fetch/cache/bucket-reads.ts). This is an upper bound, because an agent serves the blocks that it wrote from
  *   memory.
- * - Tiering copies each segment once into each target (replication/tiering). Listing and deleting old segments costs
+ * - Tiering copies each segment once into each target (replication/copies/tiering). Listing and deleting old segments costs
  *   almost nothing.
  * - Merging follows the merge planner's own rules for groups and plans. The partitions are equally busy. Outputs have
  *   the smallest size that a busy cluster writes, so the number of PUTs is an upper bound.
  */
 import { regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
 import { limits } from "#core/model/limits.ts"
-import { isRetainedTooBriefly } from "../merge/merge-backlog.ts"
-import { groupsOf, type MergeSettings, mergeSizesOf } from "../merge/merge-sizes.ts"
+import { isRetainedTooBriefly } from "../rewrite/merge/merge-backlog.ts"
+import { groupsOf, type MergeSettings, mergeSizesOf } from "../rewrite/merge/merge-sizes.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type BucketLoad, type Load } from "./cost-model.ts"
 

@@ -17,8 +17,8 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { allBucketsOf, withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
 import { within } from "#replication/quorum/timeouts.ts"
-import { withRetries } from "#replication/scrub/bucket-scrub.ts"
-import { laterLogText, readRestoreGuards } from "#replication/scrub/restore-guard.ts"
+import { withRetries } from "#replication/copies/scrub/bucket-scrub.ts"
+import { laterLogText, readRestoreGuards } from "#replication/copies/scrub/restore-guard.ts"
 import { gcLimits } from "./limits.ts"
 
 export class DeletionHeld extends Schema.TaggedError<DeletionHeld>()("DeletionHeld", { message: Schema.String }) {}

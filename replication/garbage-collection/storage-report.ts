@@ -23,10 +23,10 @@ import {
   type MetadataStore,
   type SegmentList
 } from "#core/ports/metadata-store.ts"
-import { cleanBytesOf } from "#replication/compaction/progress.ts"
+import { cleanBytesOf } from "#replication/rewrite/compaction/progress.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { Tally } from "#core/model/collections/tally.ts"
-import { unrewrittenBytesOf } from "../merge/merge-backlog.ts"
+import { unrewrittenBytesOf } from "../rewrite/merge/merge-backlog.ts"
 import { forEachDecoded, forEachListPage, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { LiveMarks } from "./mark.ts"

@@ -1,7 +1,7 @@
 /** Declares the cluster command `storage`: `status` reports what the cluster stores, and `undelete` restores a topic. */
 import { Schema } from "effect"
 import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/agent/cluster-commands.ts"
-import { type MoveProgress } from "#replication/move/move-progress.ts"
+import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
 import { type SetStorage, type StorageReport } from "./storage-report.ts"
 
 export interface StorageStatus extends StorageReport {

@@ -15,7 +15,7 @@ import {
   simpleArguments,
   withDefault
 } from "#core/agent/cluster-commands.ts"
-import { type AuditFields } from "#core/authorization/change-audit.ts"
+import { type AuditFields } from "#core/security/authorization/change-audit.ts"
 import { type MirrorPlan } from "#replication/mirror/plan/plan-document.ts"
 import { type Carried } from "./carry-over/carry-over.ts"
 import { type LatePartitions } from "./carry-over/late-ranges.ts"

@@ -2,7 +2,7 @@
 import { type Clock } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type Settings } from "#core/config/settings.ts"
-import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
+import { type GroupCoordinator } from "#core/groups/coordinator/group-coordinator.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
 import { type RunReader } from "#core/fetch/run-reader.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"

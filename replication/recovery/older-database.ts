@@ -6,7 +6,7 @@
  * database responds. If they appended to the log, offsets would be assigned twice. The log's time would also pass the
  * segments that were written after the backup, which could then never be committed.
  *
- * The proof of an older database is a restore guard in a bucket (replication/scrub/restore-guard.ts) that the database
+ * The proof of an older database is a restore guard in a bucket (replication/copies/scrub/restore-guard.ts) that the database
  * does not know, together with a segment that was created between the end of the log and that guard. A log that has
  * already continued beyond the guard's time is not stopped, because stopping it would no longer prevent the damage. A
  * bucket that does not respond is ignored.
@@ -22,8 +22,8 @@ import { parseSegmentKey, segmentKeyFirst, segmentKeyPrefix } from "#core/segmen
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
-import { scrubLimits } from "../scrub/limits.ts"
-import { readRestoreGuards } from "../scrub/restore-guard.ts"
+import { scrubLimits } from "../copies/scrub/limits.ts"
+import { readRestoreGuards } from "../copies/scrub/restore-guard.ts"
 
 interface Parts {
   readonly store: MetadataStore["Service"]

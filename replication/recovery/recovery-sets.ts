@@ -19,7 +19,7 @@ import { deriveAllSets } from "#regions/active-bucket-sets.ts"
 import { admittedMembers, type BucketMembers, bucketMembersOf, withBucketMembers } from "#regions/bucket-members.ts"
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { localNeedOf } from "../buckets/local-needs.ts"
-import { WALK_REQUESTED } from "../scrub/background-scrub.ts"
+import { WALK_REQUESTED } from "../copies/scrub/background-scrub.ts"
 import { ALL_GAP_KINDS, noteGap, readGaps } from "./gap-notes.ts"
 import { committableRange, openListing, type StoredSegment } from "./unknown-segments.ts"
 

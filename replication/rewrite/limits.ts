@@ -3,7 +3,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
-import { compactionLimits } from "#core/compaction/limits.ts"
+import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
 
 export const rewriteLimits = {
   /** The interval at which an agent looks for work, unless a rewrite step wakes it earlier. */

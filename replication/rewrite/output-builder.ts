@@ -7,7 +7,7 @@
  * - Each run has the form that readers accept: complete batches in offset order, the last of which ends where the piece
  *   ends.
  */
-import { trimmedBatch } from "#core/compaction/rewrite-batch.ts"
+import { trimmedBatch } from "#replication/rewrite/compaction/cleaner/rewrite-batch.ts"
 import { type PlannedOutput, type RewritePlan, type WrittenOutput } from "#core/log/features/rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
 import { storedTimestampOf } from "#core/model/stored-timestamp.ts"

@@ -10,7 +10,7 @@ import { type WorkerLost } from "#core/ports/workers.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
 import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
-import { isConvertedByOlderAgents } from "#core/compaction/rewrite-batch.ts"
+import { isConvertedByOlderAgents } from "#replication/rewrite/compaction/cleaner/rewrite-batch.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 
 export class RewriteFailed extends Schema.TaggedError<RewriteFailed>()("RewriteFailed", {

@@ -18,7 +18,7 @@ import { type IndexPage, type IndexPageRange, type MetadataCalls } from "#core/p
 import { makeYielder } from "#core/runtime/slices.ts"
 import { rewriteLimits } from "./limits.ts"
 import { RewriteFailed, type RewriteTools, type StoredRun, unfit, type WantedRuns } from "./rewrite-kind.ts"
-import { type PlanPieces } from "#core/compaction/pieces.ts"
+import { type PlanPieces } from "#replication/rewrite/compaction/cleaner/pieces.ts"
 
 export interface PageSource {
   readonly store: Pick<MetadataCalls, "readIndexPages">

@@ -1,4 +1,4 @@
-/** How the status shows the lag of a consumer group or a share group [pure]. core/coordinator/group-lag.ts computes it. */
+/** How the status shows the lag of a consumer group or a share group [pure]. core/groups/coordinator/group-lag.ts computes it. */
 import { countText } from "#core/model/text/formatting.ts"
 import { type Cell, exactText, UNKNOWN } from "./cell.ts"
 

@@ -14,7 +14,7 @@ import { type LostRecordsReport } from "#regions/status/agent-report.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { gcLimits } from "../garbage-collection/limits.ts"
 import { type IndexSource, type OffsetRange, type WalkError, walkPages } from "../garbage-collection/page-walk.ts"
-import { topicsStoredIn } from "../move/move-progress.ts"
+import { topicsStoredIn } from "../rewrite/move/move-progress.ts"
 
 /** The region of a local set. It is undefined for all other sets. */
 type Region = string | undefined

@@ -31,7 +31,7 @@ import { findUnmoved, logFacts } from "#regions/status/log-facts.ts"
 import { withProblems } from "#regions/status/problems.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { makeMirrorFacts } from "../mirror/plan/status-plans.ts"
-import { movesOf } from "../move/move-progress.ts"
+import { movesOf } from "../rewrite/move/move-progress.ts"
 import { type ClusterStatus } from "./cluster-status.ts"
 import { type Collector, type StatusSource } from "./collector.ts"
 

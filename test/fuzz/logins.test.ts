@@ -5,7 +5,15 @@
 import { assert, it } from "vitest"
 import { serverLimits } from "#core/server/limits.ts"
 import { scaled, testSeed } from "../support/random-runs.ts"
-import { bearer, FAILURE_DELAY_MS, handshake, loginWorld, token, versions, work } from "../unit/security/login-world.ts"
+import {
+  bearer,
+  FAILURE_DELAY_MS,
+  handshake,
+  loginWorld,
+  token,
+  versions,
+  work
+} from "../unit/security/rules/login-world.ts"
 import { framed } from "../unit/server/memory-transport.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
 import { mutate } from "./mutation.ts"

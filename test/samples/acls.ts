@@ -1,9 +1,9 @@
 /** Builds ACLs from one-line descriptions, and authorizers that need no log. */
-import { Authorizer } from "#core/authorization/authorizer.ts"
-import { DenialAudit } from "#core/authorization/denial-audit.ts"
-import { aclKey } from "#core/security/acl-codes.ts"
-import { AclIndex } from "#core/security/acl-index.ts"
-import { type Acl } from "#core/security/acl.ts"
+import { Authorizer } from "#core/security/authorization/authorizer.ts"
+import { DenialAudit } from "#core/security/authorization/denial-audit.ts"
+import { aclKey } from "#core/security/rules/acl-codes.ts"
+import { AclIndex } from "#core/security/rules/acl-index.ts"
+import { type Acl } from "#core/security/rules/acl.ts"
 
 /** Parses a line such as `Allow ann Read Topic orders [HOST]`. A name that ends in `+` is a prefix. */
 export const aclOf = (line: string): Acl => {

@@ -1,5 +1,5 @@
 /** Builds the log records of consumer groups. */
-import { CLASSIC_GROUP_KEY, encodeGroupSnapshot } from "#core/groups/group-record.ts"
+import { CLASSIC_GROUP_KEY, encodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
 import { encodeSubscription } from "#core/protocol/consumer-protocol.ts"
 
 /** Returns the records of a classic group that has one member for each list of subscribed topics. */

@@ -2,12 +2,18 @@
 import { randomBytes } from "node:crypto"
 import { Effect, Layer } from "effect"
 import * as entropy from "#backends/entropy.ts"
-import { changeSecurityRows } from "#core/agent/security/security-tables.ts"
+import { changeSecurityRows } from "#core/security/requests/security-tables.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { directLog } from "#core/log/upkeep/direct-log.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { credentialRowOf, type UserCredential } from "#core/security/credentials.ts"
-import { credentialOf, deriveSaltedPassword, SCRAM, type ScramMechanism, textSaltOf } from "#core/security/scram.ts"
+import { credentialRowOf, type UserCredential } from "#core/security/rules/credentials.ts"
+import {
+  credentialOf,
+  deriveSaltedPassword,
+  SCRAM,
+  type ScramMechanism,
+  textSaltOf
+} from "#core/security/rules/scram.ts"
 
 export interface TestUser {
   readonly user: string

@@ -10,7 +10,7 @@ import { RestartTurns } from "#regions/topology/restart-turns.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import * as BucketOwnership from "#replication/buckets/ownership.ts"
-import { RepairStatus } from "#replication/repair/repairer.ts"
+import { RepairStatus } from "#replication/copies/repair/repairer.ts"
 import { type StatusParts } from "#replication/status/agent-status.ts"
 
 export const NO_REPAIR = Layer.succeed(RepairStatus, { counters: {}, backlogs: () => [] })

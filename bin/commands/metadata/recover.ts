@@ -49,7 +49,7 @@ import {
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { protectShareStarts } from "#replication/recovery/share-starts.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
-import { adoptRestoreGuards } from "#replication/scrub/restore-guard.ts"
+import { adoptRestoreGuards } from "#replication/copies/scrub/restore-guard.ts"
 import { shellWord } from "#core/model/text/user-text.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainLog, openLog, readOn, SHARD } from "../shared/offline-log.ts"

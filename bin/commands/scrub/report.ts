@@ -1,14 +1,14 @@
 /** Formats the report and the error message of `meridian scrub` [pure]. */
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type CopyResult } from "#replication/copies/copy-engine.ts"
-import { type ScrubFinding } from "#replication/scrub/bucket-scrub.ts"
+import { type ScrubFinding } from "#replication/copies/scrub/bucket-scrub.ts"
 import {
   type BucketReport,
   type FoundBucket,
   type ScrubReport,
   type SetReport,
   skipReasonOf
-} from "#replication/scrub/full-scrub.ts"
+} from "#replication/copies/scrub/full-scrub.ts"
 import { programLimits } from "../../limits.ts"
 import { textTable } from "../shared/output.ts"
 import { type TopologySource } from "../../process/topology-source.ts"

@@ -6,7 +6,7 @@ import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { hasClusterIdentity } from "#replication/buckets/bucket-identity.ts"
 import { makeCopyEngine, repairBudgetOf } from "#replication/copies/copy-engine.ts"
-import { noteClosedThrough } from "#replication/scrub/expectations.ts"
+import { noteClosedThrough } from "#replication/copies/scrub/expectations.ts"
 import {
   findOrphanDeletionRisk,
   type FoundBucket,
@@ -14,8 +14,8 @@ import {
   isOwnKey,
   isUnresolved,
   scrubAll
-} from "#replication/scrub/full-scrub.ts"
-import { isNewestLog } from "#replication/scrub/restore-guard.ts"
+} from "#replication/copies/scrub/full-scrub.ts"
+import { isNewestLog } from "#replication/copies/scrub/restore-guard.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog } from "../shared/offline-log.ts"

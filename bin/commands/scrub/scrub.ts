@@ -9,7 +9,7 @@
 import { Effect } from "effect"
 import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { failureOf } from "#replication/scrub/full-scrub.ts"
+import { failureOf } from "#replication/copies/scrub/full-scrub.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"

@@ -15,7 +15,7 @@ import { GiB } from "#core/model/byte-units.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
 import { storedTopicText } from "#regions/status/words.ts"
 import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
-import { type MoveProgress } from "#replication/move/move-progress.ts"
+import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { linesText, printable, quietly, report, textTable } from "../shared/output.ts"
 

@@ -1,7 +1,7 @@
 /** The flags and help of `meridian users`. */
 import { Option } from "effect"
 import { Flag } from "effect/cli"
-import { saslLimits } from "#core/security/sasl/limits.ts"
+import { saslLimits } from "#core/security/rules/sasl/limits.ts"
 import { command, commandGroup, listedIn } from "../shared/command.ts"
 import {
   argument,

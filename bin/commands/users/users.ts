@@ -8,7 +8,7 @@ import { hostname, userInfo } from "node:os"
 import { Context, Effect, Layer, type Scope } from "effect"
 import * as SystemEntropy from "#backends/entropy.ts"
 import { type CommandRefused } from "#core/agent/cluster-commands.ts"
-import { withAuthor } from "#core/agent/security/direct-change-audit.ts"
+import { withAuthor } from "#core/security/requests/direct-change-audit.ts"
 import {
   type ListedCredential,
   listUsers,
@@ -17,13 +17,18 @@ import {
   type StoreUsers,
   type UserChange,
   UsersCommand
-} from "#core/agent/security/users-command.ts"
+} from "#core/security/requests/users-command.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { directLog } from "#core/log/upkeep/direct-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { credentialProblem, credentialRowOf, credentialsOf, type UserCredential } from "#core/security/credentials.ts"
-import { principalOf, userOf } from "#core/security/principal.ts"
+import {
+  credentialProblem,
+  credentialRowOf,
+  credentialsOf,
+  type UserCredential
+} from "#core/security/rules/credentials.ts"
+import { principalOf, userOf } from "#core/security/rules/principal.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"

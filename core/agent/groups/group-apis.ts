@@ -1,5 +1,5 @@
 /** The APIs that the group coordinator serves, in order of their keys. Other agents proxy these requests to it. */
-import { type GroupApi } from "#core/coordinator/group-api.ts"
+import { type GroupApi } from "#core/groups/coordinator/group-api.ts"
 import { offsetCommitApi } from "../handlers/08-offset-commit.ts"
 import { joinGroupApi } from "../handlers/11-join-group.ts"
 import { heartbeatApi } from "../handlers/12-heartbeat.ts"

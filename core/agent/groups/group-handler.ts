@@ -3,16 +3,16 @@
  * the coordinator, and proxies it otherwise. The agent that the client is connected to checks permissions first.
  */
 import { Effect } from "effect"
-import { type GroupApi, type GroupClient } from "#core/coordinator/group-api.ts"
+import { type GroupApi, type GroupClient } from "#core/groups/coordinator/group-api.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, type Handler, PER_RESOURCE, type RequiredPermission } from "../handler.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
-import { type Operation, groupResource } from "#core/security/acl.ts"
-import { type Access } from "#core/authorization/access.ts"
+import { type Operation, groupResource } from "#core/security/rules/acl.ts"
+import { type Access } from "#core/security/authorization/access.ts"
 import { hostOfPeer } from "#core/model/host.ts"
-import { authorizeEach } from "../security/access-checks.ts"
+import { authorizeEach } from "#core/security/requests/access-checks.ts"
 
 export const submitToCoordinator = <A extends Api>(
   { coordinator }: AgentServices,

@@ -17,15 +17,15 @@
  * The request's timeout_ms is ignored, because writing and committing have their own timeouts.
  */
 import { Deferred, Effect, Fiber } from "effect"
-import { type Access } from "#core/authorization/access.ts"
-import { transactionalIdResource } from "#core/security/acl.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { transactionalIdResource } from "#core/security/rules/acl.ts"
 import { mayBeHeavy, RequestValidator } from "#core/produce/admission/request-validator.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type Reply, type RequestContext } from "#core/server/reply.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import {
   admitBatches,

@@ -40,9 +40,9 @@ import { type Reply, type RequestContext } from "#core/server/reply.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type Certainty, checkLeaderEpoch, findPartition, findTopic, confirmState } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { allowsTopic, authorizeTopic } from "../security/access-checks.ts"
-import { CLUSTER } from "#core/security/acl.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { allowsTopic, authorizeTopic } from "#core/security/requests/access-checks.ts"
+import { CLUSTER } from "#core/security/rules/acl.ts"
 import { admitFollowingTopics, ServedTopics } from "../topics/replicas.ts"
 
 type Request = RequestOf<typeof Fetch>

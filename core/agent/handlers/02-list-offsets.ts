@@ -37,7 +37,7 @@ import {
   findPartitionByName,
   repeatedOf
 } from "#core/server/topic-lookup.ts"
-import { topicResource } from "#core/security/acl.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
 
 type PartitionRequest = RequestOf<typeof ListOffsets>["topics"][number]["partitions"][number]
 type PartitionResponse = ResponseInput<typeof ListOffsets>["topics"][number]["partitions"][number]

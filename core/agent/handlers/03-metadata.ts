@@ -52,12 +52,12 @@ import {
   confirmState,
   type TopicReference
 } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
-import { auditChange } from "#core/authorization/change-audit.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/rules/operation-set.ts"
+import { auditChange } from "#core/security/authorization/change-audit.ts"
 import { newTopicConfigsOf, submitCreation } from "../topics/new-topic.ts"
-import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
 
 type Request = RequestOf<typeof Metadata>
 type TopicResponse = ResponseInput<typeof Metadata>["topics"][number]

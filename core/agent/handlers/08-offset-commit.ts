@@ -8,9 +8,9 @@
 import { Effect } from "effect"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { type ActingCoordinator } from "#core/coordinator/acting-coordinator.ts"
-import { commitOffsets } from "#core/coordinator/committed-offsets.ts"
-import { defineGroupApi, type GroupClient } from "#core/coordinator/group-api.ts"
+import { type ActingCoordinator } from "#core/groups/coordinator/acting-coordinator.ts"
+import { commitOffsets } from "#core/groups/coordinator/committed-offsets.ts"
+import { defineGroupApi, type GroupClient } from "#core/groups/coordinator/group-api.ts"
 import { OFFSET_EXPIRY_MS_MAX, readAtSeqOf } from "#core/model/copied-offset.ts"
 import { MIRROR_CLIENT_HOST } from "#core/model/mirror-config.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -27,8 +27,8 @@ import {
   errorOfMissing
 } from "#core/server/topic-lookup.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
-import { authorizeTopic, confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { type Access, FULL_ACCESS } from "#core/security/authorization/access.ts"
+import { authorizeTopic, confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
 import { defineHandler, type AgentServices } from "../handler.ts"
 
 type Request = RequestOf<typeof OffsetCommit>

@@ -8,7 +8,7 @@
  */
 import { Effect } from "effect"
 import { LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
-import { offsetFetchProblem } from "#core/groups/consumer/consumer-views.ts"
+import { offsetFetchProblem } from "#core/groups/rules/consumer/consumer-views.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
@@ -18,8 +18,8 @@ import { type RequestOf, type ResponseOf } from "#core/protocol/schema.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { groupResource, topicResource } from "#core/security/acl.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 
 type GroupRequest = RequestOf<typeof OffsetFetch>["groups"][number]
 type GroupResponse = ResponseOf<typeof OffsetFetch>["groups"][number]

@@ -14,7 +14,7 @@
  */
 import { Effect } from "effect"
 import { DONE, errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
-import { type Access } from "#core/authorization/access.ts"
+import { type Access } from "#core/security/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
@@ -26,8 +26,8 @@ import { CONSUMER_OFFSETS } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
-import { groupResource, transactionalIdResource } from "#core/security/acl.ts"
-import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "../security/access-checks.ts"
+import { groupResource, transactionalIdResource } from "#core/security/rules/acl.ts"
+import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "#core/security/requests/access-checks.ts"
 
 const KEY_TYPE_GROUP = 0
 const KEY_TYPE_TRANSACTION = 1

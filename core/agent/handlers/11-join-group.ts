@@ -1,7 +1,7 @@
 /**
  * JoinGroup (key 11), v0-9.
  *
- * The response waits until all members have joined, which may take minutes. The rules are in core/groups.
+ * The response waits until all members have joined, which may take minutes. The rules are in core/groups/rules.
  *
  * - v0 has no rebalance timeout, so the session timeout is used.
  * - v4+ gives a new member its id before it joins (KIP-394).
@@ -10,10 +10,10 @@
  * - v9 lets a returning leader skip the assignment (KIP-814).
  */
 import { Effect } from "effect"
-import { type ActingCoordinator } from "#core/coordinator/acting-coordinator.ts"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { joinDefaults } from "#core/groups/group-event.ts"
-import { type JoinResponse } from "#core/groups/group-types.ts"
+import { type ActingCoordinator } from "#core/groups/coordinator/acting-coordinator.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { joinDefaults } from "#core/groups/rules/group-event.ts"
+import { type JoinResponse } from "#core/groups/rules/group-types.ts"
 import { JoinGroup } from "#core/protocol/api/11-join-group.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { groupHandler, onGroup } from "../groups/group-handler.ts"

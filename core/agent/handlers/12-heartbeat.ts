@@ -7,11 +7,11 @@
  * report a failed join or commit as an error.
  */
 import { Effect } from "effect"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
 import { isGroupElsewhere, submitToCoordinator, onGroup } from "../groups/group-handler.ts"
 import { defineHandler } from "../handler.ts"
-import { isStableMember } from "#core/groups/stored-members.ts"
+import { isStableMember } from "#core/groups/rules/stored-members.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 
 export const heartbeatApi = defineGroupApi({

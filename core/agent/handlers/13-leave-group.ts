@@ -6,8 +6,8 @@
  */
 import { Effect } from "effect"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { type LeaveResponse } from "#core/groups/group-types.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { type LeaveResponse } from "#core/groups/rules/group-types.ts"
 import { LeaveGroup } from "#core/protocol/api/13-leave-group.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { groupHandler, onGroup } from "../groups/group-handler.ts"

@@ -5,8 +5,8 @@
  * sends and returns the protocol type and name, which must match the group's (KIP-559).
  */
 import { Effect } from "effect"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { type SyncResponse } from "#core/groups/group-types.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { type SyncResponse } from "#core/groups/rules/group-types.ts"
 import { SyncGroup } from "#core/protocol/api/14-sync-group.ts"
 import { groupHandler, onGroup } from "../groups/group-handler.ts"
 

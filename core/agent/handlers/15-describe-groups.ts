@@ -8,12 +8,12 @@
  */
 import { Effect } from "effect"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { describeGroup } from "#core/groups/group-views.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { describeGroup } from "#core/groups/rules/group-views.ts"
 import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { describingHandler, withOperations } from "../groups/group-handler.ts"
-import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
+import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/rules/operation-set.ts"
 
 type Described = ResponseInput<typeof DescribeGroups>["groups"][number]
 

@@ -7,14 +7,14 @@
  */
 import { Effect } from "effect"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { listGroups as listedGroups } from "#core/groups/group-views.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { listGroups as listedGroups } from "#core/groups/rules/group-views.ts"
 import { shareGroupStateOf } from "#core/log/features/shares/share-table.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { groupBrokerOf, submitToCoordinator } from "../groups/group-handler.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
-import { CLUSTER, groupResource } from "#core/security/acl.ts"
-import { confirmIfDenied } from "../security/access-checks.ts"
+import { CLUSTER, groupResource } from "#core/security/rules/acl.ts"
+import { confirmIfDenied } from "#core/security/requests/access-checks.ts"
 
 export const listGroupsApi = defineGroupApi({
   api: ListGroups,

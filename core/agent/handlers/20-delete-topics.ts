@@ -23,11 +23,11 @@ import {
   referenceTo,
   type TopicReference
 } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { CLUSTER, topicResource } from "#core/security/acl.ts"
-import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { CLUSTER, topicResource } from "#core/security/rules/acl.ts"
+import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
 import { mirrorProblem, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
-import { TOPIC_DENIED } from "../security/access-checks.ts"
+import { TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 type TopicResult = ResponseInput<typeof DeleteTopics>["responses"][number]
 

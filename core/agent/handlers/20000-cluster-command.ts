@@ -14,9 +14,9 @@ import { DONE, errorCodes } from "#core/protocol/error-codes.ts"
 import { ClusterCommand } from "../api/20000-cluster-command.ts"
 import { CommandRefused, invalid } from "../cluster-commands.ts"
 import { clusterDenial, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { CLUSTER } from "#core/security/acl.ts"
-import { auditChange } from "#core/authorization/change-audit.ts"
-import { confirmIfDenied } from "../security/access-checks.ts"
+import { CLUSTER } from "#core/security/rules/acl.ts"
+import { auditChange } from "#core/security/authorization/change-audit.ts"
+import { confirmIfDenied } from "#core/security/requests/access-checks.ts"
 
 export const clusterCommand = defineHandler(ClusterCommand, PER_RESOURCE, ({ findHandler, log, archive }) =>
   Effect.fnUntraced(function* ({ command, arguments: text }, { principal, peer }, access) {

@@ -25,8 +25,8 @@ import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED, errorOfCommand } from "#core/log/kafka-error.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { auditItems } from "#core/authorization/change-audit.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { auditItems } from "#core/security/authorization/change-audit.ts"
 import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/topic-rules.ts"
 
 const HIGH_WATERMARK = -1

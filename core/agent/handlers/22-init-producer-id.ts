@@ -12,7 +12,7 @@ import { Effect } from "effect"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { transactionMaxTimeoutMsOf } from "#core/config/transaction-configs.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { ownerOf } from "#core/security/producer-owner.ts"
+import { ownerOf } from "#core/security/rules/producer-owner.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
@@ -20,7 +20,7 @@ import { type AgentServices, defineHandler, type RequiredPermission } from "../h
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { failedReply, submitTransactionCommand } from "../transactions/transaction-handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { CLUSTER, transactionalIdResource } from "#core/security/acl.ts"
+import { CLUSTER, transactionalIdResource } from "#core/security/rules/acl.ts"
 
 /** No producer id, or no epoch. */
 const NONE = -1

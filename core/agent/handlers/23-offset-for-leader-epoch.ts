@@ -18,7 +18,7 @@ import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-ep
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { checkLeaderEpoch, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
-import { CLUSTER, topicResource } from "#core/security/acl.ts"
+import { CLUSTER, topicResource } from "#core/security/rules/acl.ts"
 
 const NO_END = Number.MAX_SAFE_INTEGER
 

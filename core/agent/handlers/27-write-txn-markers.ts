@@ -8,13 +8,13 @@
  * A commit marker gets INVALID_REQUEST, because only a producer knows whether its transaction is complete.
  */
 import { Effect } from "effect"
-import { auditChange } from "#core/authorization/change-audit.ts"
+import { auditChange } from "#core/security/authorization/change-audit.ts"
 import { isValidIdentity } from "#core/log/features/transactions/format.ts"
 import { errorOfAbortMarker } from "#core/log/kafka-error.ts"
 import { WriteTxnMarkers } from "#core/protocol/api/27-write-txn-markers.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { CLUSTER } from "#core/security/acl.ts"
+import { CLUSTER } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"

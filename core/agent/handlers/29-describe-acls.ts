@@ -7,10 +7,10 @@
 import { Effect } from "effect"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { encodeAcl } from "#core/security/acl-codes.ts"
-import { matchesFilter } from "#core/security/acl.ts"
+import { encodeAcl } from "#core/security/rules/acl-codes.ts"
+import { matchesFilter } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { ACLS_UNCONFIRMED, filterOf } from "../security/acl-requests.ts"
+import { ACLS_UNCONFIRMED, filterOf } from "#core/security/requests/acl-requests.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
 const refused = (outcome: Outcome) => ({ ...outcome, resources: [] })

@@ -6,14 +6,14 @@
  * other invalid ACL, whereas Kafka fails the whole request without an explanation.
  */
 import { Effect } from "effect"
-import { aclProblem, changeAcls } from "#core/authorization/acl-store.ts"
-import { authorizationLimits } from "#core/authorization/limits.ts"
+import { aclProblem, changeAcls } from "#core/security/authorization/acl-store.ts"
+import { authorizationLimits } from "#core/security/authorization/limits.ts"
 import { CreateAcls } from "#core/protocol/api/30-create-acls.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { decodeAcl } from "#core/security/acl-codes.ts"
-import { auditAcls } from "#core/authorization/change-audit.ts"
-import { NO_AUTHORIZER } from "../security/acl-requests.ts"
+import { decodeAcl } from "#core/security/rules/acl-codes.ts"
+import { auditAcls } from "#core/security/authorization/change-audit.ts"
+import { NO_AUTHORIZER } from "#core/security/requests/acl-requests.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
 const TOO_MANY = refusal(

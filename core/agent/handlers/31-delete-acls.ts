@@ -6,17 +6,17 @@
  * A filter with an unknown code gets INVALID_REQUEST.
  */
 import { Effect } from "effect"
-import { changeAcls } from "#core/authorization/acl-store.ts"
-import { authorizationLimits } from "#core/authorization/limits.ts"
+import { changeAcls } from "#core/security/authorization/acl-store.ts"
+import { authorizationLimits } from "#core/security/authorization/limits.ts"
 import { DeleteAcls } from "#core/protocol/api/31-delete-acls.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { encodeAcl } from "#core/security/acl-codes.ts"
-import { type Acl, matchesFilter } from "#core/security/acl.ts"
+import { encodeAcl } from "#core/security/rules/acl-codes.ts"
+import { type Acl, matchesFilter } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { auditAcls } from "#core/authorization/change-audit.ts"
+import { auditAcls } from "#core/security/authorization/change-audit.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { ACLS_UNCONFIRMED, filterOf, NO_AUTHORIZER } from "../security/acl-requests.ts"
+import { ACLS_UNCONFIRMED, filterOf, NO_AUTHORIZER } from "#core/security/requests/acl-requests.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
 type Request = RequestOf<typeof DeleteAcls>

@@ -27,8 +27,8 @@ import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { dynamicConfigsOf, RESOURCE_TYPES } from "../topics/resource-configs.ts"
 import { type Certainty, confirmState, errorOfMissing, referenceTo } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { configDenial } from "../security/access-checks.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { configDenial } from "#core/security/requests/access-checks.ts"
 
 type Resource = RequestOf<typeof DescribeConfigs>["resources"][number]
 type Result = ResponseInput<typeof DescribeConfigs>["results"][number]

@@ -30,10 +30,10 @@ import {
   referenceTo,
   repeatedOf
 } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
-import { TOPIC_DENIED } from "../security/access-checks.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
+import { TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 type RequestedTopic = RequestOf<typeof CreatePartitions>["topics"][number]
 

@@ -5,16 +5,16 @@
  * is listed twice gets one result.
  */
 import { Effect } from "effect"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { submitToCoordinator } from "../groups/group-handler.ts"
-import { groupResource } from "#core/security/acl.ts"
-import { authorizeEach } from "../security/access-checks.ts"
+import { groupResource } from "#core/security/rules/acl.ts"
+import { authorizeEach } from "#core/security/requests/access-checks.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { auditItems } from "#core/authorization/change-audit.ts"
-import { resetShareGroup } from "#core/shares/reset-group.ts"
+import { auditItems } from "#core/security/authorization/change-audit.ts"
+import { resetShareGroup } from "#core/groups/shares/reset-group.ts"
 
 const DELETED_AT_ONCE = 64
 

@@ -10,10 +10,10 @@ import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
+import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { repeatedOf } from "#core/server/topic-lookup.ts"
-import { CLUSTER_DENIED } from "../security/access-checks.ts"
+import { CLUSTER_DENIED } from "#core/security/requests/access-checks.ts"
 
 type RequestedEntry = RequestOf<typeof AlterClientQuotas>["entries"][number]
 type EntryResult = ResponseInput<typeof AlterClientQuotas>["entries"][number]

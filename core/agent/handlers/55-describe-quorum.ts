@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import { DescribeQuorum } from "#core/protocol/api/55-describe-quorum.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { CLUSTER_DENIED } from "../security/access-checks.ts"
+import { CLUSTER_DENIED } from "#core/security/requests/access-checks.ts"
 
 const REFUSED = Effect.succeed({
   errorCode: errorCodes.UNSUPPORTED_VERSION,

@@ -9,8 +9,8 @@ import { DescribeCluster } from "#core/protocol/api/60-describe-cluster.ts"
 import { uuidToBase64, UUID_ZERO } from "#core/model/uuid.ts"
 import { defineHandler, OPEN } from "../handler.ts"
 import { DONE, errorCodes } from "#core/protocol/error-codes.ts"
-import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
-import { clusterOperationsOf } from "../security/access-checks.ts"
+import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/rules/operation-set.ts"
+import { clusterOperationsOf } from "#core/security/requests/access-checks.ts"
 
 const ENDPOINT_BROKERS = 1
 const ENDPOINT_CONTROLLERS = 2

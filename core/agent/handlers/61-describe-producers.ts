@@ -14,8 +14,8 @@ import { type ResponseInput } from "#core/protocol/schema.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { TOPIC_DENIED } from "../security/access-checks.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 import { UNTRACKED_KEY } from "#core/log/state/producer-id-ranges.ts"
 
 type PartitionResponse = ResponseInput<typeof DescribeProducers>["topics"][number]["partitions"][number]

@@ -11,7 +11,7 @@ import { CONSUMER_OFFSETS, coordinatorPartitionOf } from "#core/model/internal-t
 import { DescribeTransactions } from "#core/protocol/api/65-describe-transactions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { topicResource, transactionalIdResource } from "#core/security/acl.ts"
+import { topicResource, transactionalIdResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { transactionStartMsOf, transactionStateOf } from "../transactions/transaction-states.ts"

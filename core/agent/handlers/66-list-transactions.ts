@@ -6,10 +6,10 @@
  * expression, which has the same syntax and limits as a topic pattern.
  */
 import { Effect } from "effect"
-import { compilePattern } from "#core/groups/consumer/topic-patterns.ts"
+import { compilePattern } from "#core/groups/rules/consumer/topic-patterns.ts"
 import { ListTransactions } from "#core/protocol/api/66-list-transactions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { transactionalIdResource } from "#core/security/acl.ts"
+import { transactionalIdResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { groupBrokerOf } from "../groups/group-handler.ts"

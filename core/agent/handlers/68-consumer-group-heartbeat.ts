@@ -2,25 +2,25 @@
  * ConsumerGroupHeartbeat (key 68), v0-1: the consumer protocol of KIP-848.
  *
  * Members use this request to join, stay in and leave a group, and to receive their partitions. The response is sent
- * once any change is in the log. The rules are in core/groups/consumer.
+ * once any change is in the log. The rules are in core/groups/rules/consumer.
  *
  * From v1 on, members generate their own ids and may subscribe with a regular expression (RE2), which matches only
  * topics that the member may describe. If the coordinator fails, clients resend a full heartbeat. An agent that is
  * redirecting its clients rejects the request.
  */
 import { Effect } from "effect"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { type ConsumerHeartbeatResponse } from "#core/groups/consumer/consumer-types.ts"
-import { heartbeatRefusal } from "#core/groups/group-event.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { type ConsumerHeartbeatResponse } from "#core/groups/rules/consumer/consumer-types.ts"
+import { heartbeatRefusal } from "#core/groups/rules/group-event.ts"
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
 import { isGroupElsewhere, submitToCoordinator, onGroup } from "../groups/group-handler.ts"
 import { defineHandler } from "../handler.ts"
 import { canonicalHost } from "#core/model/host.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { authorizeEach } from "../security/access-checks.ts"
-import { isUnchangedConsumer } from "#core/groups/stored-members.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { authorizeEach } from "#core/security/requests/access-checks.ts"
+import { isUnchangedConsumer } from "#core/groups/rules/stored-members.ts"
 
 export const consumerGroupHeartbeatApi = defineGroupApi({
   api: ConsumerGroupHeartbeat,

@@ -6,13 +6,13 @@
  */
 import { Effect } from "effect"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
-import { describeConsumerGroup } from "#core/groups/consumer/consumer-views.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
+import { describeConsumerGroup } from "#core/groups/rules/consumer/consumer-views.ts"
 import { ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-describe.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { describingHandler, withOperations } from "../groups/group-handler.ts"
-import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
-import { topicResource } from "#core/security/acl.ts"
+import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/rules/operation-set.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
 
 type Described = ResponseInput<typeof ConsumerGroupDescribe>["groups"][number]
 

@@ -17,8 +17,8 @@ import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { describePartition, describeTopic } from "../topics/replicas.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Certainty, confirmState, errorOfMissing, referenceTo } from "#core/server/topic-lookup.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
 
 type Request = RequestOf<typeof DescribeTopicPartitions>
 type Response = ResponseInput<typeof DescribeTopicPartitions>

@@ -1,18 +1,18 @@
 /**
  * ShareGroupHeartbeat (key 76), v1. Members use it to join, stay in and leave a share group (KIP-932).
  *
- * The rules are in core/shares/share-members.ts. An agent that is redirecting its clients rejects the request.
+ * The rules are in core/groups/shares/share-members.ts. An agent that is redirecting its clients rejects the request.
  */
 import { Effect } from "effect"
-import { defineGroupApi } from "#core/coordinator/group-api.ts"
+import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { ShareGroupHeartbeat } from "#core/protocol/api/76-share-group-heartbeat.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { topicResource } from "#core/security/acl.ts"
-import { SHARE_OUTCOMES } from "#core/shares/share-errors.ts"
-import { heartbeatRefusalOf } from "#core/shares/share-members.ts"
+import { topicResource } from "#core/security/rules/acl.ts"
+import { SHARE_OUTCOMES } from "#core/groups/shares/share-errors.ts"
+import { heartbeatRefusalOf } from "#core/groups/shares/share-members.ts"
 import { isGroupElsewhere, onGroup, submitToCoordinator } from "../groups/group-handler.ts"
 import { defineHandler } from "../handler.ts"
-import { authorizeEach, TOPIC_DENIED } from "../security/access-checks.ts"
+import { authorizeEach, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 export const shareGroupHeartbeatApi = defineGroupApi({
   api: ShareGroupHeartbeat,

@@ -1,19 +1,19 @@
 /** ShareGroupDescribe (key 77), v1. Any agent responds from its log state, after a barrier. */
 import { Effect } from "effect"
-import { type Access } from "#core/authorization/access.ts"
+import { type Access } from "#core/security/authorization/access.ts"
 import { type ShareGroup } from "#core/log/features/shares/format.ts"
 import { shareGroupStateOf } from "#core/log/features/shares/share-table.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { ShareGroupDescribe } from "#core/protocol/api/77-share-group-describe.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { groupResource, topicResource } from "#core/security/acl.ts"
+import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { LOG_UNAVAILABLE, SHARE_OUTCOMES } from "#core/shares/share-errors.ts"
-import { partitionsUpTo } from "#core/shares/share-members.ts"
+import { LOG_UNAVAILABLE, SHARE_OUTCOMES } from "#core/groups/shares/share-errors.ts"
+import { partitionsUpTo } from "#core/groups/shares/share-members.ts"
 import { withOperations } from "../groups/group-handler.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
-import { GROUP_DENIED, TOPIC_DENIED } from "../security/access-checks.ts"
+import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 type Described = ResponseInput<typeof ShareGroupDescribe>["groups"][number]
 

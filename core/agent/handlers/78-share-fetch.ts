@@ -1,5 +1,5 @@
 /**
- * ShareFetch (key 78), v1-2. It acknowledges records and acquires further ones, normally in one commit (core/shares).
+ * ShareFetch (key 78), v1-2. It acknowledges records and acquires further ones, normally in one commit (core/groups/shares).
  *
  * - v2 adds the acquire mode (KIP-1206) and renewals (KIP-1222). With `record_limit`, MaxRecords is strict. With
  *   `batch_optimized`, it is raised to the size of the last response's batches, so that large batches are sent less often.
@@ -14,15 +14,15 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import { ShareFetch } from "#core/protocol/api/78-share-fetch.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { groupResource } from "#core/security/acl.ts"
+import { groupResource } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { shareLimits } from "#core/shares/limits.ts"
-import { type LockedRead } from "#core/shares/locked-records.ts"
-import { SHARE_OUTCOMES } from "#core/shares/share-errors.ts"
-import { fetchShares } from "#core/shares/share-fetch.ts"
-import { CLOSING_EPOCH, OPENING_EPOCH } from "#core/shares/share-sessions.ts"
-import { startPartitions } from "#core/shares/start-offsets.ts"
+import { shareLimits } from "#core/groups/shares/limits.ts"
+import { type LockedRead } from "#core/groups/shares/locked-records.ts"
+import { SHARE_OUTCOMES } from "#core/groups/shares/share-errors.ts"
+import { fetchShares } from "#core/groups/shares/share-fetch.ts"
+import { CLOSING_EPOCH, OPENING_EPOCH } from "#core/groups/shares/share-sessions.ts"
+import { startPartitions } from "#core/groups/shares/start-offsets.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 import {

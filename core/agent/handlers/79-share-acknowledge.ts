@@ -7,7 +7,7 @@ import { Effect } from "effect"
 import { ShareAcknowledge } from "#core/protocol/api/79-share-acknowledge.ts"
 import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { CLOSING_EPOCH, OPENING_EPOCH } from "#core/shares/share-sessions.ts"
+import { CLOSING_EPOCH, OPENING_EPOCH } from "#core/groups/shares/share-sessions.ts"
 import { defineHandler } from "../handler.ts"
 import {
   acknowledge,

@@ -4,18 +4,18 @@
  * A partition without a start offset gets -1, also if the group or the topic does not exist. v1 adds the lag (KIP-1226).
  */
 import { Effect } from "effect"
-import { type Access } from "#core/authorization/access.ts"
+import { type Access } from "#core/security/authorization/access.ts"
 import { lagOf, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { LOG_EPOCH } from "#core/model/leader-epoch.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeShareGroupOffsets } from "#core/protocol/api/90-describe-share-group-offsets.ts"
 import { DONE, type Outcome } from "#core/protocol/error-codes.ts"
-import { groupResource, topicResource } from "#core/security/acl.ts"
+import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { LOG_UNAVAILABLE } from "#core/shares/share-errors.ts"
+import { LOG_UNAVAILABLE } from "#core/groups/shares/share-errors.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
-import { GROUP_DENIED, TOPIC_DENIED } from "../security/access-checks.ts"
+import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 import { byTopic, NEGATIVE_PARTITION, unclassified } from "../shares/session-requests.ts"
 
 interface RequestedTopic {

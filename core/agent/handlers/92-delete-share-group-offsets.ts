@@ -4,17 +4,17 @@
  * Deletes the progress of a share group without members in some topics. They then follow `share.auto.offset.reset` again.
  */
 import { Effect } from "effect"
-import { auditItems } from "#core/authorization/change-audit.ts"
+import { auditItems } from "#core/security/authorization/change-audit.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DeleteShareGroupOffsets } from "#core/protocol/api/92-delete-share-group-offsets.ts"
 import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
-import { groupResource, topicResource } from "#core/security/acl.ts"
+import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { resetShareGroup } from "#core/shares/reset-group.ts"
-import { LOG_UNAVAILABLE, SHARE_OUTCOMES } from "#core/shares/share-errors.ts"
+import { resetShareGroup } from "#core/groups/shares/reset-group.ts"
+import { LOG_UNAVAILABLE, SHARE_OUTCOMES } from "#core/groups/shares/share-errors.ts"
 import { defineHandler } from "../handler.ts"
-import { GROUP_DENIED, TOPIC_DENIED } from "../security/access-checks.ts"
+import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 const NO_OFFSETS = refusal(errorCodes.UNKNOWN_TOPIC_OR_PARTITION, "The share group has no offsets for this topic.")
 

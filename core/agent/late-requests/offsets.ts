@@ -1,10 +1,10 @@
 /**
  * Sends offset commits to the coordinator together with their origin, and handles those that may be late
- * (core/coordinator/commit-order.ts). The client must prove that it still wants such a commit.
+ * (core/groups/coordinator/commit-order.ts). The client must prove that it still wants such a commit.
  */
 import { Effect } from "effect"
-import { ERROR_LATE_COMMIT } from "#core/coordinator/committed-offsets.ts"
-import { type GroupApi, type GroupClient } from "#core/coordinator/group-api.ts"
+import { ERROR_LATE_COMMIT } from "#core/groups/coordinator/committed-offsets.ts"
+import { type GroupApi, type GroupClient } from "#core/groups/coordinator/group-api.ts"
 import { type OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { type TxnOffsetCommit } from "#core/protocol/api/28-txn-offset-commit.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

@@ -12,7 +12,7 @@ import { ShareFetch } from "#core/protocol/api/78-share-fetch.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { type Api } from "#core/protocol/schema.ts"
 import { type Client, ClientQuotas } from "./client-quotas.ts"
-import { userOf } from "#core/security/principal.ts"
+import { userOf } from "#core/security/rules/principal.ts"
 import { type CountedRequest, type Quotas } from "#core/server/dispatcher.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 

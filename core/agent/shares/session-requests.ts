@@ -1,26 +1,26 @@
 /** What ShareFetch and ShareAcknowledge have in common: the permission, the session and the acknowledgements. */
 import { Effect } from "effect"
-import { type Access } from "#core/authorization/access.ts"
+import { type Access } from "#core/security/authorization/access.ts"
 import { startOffsetOf } from "#core/log/features/shares/share-partition.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type ShareAcknowledge } from "#core/protocol/api/79-share-acknowledge.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { groupResource, topicResource } from "#core/security/acl.ts"
+import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import {
   type AcknowledgementBatch,
   batchesProblem,
   NOT_ACQUIRED,
   settledRangesOf
-} from "#core/shares/acknowledgements.ts"
-import { type StepResult } from "#core/shares/delivery-steps.ts"
-import { shareLimits } from "#core/shares/limits.ts"
-import { type ShareSession } from "#core/shares/share-session.ts"
-import { type SessionRequest } from "#core/shares/share-sessions.ts"
+} from "#core/groups/shares/acknowledgements.ts"
+import { type StepResult } from "#core/groups/shares/delivery-steps.ts"
+import { shareLimits } from "#core/groups/shares/limits.ts"
+import { type ShareSession } from "#core/groups/shares/share-session.ts"
+import { type SessionRequest } from "#core/groups/shares/share-sessions.ts"
 import { type AgentServices } from "../handler.ts"
-import { GROUP_DENIED, TOPIC_DENIED } from "../security/access-checks.ts"
+import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 type Request = RequestOf<typeof ShareAcknowledge>
 

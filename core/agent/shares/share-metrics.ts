@@ -1,7 +1,7 @@
 /** Publishes the counters of an agent's share sessions as metrics, and reports the usage of their limits. */
 import { Effect, type Scope } from "effect"
-import { ACKNOWLEDGEMENT_NAMES, EXPIRY_REASONS } from "#core/shares/acknowledgements.ts"
-import { type ShareSessions } from "#core/shares/share-sessions.ts"
+import { ACKNOWLEDGEMENT_NAMES, EXPIRY_REASONS } from "#core/groups/shares/acknowledgements.ts"
+import { type ShareSessions } from "#core/groups/shares/share-sessions.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 

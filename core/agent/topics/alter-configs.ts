@@ -18,14 +18,14 @@ import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-co
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { dynamicConfigsOf, RESOURCE_TYPES } from "./resource-configs.ts"
 import { type Certainty, confirmState, repeatedOf } from "#core/server/topic-lookup.ts"
-import { type Access } from "#core/authorization/access.ts"
-import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
+import { type Access } from "#core/security/authorization/access.ts"
+import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { DEFAULT_PLACEMENT_CONFIG, lowersDurability, withDefaultPlacement } from "#core/config/placement-config.ts"
 import { isHeldForRollback, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ConfigChange, placementProblem, topicChangeProblem } from "./placement-check.ts"
-import { configDenial } from "../security/access-checks.ts"
+import { configDenial } from "#core/security/requests/access-checks.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 
 type ConfigMap = ReadonlyMap<string, string>

@@ -10,7 +10,7 @@ import { type ClusterView, NO_REPLICAS, type Routes } from "#core/ports/cluster-
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
+import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/rules/operation-set.ts"
 import { type TopicReference } from "#core/server/topic-lookup.ts"
 import { type AgentServices } from "../handler.ts"
 

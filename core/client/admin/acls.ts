@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
 import { api, array, int16, int32, int8, string } from "#core/protocol/schema.ts"
-import { CODE_ANY, type CodedAcl } from "#core/security/acl-codes.ts"
+import { CODE_ANY, type CodedAcl } from "#core/security/rules/acl-codes.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
 import { checkErrorCode, retrying } from "../leaders.ts"
 import { isUnsupportedVersion } from "../client-error.ts"

@@ -1,4 +1,4 @@
-/** The client's side of SCRAM (core/security/scram.ts) [pure]. */
+/** The client's side of SCRAM (core/security/rules/scram.ts) [pure]. */
 import { clientLimits } from "#core/client/limits.ts"
 import { type ScramLogin } from "#core/client/security.ts"
 import {
@@ -8,7 +8,7 @@ import {
   escapedName,
   deriveSaltedPassword,
   serverSignatureOf
-} from "#core/security/scram.ts"
+} from "#core/security/rules/scram.ts"
 import { type SaslExchange, SaslRefused } from "./exchange.ts"
 
 const HEADER = "n,,"

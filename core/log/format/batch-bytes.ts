@@ -14,7 +14,7 @@
  *     forwarded    producer id, epoch (plus 2^15 if the owner follows), owner, base sequence, offset count,
  *                  base offset - expected offset (signed), append time ms + 1
  */
-import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "./batch-result.ts"
 import {

@@ -2,7 +2,7 @@
 import { assert, assertAbout, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { isUuid, type Uuid } from "#core/model/uuid.ts"
-import { OWNER_BYTES } from "#core/security/producer-owner.ts"
+import { OWNER_BYTES } from "#core/security/rules/producer-owner.ts"
 import { type OffsetToCommit, type TopicPartition } from "./partition.ts"
 import { type Configs } from "./resource.ts"
 import { type ProducerIdentity } from "./run.ts"

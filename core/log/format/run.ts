@@ -21,7 +21,7 @@ export interface BatchSummary {
   readonly producerId: number
   readonly producerEpoch: number
   readonly baseSequence: number
-  /** Identifies the principal of an idempotent producer (core/security/producer-owner.ts). Requires format level 3. */
+  /** Identifies the principal of an idempotent producer (core/security/rules/producer-owner.ts). Requires format level 3. */
   readonly owner?: number
   /** Set for the records and the markers of a transaction. A marker has no sequence. Requires format level 5. */
   readonly transaction?: TransactionRole

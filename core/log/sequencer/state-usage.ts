@@ -10,7 +10,7 @@ import { type StateLimits } from "#core/log/state/state-size.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 import { limits } from "#core/model/limits.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** A segment's id must be remembered for this long, which covers its PUT and all retries of its commit. */

@@ -168,7 +168,7 @@ assert(
   "the keys of old copies must not collide with partition numbers"
 )
 
-/** Returns the keys of the pages that locate a partition's old copies (replication/move/old-copy-pages.ts). */
+/** Returns the keys of the pages that locate a partition's old copies (replication/rewrite/move/old-copy-pages.ts). */
 export const oldCopyPageKeysOf = (topicId: Uuid, partition: number): ReadonlyArray<TopicPartition> =>
   Array.from({ length: OLD_COPY_KEYS }, (_, index) => ({
     topicId,

@@ -9,7 +9,7 @@
  */
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type Tally } from "#core/model/collections/tally.ts"
-import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { type ProducerOwner, SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { expectedSequence, mustAwait, type ProducerClaim } from "./producer-states.ts"
 import { type Issuer, withinTrackingLimit } from "./producer-id-ranges.ts"
 import { ProducerTable } from "./producer-table.ts"

@@ -9,7 +9,7 @@
  * hash of the cluster id. The ids that it has issued before are *ambiguous*, because a source may have issued them too.
  */
 import { hash } from "node:crypto"
-import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import {
   endOffsetOf,
   originalOffsetsOf,

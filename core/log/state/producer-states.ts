@@ -8,7 +8,7 @@ import { logLimits } from "../limits.ts"
 import { type BatchResult, isDeferred } from "../format/batch-result.ts"
 import { hasFeature } from "../format/format-level.ts"
 import { SEQUENCES } from "#core/records/batch-header.ts"
-import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { type ProducerOwner, SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { type OffsetRange, type TopicPartition } from "../format/partition.ts"
 import { type BatchSummary, type ProducerIdentity, SEQUENCE_MAX } from "../format/run.ts"
 

@@ -9,7 +9,7 @@
  * have few producers, and search that list. Only a partition with many producers has an index.
  */
 import { Tally } from "#core/model/collections/tally.ts"
-import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { type ProducerOwner, SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { logLimits } from "../limits.ts"
 import {
   awaitBatch,

@@ -12,7 +12,7 @@
  * Only offset commits have an `origin`. `seq` is the last row that the coordinator has applied. Agents of 0.4.0 omit it.
  */
 import { api, bytes, int16, int32, int64, string, struct } from "#core/protocol/schema.ts"
-import { ANONYMOUS } from "#core/security/principal.ts"
+import { ANONYMOUS } from "#core/security/rules/principal.ts"
 
 export const PeerGroup = api({
   key: 10_005,

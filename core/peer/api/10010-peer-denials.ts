@@ -4,7 +4,7 @@
  *     request  =>
  *     response => report
  *
- * `report` is UTF-8 JSON (core/authorization/denial-report.ts). The response does not wait for earlier responses.
+ * `report` is UTF-8 JSON (core/security/authorization/denial-report.ts). The response does not wait for earlier responses.
  */
 import { api, bytes } from "#core/protocol/schema.ts"
 

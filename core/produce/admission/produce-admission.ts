@@ -3,7 +3,7 @@
  * permission, the topic and the partition, the batch itself, and then whether this agent may append it.
  */
 import type { Mutable } from "effect/Types"
-import { type Access } from "#core/authorization/access.ts"
+import { type Access } from "#core/security/authorization/access.ts"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -21,11 +21,11 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { deriveCrcOfBatches } from "#core/records/crc32c-combine.ts"
 import { type BatchAccepted, type BatchRules } from "#core/records/validate-batch.ts"
-import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, findPartition, findTopic, type TopicReference } from "#core/server/topic-lookup.ts"
-import { allowsTopic, authorizeTopic } from "#core/agent/security/access-checks.ts"
+import { allowsTopic, authorizeTopic } from "#core/security/requests/access-checks.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { refuseIfLate } from "#core/agent/late-requests/transactions.ts"
 import {

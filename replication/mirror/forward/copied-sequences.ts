@@ -8,7 +8,7 @@ import { ACCEPTED_COUNT_MAX, isSequenceAfter, sequenceAfter } from "#core/log/st
 import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { collisionKeyOf, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
-import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { type Copy } from "../copy/copied-batches.ts"
 import { clientProducerIdOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
 import { type ForwardedBatch } from "#core/log/format/run.ts"

@@ -10,7 +10,7 @@ import { collisionKeyOf, isAmbiguousId, type Issuer } from "#core/log/state/prod
 import { shiftOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { type OffsetRange } from "../verify/compare-batches.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"

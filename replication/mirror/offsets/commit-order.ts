@@ -20,7 +20,7 @@
  * comparison, so it changes the source only if the group has members here, or no offset there. It sends only the final
  * translation of a commit. The controller takes such commits from the log, and counts their translations as sent.
  */
-import { hasStoredMembers } from "#core/groups/stored-members.ts"
+import { hasStoredMembers } from "#core/groups/rules/stored-members.ts"
 import { type GroupCommit } from "#core/log/features/groups/group-log.ts"
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
 import { type GroupPartition, groupPartitionKeyOf } from "#core/log/features/offset-writes/offset-writes.ts"

@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { type CommittedOffset, findGroupsWithMembers } from "#core/client/admin/groups.ts"
-import { hasStoredMembers } from "#core/groups/stored-members.ts"
+import { hasStoredMembers } from "#core/groups/rules/stored-members.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { type ListedWrite } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"

@@ -1,7 +1,7 @@
 /** What the mirror checks at the source before it copies a committed offset, in either direction. */
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
-import { hasStoredMembers } from "#core/groups/stored-members.ts"
+import { hasStoredMembers } from "#core/groups/rules/stored-members.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"

@@ -8,7 +8,7 @@
  * - An offset has decreased, and the other one has not changed. An operator has reset it, so the lower one applies.
  * - There was no comparison, and the group has run here. The source may have taken its offset from
  *   `share.auto.offset.reset=latest`, so a higher offset there proves nothing. An offset in this cluster never comes from
- *   that config (core/shares/start-offsets.ts).
+ *   that config (core/groups/shares/start-offsets.ts).
  *
  * Writing a start offset drops the finished ranges above it, so an offset is never written over an equivalent one.
  */

@@ -4,8 +4,8 @@
  * The row of a mirrored ACL has the mirror's name as its value. Rows with any other value belong to operators or to
  * other mirrors, and are never changed.
  */
-import { type Acl, coversName, EVERYBODY, WILDCARD } from "#core/security/acl.ts"
-import { aclKey, aclOfKey } from "#core/security/acl-codes.ts"
+import { type Acl, coversName, EVERYBODY, WILDCARD } from "#core/security/rules/acl.ts"
+import { aclKey, aclOfKey } from "#core/security/rules/acl-codes.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { isIncluded, renamed } from "../document/topic-patterns.ts"
 import { type ChangeSecurity } from "#core/log/features/security/feature.ts"

@@ -5,19 +5,19 @@
  *
  * Assignment and rebalance times are medians over several rounds. Run it with `npm run bench -- consumer-groups`.
  */
-import { type AssignedMember, type Assignor } from "#core/groups/consumer/assignor.ts"
+import { type AssignedMember, type Assignor } from "#core/groups/rules/consumer/assignor.ts"
 import {
   type ConsumerHeartbeatResponse,
   type GroupTopic,
   type GroupTopics
-} from "#core/groups/consumer/consumer-types.ts"
-import { rangeAssignor } from "#core/groups/consumer/range-assignor.ts"
-import { uniformAssignor } from "#core/groups/consumer/uniform-assignor.ts"
-import { type GroupAction } from "#core/groups/group-types.ts"
-import { Groups } from "#core/groups/groups.ts"
+} from "#core/groups/rules/consumer/consumer-types.ts"
+import { rangeAssignor } from "#core/groups/rules/consumer/range-assignor.ts"
+import { uniformAssignor } from "#core/groups/rules/consumer/uniform-assignor.ts"
+import { type GroupAction } from "#core/groups/rules/group-types.ts"
+import { Groups } from "#core/groups/rules/groups.ts"
 import { usedBytesNow } from "../../support/collect-garbage.ts"
 import { type BenchmarkOptions, type Figures, median, printTable, rounded } from "../benchmark.ts"
-import { defaultGroupSettings } from "../../unit/groups/default-settings.ts"
+import { defaultGroupSettings } from "../../unit/groups/rules/default-settings.ts"
 
 const TOPICS = 100
 const PARTITIONS = 100

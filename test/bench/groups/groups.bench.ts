@@ -5,12 +5,12 @@
  * Method: memory is read after loading 10,000 groups and running a garbage collection. Rebalance times are medians over
  * the rounds after a warm-up. Run it with `npm run bench -- groups`.
  */
-import { encodeGroupSnapshot } from "#core/groups/group-record.ts"
-import { type GroupAction, type GroupSnapshot } from "#core/groups/group-types.ts"
-import { Groups } from "#core/groups/groups.ts"
+import { encodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
+import { type GroupAction, type GroupSnapshot } from "#core/groups/rules/group-types.ts"
+import { Groups } from "#core/groups/rules/groups.ts"
 import { type BenchmarkOptions, type Figures, median, printTable, rounded } from "../benchmark.ts"
 import { usedBytesNow } from "../../support/collect-garbage.ts"
-import { defaultGroupSettings } from "../../unit/groups/default-settings.ts"
+import { defaultGroupSettings } from "../../unit/groups/rules/default-settings.ts"
 
 const GROUPS = 10_000
 const SIZES = [3, 30, 300]

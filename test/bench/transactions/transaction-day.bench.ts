@@ -13,7 +13,7 @@ import { runInNewContext } from "node:vm"
 import { Effect, References } from "effect"
 import * as Sqlite from "#backends/metadata/sqlite/store.ts"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { isMarker } from "#core/compaction/cleaner.ts"
+import { isMarker } from "#replication/rewrite/compaction/cleaner/cleaner.ts"
 import { TransactionalPartition } from "../../fakes/transactional-partition.ts"
 import { type BenchmarkOptions, type Figures, printTable, rounded } from "../benchmark.ts"
 

@@ -11,7 +11,7 @@ import { type BucketMember, withBucketMembers } from "#regions/bucket-members.ts
 import { listKeys } from "#replication/archive/archive-buckets.ts"
 import { ARCHIVE_PREFIX, parseLogObjectName } from "#replication/archive/layout.ts"
 import { isEvacuated, readEvacuationProgress } from "#replication/buckets/evacuation.ts"
-import { namesOf } from "#replication/scrub/background-scrub.ts"
+import { namesOf } from "#replication/copies/scrub/background-scrub.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"

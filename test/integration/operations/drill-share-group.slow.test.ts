@@ -5,7 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
-import { changeAcls } from "#core/authorization/acl-store.ts"
+import { changeAcls } from "#core/security/authorization/acl-store.ts"
 import { createTopic } from "#core/client/admin/topics.ts"
 import { retrying } from "#core/client/leaders.ts"
 import { makeProducer } from "#core/client/producer.ts"

@@ -1,6 +1,6 @@
 /** Checks that no agent keeps accepting the heartbeats of a member that the log has removed from its group. */
-import { memberKey } from "#core/groups/consumer/consumer-group.ts"
-import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/group-record.ts"
+import { memberKey } from "#core/groups/rules/consumer/consumer-group.ts"
+import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type GroupChanged } from "#core/log/features/groups/group-log.ts"
 

@@ -10,7 +10,7 @@ import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
 import { SyncGroup } from "#core/protocol/api/14-sync-group.ts"
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type PartitionsOfTopic } from "#core/groups/consumer/consumer-types.ts"
+import { type PartitionsOfTopic } from "#core/groups/rules/consumer/consumer-types.ts"
 import { type SimClient } from "../workload/client.ts"
 import { type ScriptedCluster, SESSION_MS, TOPIC } from "./scripted-cluster.ts"
 

@@ -4,10 +4,10 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { offsetCommitApi } from "#core/agent/handlers/08-offset-commit.ts"
-import { changeSecurityRows } from "#core/agent/security/security-tables.ts"
+import { changeSecurityRows } from "#core/security/requests/security-tables.ts"
 import { MIRROR_CLIENT_HOST, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
-import { aclKey } from "#core/security/acl-codes.ts"
-import { ANONYMOUS } from "#core/security/principal.ts"
+import { aclKey } from "#core/security/rules/acl-codes.ts"
+import { ANONYMOUS } from "#core/security/rules/principal.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"
 import { promotionText } from "../../../bin/commands/mirror/promote.ts"
 import { changeLimits } from "../../support/limits.ts"

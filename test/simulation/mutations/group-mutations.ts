@@ -3,13 +3,15 @@ import { amplifier, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 const PLAN = "test/simulation/plan.ts"
-const ACTING = "core/coordinator/acting-coordinator.ts"
+const ACTING = "core/groups/coordinator/acting-coordinator.ts"
 
 export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "stranded-commit-accepted",
     doc: "a commit that was delayed in its member's network undoes a later commit",
-    edits: [{ file: "core/coordinator/commit-order.ts", find: 'if (connectionId === "")', replace: "if (true)" }],
+    edits: [
+      { file: "core/groups/coordinator/commit-order.ts", find: 'if (connectionId === "")', replace: "if (true)" }
+    ],
     scenario: "groups",
     caughtBy: ["offsets-forward"]
   },
@@ -85,7 +87,7 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "members that wait when the coordinator changes are told that their request has failed for good",
     edits: [
       {
-        file: "core/groups/groups.ts",
+        file: "core/groups/rules/groups.ts",
         find: "    const errorCode = errorCodes.NOT_COORDINATOR\n",
         replace: "    const errorCode = errorCodes.UNKNOWN_SERVER_ERROR\n"
       },

@@ -5,7 +5,7 @@ const LANES = "core/produce/lanes.ts"
 const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const WRITE_POLICY = "core/produce/write-policy.ts"
 const INLINE_RULES = "core/log/features/inline/inline-commit-rules.ts"
-const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
+const AT_RISK_REPAIR = "replication/copies/repair/at-risk-repair.ts"
 const TOPIC_MOVES = "core/log/features/placement/topic-moves.ts"
 
 const removal = (file: string, find: string): Edit => ({ file, find, replace: "" })
@@ -205,7 +205,11 @@ const MOVES: ReadonlyArray<Mutation> = [
     name: "move-ended-before-deletion",
     doc: "a move ends while its old copies wait for garbage collection",
     edits: [
-      { file: "replication/move/old-copies.ts", find: "[bucketSet, garbageSetOf(bucketSet)]", replace: "[bucketSet]" }
+      {
+        file: "replication/rewrite/move/old-copies.ts",
+        find: "[bucketSet, garbageSetOf(bucketSet)]",
+        replace: "[bucketSet]"
+      }
     ],
     scenario: "placements-storage",
     caughtBy: ["placed"]

@@ -4,8 +4,8 @@ import { type Mutation } from "./mutation.ts"
 
 const HELD_COMMANDS = "core/log/sequencer/held-commands.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
-const PUT_SERVER = "replication/relay/put-server.ts"
-const RELAY = "replication/relay/put-relay.ts"
+const PUT_SERVER = "replication/quorum/relay/put-server.ts"
+const RELAY = "replication/quorum/relay/put-relay.ts"
 
 /**
  * Some guards matter only if several faults coincide within one round trip. These edits cause such faults for some of

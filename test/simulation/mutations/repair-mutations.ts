@@ -1,7 +1,7 @@
 /** Mutations of what sees to it that a bucket gets what it missed. */
 import { type Mutation } from "./mutation.ts"
 
-const REPAIRER = "replication/repair/repairer.ts"
+const REPAIRER = "replication/copies/repair/repairer.ts"
 const SEGMENT_WRITER = "replication/quorum/segment-writer.ts"
 
 export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [

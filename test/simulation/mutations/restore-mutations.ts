@@ -121,7 +121,11 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "lost-outputs-deleted",
     doc: "agents delete orphans from before their epoch unasked",
     edits: [
-      { file: "replication/scrub/background-scrub.ts", find: "this.#sinceMs + limits.orphanHorizonMs", replace: "-1" }
+      {
+        file: "replication/copies/scrub/background-scrub.ts",
+        find: "this.#sinceMs + limits.orphanHorizonMs",
+        replace: "-1"
+      }
     ],
     ...OF_RESTORE
   }

@@ -27,7 +27,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "all agents of a bucket's region repair and scrub it",
     edits: [
       {
-        file: "replication/repair/repair-plan.ts",
+        file: "replication/copies/repair/repair-plan.ts",
         find: 'return agentsForRole("background", near)',
         replace: "return near"
       }

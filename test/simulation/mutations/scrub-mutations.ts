@@ -2,9 +2,9 @@
 import { amplifier, THROUGHOUT, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
-const EXPECTATIONS = "replication/scrub/expectations.ts"
+const EXPECTATIONS = "replication/copies/scrub/expectations.ts"
 const REPLACEMENT = "replication/copies/copy-replacement.ts"
-const BACKGROUND_SCRUB = "replication/scrub/background-scrub.ts"
+const BACKGROUND_SCRUB = "replication/copies/scrub/background-scrub.ts"
 
 const DECIDED = "orphansToMs: isListed ? closedThroughMs : -1"
 
@@ -134,7 +134,7 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "orphans are counted, and stay",
     edits: [
       {
-        file: "replication/scrub/bucket-scrub.ts",
+        file: "replication/copies/scrub/bucket-scrub.ts",
         find: '  if (scrubber.repairs === "nothing" || deletable.length === 0 || !(yield* scrubber.isOurs(bucket))) return\n',
         replace: '  if (scrubber.repairs !== "now" || !(yield* scrubber.isOurs(bucket))) return\n'
       }

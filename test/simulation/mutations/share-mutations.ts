@@ -1,13 +1,13 @@
 /** Mutations of share groups. */
 import { type Mutation } from "./mutation.ts"
 
-const UNDELIVERED = { file: "core/shares/delivery.ts", find: 'outcome: "released" as const' }
+const UNDELIVERED = { file: "core/groups/shares/delivery.ts", find: 'outcome: "released" as const' }
 
 export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "late-acceptance-confirmed",
     doc: "an agent confirms the acceptance of a job whose lock has expired, and commits nothing",
-    edits: [{ file: "core/shares/acknowledgements.ts", find: "return NOT_ACQUIRED", replace: "return []" }],
+    edits: [{ file: "core/groups/shares/acknowledgements.ts", find: "return NOT_ACQUIRED", replace: "return []" }],
     scenario: "swarm",
     features: ["share-groups"],
     caughtBy: ["job-repeated"]
@@ -33,11 +33,15 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a share group whose start offset was lost with the database starts at the latest offset again",
     edits: [
       {
-        file: "core/shares/start-offsets.ts",
+        file: "core/groups/shares/start-offsets.ts",
         find: "mayHaveLostStarts(log.state, nowMs, topic.topicId)",
         replace: "false"
       },
-      { file: "core/shares/start-offsets.ts", find: "floors === undefined ? Infinity", replace: "true ? Infinity" },
+      {
+        file: "core/groups/shares/start-offsets.ts",
+        find: "floors === undefined ? Infinity",
+        replace: "true ? Infinity"
+      },
       // The first fetch's wait for the archive is a second guard.
       { file: "replication/archive/urgency.ts", find: '"shares-reset"', replace: "" }
     ],
@@ -49,7 +53,7 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "aborted-jobs-delivered",
     doc: "a read_committed share group gets the records of aborted transactions",
-    edits: [{ file: "core/shares/locked-records.ts", find: "!isAborted(batch)", replace: "true" }],
+    edits: [{ file: "core/groups/shares/locked-records.ts", find: "!isAborted(batch)", replace: "true" }],
     scenario: "swarm",
     features: ["share-groups", "transactions"],
     suits: ({ shares }) => shares.isCommittedOnly,

@@ -34,7 +34,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "scrub-passes-with-missing-copy",
     doc: "`meridian scrub` counts a segment as complete, although a bucket lacks it",
     edits: [
-      { file: "replication/scrub/full-scrub.ts", find: "if (isWhole) report.whole++", replace: "report.whole++" }
+      { file: "replication/copies/scrub/full-scrub.ts", find: "if (isWhole) report.whole++", replace: "report.whole++" }
     ],
     scenario: "swarm",
     features: ["scrub"],

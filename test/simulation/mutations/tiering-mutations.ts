@@ -1,9 +1,9 @@
 /** Mutations of what moves segments from zones to regional buckets, and of who reads them there. */
 import { type Mutation } from "./mutation.ts"
 
-const COPIER = "replication/tiering/copier.ts"
-const SOURCE_CLEANER = "replication/tiering/source-cleaner.ts"
-const TIERING = "replication/tiering/tiering.ts"
+const COPIER = "replication/copies/tiering/copier.ts"
+const SOURCE_CLEANER = "replication/copies/tiering/source-cleaner.ts"
+const TIERING = "replication/copies/tiering/tiering.ts"
 
 /** Without it a wrong note does no harm, and would not be noticed. */
 const NO_VERIFY_COPIES: Mutation["edits"] = [

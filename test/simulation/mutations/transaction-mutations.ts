@@ -163,7 +163,7 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     doc: "compaction removes a marker although records of its transaction remain",
     edits: [
       {
-        file: "core/compaction/cleaner.ts",
+        file: "replication/rewrite/compaction/cleaner/cleaner.ts",
         find: "  if (markers.unmarked.has(",
         replace: "  if (false && markers.unmarked.has("
       }

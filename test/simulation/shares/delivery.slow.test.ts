@@ -10,7 +10,7 @@ import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
-import { ACCEPT, REJECT, RELEASE, RENEW } from "#core/shares/acknowledgements.ts"
+import { ACCEPT, REJECT, RELEASE, RENEW } from "#core/groups/shares/acknowledgements.ts"
 import { TOPIC } from "../database-outage/scripted-cluster.ts"
 import { GROUP, JobQueue } from "./job-queue.ts"
 

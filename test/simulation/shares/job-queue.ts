@@ -11,7 +11,7 @@ import { DescribeShareGroupOffsets } from "#core/protocol/api/90-describe-share-
 import { errorName } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { ACCEPT, RENEW } from "#core/shares/acknowledgements.ts"
+import { ACCEPT, RENEW } from "#core/groups/shares/acknowledgements.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { ScriptedCluster, TOPIC } from "../database-outage/scripted-cluster.ts"
 import { EPOCH_MS } from "../engine/world.ts"

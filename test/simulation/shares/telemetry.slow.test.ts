@@ -4,8 +4,8 @@
  */
 import { assert, it, onTestFinished, vi } from "vitest"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
-import { ACCEPT, REJECT, RELEASE, RENEW } from "#core/shares/acknowledgements.ts"
-import { shareLimits } from "#core/shares/limits.ts"
+import { ACCEPT, REJECT, RELEASE, RENEW } from "#core/groups/shares/acknowledgements.ts"
+import { shareLimits } from "#core/groups/shares/limits.ts"
 import { JobQueue } from "./job-queue.ts"
 
 const start = () => {

@@ -1,8 +1,8 @@
 /** `meridian users` and `meridian acls denials`. No client logs in, so the checks compare the responses with what was done. */
 import { Effect } from "effect"
-import { type ListedCredential, type StoredUser, type UserChange } from "#core/agent/security/users-command.ts"
-import { type AgentDenials } from "#core/authorization/denial-report.ts"
-import { credentialRowOf } from "#core/security/credentials.ts"
+import { type ListedCredential, type StoredUser, type UserChange } from "#core/security/requests/users-command.ts"
+import { type AgentDenials } from "#core/security/authorization/denial-report.ts"
+import { credentialRowOf } from "#core/security/rules/credentials.ts"
 import { insist, send } from "./requests.ts"
 import { type SwarmUser } from "./swarm.ts"
 

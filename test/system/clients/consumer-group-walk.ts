@@ -1,6 +1,6 @@
 /**
  * Compares KIP-848 groups with a real Apache Kafka. In a seeded random walk, members of both group protocols send the
- * same requests to core/groups and to the broker, and every response is compared.
+ * same requests to core/groups/rules and to the broker, and every response is compared.
  *
  * A member is only a client's state: its epoch and its partitions. Members join, change their subscriptions, revoke
  * partitions (sometimes late), rejoin as static members, send wrong epochs, and leave. The assignor is `range`, whose
@@ -12,10 +12,10 @@ import {
   type DescribedConsumerGroup,
   type GroupTopic,
   type PartitionsOfTopic
-} from "#core/groups/consumer/consumer-types.ts"
-import { describeConsumerGroup } from "#core/groups/consumer/consumer-views.ts"
-import { type GroupAction } from "#core/groups/group-types.ts"
-import { type GroupActions, Groups } from "#core/groups/groups.ts"
+} from "#core/groups/rules/consumer/consumer-types.ts"
+import { describeConsumerGroup } from "#core/groups/rules/consumer/consumer-views.ts"
+import { type GroupAction } from "#core/groups/rules/group-types.ts"
+import { type GroupActions, Groups } from "#core/groups/rules/groups.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { JoinGroup } from "#core/protocol/api/11-join-group.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
@@ -28,7 +28,7 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { seededRandom } from "../../support/seeded-random.ts"
 import { type KafkaClient } from "../../integration/kafka-client.ts"
-import { defaultConsumerGroupSettings, defaultGroupSettings } from "../../unit/groups/default-settings.ts"
+import { defaultConsumerGroupSettings, defaultGroupSettings } from "../../unit/groups/rules/default-settings.ts"
 
 export const REBALANCE_MS = 300_000
 const SESSION_MS = 45_000
@@ -364,7 +364,7 @@ export class Walk {
           instanceId: client.instanceId,
           clientId: "test",
           clientHost: "/127.0.0.1",
-          // The broker generates member ids, so core/groups is given the same id.
+          // The broker generates member ids, so core/groups/rules is given the same id.
           freshId: theirs.memberId
         },
         this.nowMs

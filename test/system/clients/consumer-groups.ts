@@ -1,6 +1,6 @@
 /**
  * Checks that KIP-848 groups respond as a real Apache Kafka does, by running seeded random walks
- * (consumer-group-walk.ts) against one broker and core/groups.
+ * (consumer-group-walk.ts) against one broker and core/groups/rules.
  *
  * Every kind of response in `seenAtLeast` must have been compared, because walks that never reach an error prove
  * nothing.
@@ -68,7 +68,7 @@ export const consumerGroups: SystemTest = {
   }
 }
 
-/** Creates the topics on the broker, and returns them in the form that core/groups needs. */
+/** Creates the topics on the broker, and returns them in the form that core/groups/rules needs. */
 const createTopics = async (kafka: KafkaClient, prefix: string): Promise<ReadonlyArray<Topic>> => {
   const { topics } = await kafka.request(CreateTopics, 7, {
     topics: PARTITIONS.map((numPartitions, index) => ({

@@ -9,7 +9,7 @@
 import { strict as assert } from "node:assert"
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { RESTORE_GUARD_PREFIX } from "#replication/scrub/restore-guard.ts"
+import { RESTORE_GUARD_PREFIX } from "#replication/copies/scrub/restore-guard.ts"
 import { run } from "../../peers/child-process.ts"
 import { startPostgres } from "../../peers/postgres/postgres.ts"
 import { until } from "../../support/until.ts"

@@ -11,7 +11,7 @@ import { ShareAcknowledge } from "#core/protocol/api/79-share-acknowledge.ts"
 import { isRetriable } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { ACCEPT } from "#core/shares/acknowledgements.ts"
+import { ACCEPT } from "#core/groups/shares/acknowledgements.ts"
 import { stepDeadlineMs } from "../mirror/mirror-source.ts"
 
 export interface Work {

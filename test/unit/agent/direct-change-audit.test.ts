@@ -1,10 +1,10 @@
 /** Goal: the audit log attributes to `meridian users --config` only the changes that this command made. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { auditDirectChanges } from "#core/agent/security/direct-change-audit.ts"
+import { auditDirectChanges } from "#core/security/requests/direct-change-audit.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
-import { credentialKeyOf, DIRECT_CHANGE_KEY } from "#core/security/credentials.ts"
+import { credentialKeyOf, DIRECT_CHANGE_KEY } from "#core/security/rules/credentials.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { applyEffects, stateWithTopic } from "../log/log-builders.ts"
 

@@ -14,7 +14,7 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
-import { joinAlone, TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
+import { joinAlone, TOPIC_NAME as name } from "../groups/coordinator/coordinator-world.ts"
 import { GROUP } from "../log/features/transactions/transaction-driver.ts"
 import { PRODUCER, start } from "./transaction-requests.ts"
 

@@ -23,7 +23,7 @@ import { type RequestContext } from "#core/server/reply.ts"
 import { NO_SPREADING } from "../../fakes/fixed-routes.ts"
 import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { LogCollector } from "../../support/log-collector.ts"
-import { CoordinatorWorld } from "../coordinator/coordinator-world.ts"
+import { CoordinatorWorld } from "../groups/coordinator/coordinator-world.ts"
 import { commitOf, runOf, settle } from "../log/log-builders.ts"
 import { SHORT_PRODUCER_IDS } from "../log/features/transactions/transaction-driver.ts"
 

@@ -11,7 +11,7 @@ import { writeTxnMarkers } from "#core/agent/handlers/27-write-txn-markers.ts"
 import { txnOffsetCommit } from "#core/agent/handlers/28-txn-offset-commit.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
+import { TOPIC_NAME as name } from "../groups/coordinator/coordinator-world.ts"
 import { GROUP } from "../log/features/transactions/transaction-driver.ts"
 import { makeTransactionAgent } from "./transaction-agent.ts"
 

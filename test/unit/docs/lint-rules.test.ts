@@ -44,9 +44,17 @@ describe("the table Parts", () => {
   const folders = [...allowed.keys()]
 
   it("lists every folder of the product", () => {
-    const inCore = readdirSync(join(repository, "core"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
+    /** A folder without files is represented by its subfolders. */
+    const partsOf = (folder: string): Array<string> => {
+      const entries = readdirSync(join(repository, folder), { withFileTypes: true }).filter(
+        ({ name }) => name !== "README.md"
+      )
+      return entries.every((entry) => entry.isDirectory())
+        ? entries.flatMap(({ name }) => partsOf(`${folder}/${name}`))
+        : [folder]
+    }
     const others: Array<string> = JSON.parse(read("tsconfig.json")).include.filter((name: string) => name !== "core")
-    assert.sameMembers(folders, [...inCore.map(({ name }) => `core/${name}`), ...others])
+    assert.sameMembers(folders, [...partsOf("core"), ...others])
   })
 
   it("lets a top-level folder import only those above it, so that they form no cycle", () => {

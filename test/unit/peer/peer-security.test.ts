@@ -12,7 +12,7 @@ import { connect } from "#core/peer/peer-connection.ts"
 import { listen } from "#core/peer/peer-listener.ts"
 import { type PeerSecurity } from "#core/peer/peer-security.ts"
 import { newChallenge, computeProof, provenSecret } from "#core/peer/secret-proof.ts"
-import { hasMatchingName } from "#core/security/certificate-names.ts"
+import { hasMatchingName } from "#core/security/rules/certificate-names.ts"
 import { TEST_AUTHORITY, TestAuthority } from "../../samples/certificates.ts"
 import { CLIENT, CLUSTER, HeldHandlers, loopback, SERVER, TIMEOUT, to } from "./peer-world.ts"
 

@@ -7,7 +7,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
-import { ownerOf } from "#core/security/producer-owner.ts"
+import { ownerOf } from "#core/security/rules/producer-owner.ts"
 import {
   applyEffects,
   commitOf,

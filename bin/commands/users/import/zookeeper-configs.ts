@@ -6,8 +6,8 @@
  *     {"version":1,"config":{"SCRAM-SHA-256":"salt=…,stored_key=…,server_key=…,iterations=4096"}}
  *     Configs for user-principal 'NAME' are SCRAM-SHA-256=salt=…,stored_key=…,server_key=…,iterations=4096,producer_byte_rate=…
  */
-import { credentialOfValue, type UserCredential } from "#core/security/credentials.ts"
-import { SCRAM_MECHANISMS } from "#core/security/scram.ts"
+import { credentialOfValue, type UserCredential } from "#core/security/rules/credentials.ts"
+import { SCRAM_MECHANISMS } from "#core/security/rules/scram.ts"
 
 const BASE64 = "([A-Za-z0-9+/]+=*)"
 const FIELDS = new RegExp(`^\\W+salt=${BASE64},stored_key=${BASE64},server_key=${BASE64},iterations=(\\d+)`)

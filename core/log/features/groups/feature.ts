@@ -45,7 +45,7 @@ import {
 } from "./group-log.ts"
 
 /**
- * Changes a group's records, which core/groups writes and the log treats as opaque. A key without a value is deleted.
+ * Changes a group's records, which core/groups/rules writes and the log treats as opaque. A key without a value is deleted.
  *
  * This command, CommitOffsets, StageOffsets and RemoveOffsets come from the group coordinator, which runs on the
  * sequencer's agent. They are decided only in the coordinator's epoch. The result `deposed` means that the epoch has

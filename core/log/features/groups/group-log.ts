@@ -1,5 +1,5 @@
 /**
- * The records and committed offsets of each group in the log state [pure]. Only core/groups interprets the records.
+ * The records and committed offsets of each group in the log state [pure]. Only core/groups/rules interprets the records.
  *
  * Invariants:
  * - The log state and its overlays change groups through the same functions.

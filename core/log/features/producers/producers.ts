@@ -2,7 +2,7 @@
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { producerExpirationMsOf } from "#core/config/broker-config.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"

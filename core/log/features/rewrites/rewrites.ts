@@ -13,7 +13,7 @@
  * - A sealed plan cannot be dropped. Any agent that writes the plan's index pages, however late, therefore writes the
  *   pages that the log specifies.
  */
-import { passOf } from "#core/compaction/pass.ts"
+import { passOf } from "#core/log/features/rewrites/compaction-pass.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {

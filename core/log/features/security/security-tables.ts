@@ -1,5 +1,5 @@
 /**
- * The credentials and ACLs in the log state [pure]. They are two key-value tables, which core/security writes and the
+ * The credentials and ACLs in the log state [pure]. They are two key-value tables, which core/security/rules writes and the
  * log treats as opaque. They are not configs, so the config APIs can neither show nor change them.
  */
 

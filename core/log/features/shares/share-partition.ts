@@ -36,7 +36,7 @@ export interface SharePlace extends TopicPartition {
 export interface SharePartition extends SharePlace {
   readonly endOffset: number
   readonly pending: ReadonlyArray<PendingRange>
-  /** The regions that compete for records. The first one has waited longest (core/shares/share-queues.ts). */
+  /** The regions that compete for records. The first one has waited longest (core/groups/shares/share-queues.ts). */
   readonly turns: ReadonlyArray<string>
 }
 

@@ -9,7 +9,7 @@
  * request is recognized by its epoch. In protocol 1, consecutive transactions share an epoch. A late request is then
  * recognized by its `seenSeq`.
  */
-import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
 import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 

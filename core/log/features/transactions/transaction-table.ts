@@ -9,7 +9,7 @@
  */
 import { assert } from "#core/model/assert.ts"
 import { Tally } from "#core/model/collections/tally.ts"
-import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { isSameIdentity, type ProducerInitialized, type TransactionEnded, type TransactionExtended } from "./format.ts"
 import { type Moment, OpenTransaction, type StagedOffset } from "./open-transaction.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"

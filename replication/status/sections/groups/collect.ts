@@ -9,7 +9,7 @@
  * commit time of its newest input.
  */
 import { Effect } from "effect"
-import { type GroupLag, NO_OFFSET, surveyLags } from "#core/coordinator/group-lag.ts"
+import { type GroupLag, NO_OFFSET, surveyLags } from "#core/groups/coordinator/group-lag.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"

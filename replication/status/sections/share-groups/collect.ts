@@ -3,7 +3,7 @@
  * Members are only counted, because their ids and hosts identify clients.
  */
 import { Effect } from "effect"
-import { type GroupLag, NO_OFFSET, surveyLags } from "#core/coordinator/group-lag.ts"
+import { type GroupLag, NO_OFFSET, surveyLags } from "#core/groups/coordinator/group-lag.ts"
 import { type ShareGroup } from "#core/log/features/shares/format.ts"
 import { offsetCountOf, rangesOutside } from "#core/log/features/shares/offset-ranges.ts"
 import { deletedRangesOf, isLocked, startOffsetOf } from "#core/log/features/shares/share-partition.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { OTHER_TOPICS } from "#core/agent/topic-traffic.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type GroupLag, surveyLags } from "#core/coordinator/group-lag.ts"
+import { type GroupLag, surveyLags } from "#core/groups/coordinator/group-lag.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"

@@ -30,7 +30,7 @@ const instanceOf = (slot: number): string | null => (slot === 2 ? "static" : nul
  * have the same order in Kafka's hash tables as in Meridian.
  *
  * Only the first step may join without topics. If a member does so just after others have left, Kafka assigns as if all
- * members had the same subscription, and may revoke every member's partitions (core/groups/consumer/README.md).
+ * members had the same subscription, and may revoke every member's partitions (core/groups/rules/consumer/README.md).
  */
 function join(random: Random, slot: number, isFirst: boolean): Step {
   const none = isFirst ? [[]] : []

@@ -5,7 +5,7 @@
  * while. This state belongs to the environment. Only the request handlers run in processes (source-broker.ts).
  */
 import { type Uuid, uuidFromRandom } from "#core/model/uuid.ts"
-import { type Acl } from "#core/security/acl.ts"
+import { type Acl } from "#core/security/rules/acl.ts"
 import { type Prng, streamOf } from "../../engine/prng.ts"
 import { Process } from "../../engine/process.ts"
 import { type World } from "../../engine/world.ts"

@@ -1,7 +1,7 @@
 /** Goal: a protection ends only if the topology says so. Method: reloads and starts with files that omit it, or state it. */
 import { Effect, Layer } from "effect"
 import { assert, describe, it } from "vitest"
-import * as StatedAclMode from "#core/authorization/stated-mode.ts"
+import * as StatedAclMode from "#core/security/authorization/stated-mode.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { judge } from "#regions/topology/change.ts"
 import { parseTopology } from "#regions/topology/topology.ts"

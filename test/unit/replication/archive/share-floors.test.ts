@@ -8,7 +8,7 @@ import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoi
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { startPartitions } from "#core/shares/start-offsets.ts"
+import { startPartitions } from "#core/groups/shares/start-offsets.ts"
 import { bodyOf } from "../../log/checkpoint/checkpoint-builders.ts"
 import { readGolden, readGoldenBytes } from "../../log/goldens.ts"
 import { applyEffects, settle, stateWithTopic } from "../../log/log-builders.ts"

@@ -16,13 +16,13 @@ import { LiveMarks } from "#replication/garbage-collection/mark.ts"
 import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { measureSet, buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
-import { readExpectations } from "#replication/scrub/expectations.ts"
-import { restoreGuardKey } from "#replication/scrub/restore-guard.ts"
+import { readExpectations } from "#replication/copies/scrub/expectations.ts"
+import { restoreGuardKey } from "#replication/copies/scrub/restore-guard.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { advanceUntil } from "../../../support/until.ts"
 import { idOf, NOW_MS, TOPIC } from "../../log/log-builders.ts"
 import { ALL, DELAY_MS, SET, startWorld } from "./gc-world.ts"
-import { listResidentSegments } from "../scrub/scrub-world.ts"
+import { listResidentSegments } from "../copies/scrub/scrub-world.ts"
 
 describe("garbage collection", () => {
   const start = () => startWorld()

@@ -12,7 +12,7 @@ import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { NOW_MS, TOPIC } from "../../log/log-builders.ts"
 import { makeWorld } from "../quorum/quorum-world.ts"
-import { type LaidSegment, ScrubLog } from "../scrub/scrub-world.ts"
+import { type LaidSegment, ScrubLog } from "../copies/scrub/scrub-world.ts"
 
 export const SET: TopologyBucketSet = {
   name: QUORUM_SET,

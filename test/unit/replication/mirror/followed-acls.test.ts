@@ -1,7 +1,7 @@
 /** Goal: mirrored ACLs never allow more than the source's, even midway. Method: single ACLs and different documents. */
 import { assert, describe, it } from "vitest"
-import { CLUSTER } from "#core/security/acl.ts"
-import { aclKey } from "#core/security/acl-codes.ts"
+import { CLUSTER } from "#core/security/rules/acl.ts"
+import { aclKey } from "#core/security/rules/acl-codes.ts"
 import { aclChanges, translateAcl, withNamedTopics } from "#replication/mirror/sync/followed-acls.ts"
 
 const acl = (fields = {}) => ({

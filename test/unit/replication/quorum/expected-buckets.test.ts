@@ -5,12 +5,18 @@
 import { assert, describe, it } from "vitest"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { StuckSegments } from "#replication/tiering/copier.ts"
-import { tieringLimits } from "#replication/tiering/limits.ts"
+import { StuckSegments } from "#replication/copies/tiering/copier.ts"
+import { tieringLimits } from "#replication/copies/tiering/limits.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { hoursOf, leavesBefore, movedName, tieringAgentsOf, oldKeysOf } from "#replication/tiering/tiering-plan.ts"
+import {
+  hoursOf,
+  leavesBefore,
+  movedName,
+  tieringAgentsOf,
+  oldKeysOf
+} from "#replication/copies/tiering/tiering-plan.ts"
 import { allBucketsOf, bucketsOf, isUnexpectedAbsence } from "#replication/quorum/expected-buckets.ts"
 
 const HOLD_MS = 900_000

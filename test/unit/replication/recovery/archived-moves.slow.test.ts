@@ -9,7 +9,7 @@ import { movedOutIdOf, type RewriteStep } from "#core/log/features/rewrites/form
 import { PLACEMENT_CONFIG, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
-import { readOldRuns } from "#replication/move/old-copy-pages.ts"
+import { readOldRuns } from "#replication/rewrite/move/old-copy-pages.ts"
 import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
 import { readRunBatches } from "#replication/recovery/later-outputs.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"

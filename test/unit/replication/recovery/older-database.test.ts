@@ -12,9 +12,9 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { refuseOlderDatabase } from "#replication/recovery/older-database.ts"
-import { scrubLimits } from "#replication/scrub/limits.ts"
-import { adoptRestoreGuards, restoreGuardKey } from "#replication/scrub/restore-guard.ts"
-import { ScrubLog } from "../scrub/scrub-world.ts"
+import { scrubLimits } from "#replication/copies/scrub/limits.ts"
+import { adoptRestoreGuards, restoreGuardKey } from "#replication/copies/scrub/restore-guard.ts"
+import { ScrubLog } from "../copies/scrub/scrub-world.ts"
 
 const BACKUP_MS = 1_800_000_000_000
 

@@ -24,7 +24,7 @@ import { type RecoverFlags, recoverOpened } from "../../../../bin/commands/metad
 import { openLog } from "../../../../bin/commands/shared/offline-log.ts"
 import { makeRestorableDatabase } from "../../../fakes/restorable-database.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
-import { ScrubLog } from "../scrub/scrub-world.ts"
+import { ScrubLog } from "../copies/scrub/scrub-world.ts"
 
 const BACKUP_AGE_MS = 10_000_000
 const THREE_REGIONS = { buckets: ["b1", "b2", "b3"], writes: 2, failureDomain: "region" } as const

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { rewriteBatch } from "#core/compaction/rewrite-batch.ts"
+import { rewriteBatch } from "#replication/rewrite/compaction/cleaner/rewrite-batch.ts"
 import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"

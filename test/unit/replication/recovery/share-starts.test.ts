@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
-import { startPartitions } from "#core/shares/start-offsets.ts"
+import { startPartitions } from "#core/groups/shares/start-offsets.ts"
 import { makeRecoveryWorld, produced } from "./recovery-world.ts"
 
 it.live.each([5, 6])("a share group that a backup of level %i lacks gets the restored jobs", (level) =>

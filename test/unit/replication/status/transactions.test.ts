@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { surveyLags } from "#core/coordinator/group-lag.ts"
+import { surveyLags } from "#core/groups/coordinator/group-lag.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type AppliedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"

@@ -15,7 +15,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { recover as recoverLog } from "../../../../../bin/commands/metadata/recover-command.ts"
 import { threadProgram } from "../../../../../bin/stores/thread-program.ts"
-import { ScrubLog } from "../../../replication/scrub/scrub-world.ts"
+import { ScrubLog } from "../../../replication/copies/scrub/scrub-world.ts"
 import { runMeridian } from "../../meridian-process.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 

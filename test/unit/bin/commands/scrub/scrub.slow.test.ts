@@ -12,7 +12,7 @@ import * as FileStore from "#backends/object/directory/store.ts"
 import { limits } from "#core/model/limits.ts"
 import { threadProgram } from "../../../../../bin/stores/thread-program.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
-import { ScrubLog } from "../../../replication/scrub/scrub-world.ts"
+import { ScrubLog } from "../../../replication/copies/scrub/scrub-world.ts"
 import { type Ended, runMeridian } from "../../meridian-process.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 

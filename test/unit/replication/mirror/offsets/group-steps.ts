@@ -1,5 +1,5 @@
 /** The steps that the tests of committed offsets share. Offset 20 in this cluster is offset 15 at the source. */
-import { memberKey } from "#core/groups/consumer/consumer-group.ts"
+import { memberKey } from "#core/groups/rules/consumer/consumer-group.ts"
 import { GROUP } from "../../../log/features/transactions/transaction-driver.ts"
 import { World } from "./offsets-world.ts"
 

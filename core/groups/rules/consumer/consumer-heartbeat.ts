@@ -1,0 +1,396 @@
+/**
+ * Handles ConsumerGroupHeartbeat, with which members join, update their subscription, leave and receive their
+ * assignment [pure].
+ *
+ * Each heartbeat finds the member, updates it from the request, computes a new target assignment if one is due, and
+ * moves the member towards its target. All checks run first, so a rejected request changes nothing.
+ *
+ * Kafka: GroupMetadataManager.consumerGroupHeartbeat, consumerGroupLeave and what they call.
+ */
+import { groupLimits } from "#core/groups/rules/limits.ts"
+import { limits } from "#core/model/limits.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type GroupsUsage } from "../classic-group.ts"
+import { type GroupEvent, heartbeatRefusal } from "../group-event.ts"
+import { type ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
+import { STATIC_LEAVE_EPOCH, type ConsumerMember, LEAVE_EPOCH, newConsumer } from "./consumer-member.ts"
+import {
+  type ConsumerGroupSettings,
+  type ConsumerHeartbeatResponse,
+  type ConsumerHeartbeatRequest,
+  type PartitionsOfTopic
+} from "./consumer-types.ts"
+import { type HeldPartitions, isSameList } from "./partitions.ts"
+import { reconcile } from "./reconcile.ts"
+import { reassignIfDue, hasOtherTopics, type KnownTopics, hasChangedPermissions } from "./target.ts"
+
+/** The reason why a request is rejected. */
+export interface Problem {
+  readonly errorCode: number
+  readonly message: string
+}
+
+interface Heartbeat {
+  readonly event: GroupEvent
+  readonly group: ConsumerGroup
+  readonly usage: Readonly<GroupsUsage>
+  readonly known: KnownTopics
+  readonly settings: ConsumerGroupSettings
+  readonly request: ConsumerHeartbeatRequest
+}
+
+const MEMBER_MAKES_ID_VERSION = 1
+
+const invalid = (message: string): Problem => ({ errorCode: errorCodes.INVALID_REQUEST, message })
+
+/** Validates the request on its own, without looking at the group. */
+export const formProblem = (
+  request: ConsumerHeartbeatRequest,
+  settings: ConsumerGroupSettings
+): Problem | undefined => {
+  const { version, memberId, memberEpoch, instanceId, serverAssignor } = request
+  const needsId = version >= MEMBER_MAKES_ID_VERSION || memberEpoch > 0 || memberEpoch === LEAVE_EPOCH
+  if (needsId && memberId.trim() === "") return invalid("MemberId can't be empty.")
+  if (request.groupId.trim() === "") return invalid("GroupId can't be empty.")
+  if (instanceId?.trim() === "") return invalid("InstanceId can't be empty.")
+  if (request.rackId?.trim() === "") return invalid("RackId can't be empty.")
+  if (memberEpoch === 0) {
+    if (request.rebalanceTimeoutMs === -1) return invalid("RebalanceTimeoutMs must be provided in first request.")
+    if (request.topicPartitions?.length !== 0) return invalid("TopicPartitions must be empty when (re-)joining.")
+    if (request.subscribedTopicNames === null && request.subscribedTopicRegex === null) {
+      return invalid("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
+    }
+  }
+  if (memberEpoch === STATIC_LEAVE_EPOCH && instanceId === null) return invalid("InstanceId can't be null.")
+  if (memberEpoch < STATIC_LEAVE_EPOCH) return invalid("MemberEpoch is invalid.")
+  if (serverAssignor !== null && !settings.assignors.some((name) => name === serverAssignor)) {
+    const message = `ServerAssignor ${serverAssignor} is not supported: use one of ${settings.assignors.join(", ")}.`
+    return { errorCode: errorCodes.UNSUPPORTED_ASSIGNOR, message }
+  }
+  return namesBytes(request.subscribedTopicNames ?? []) > groupLimits.groupSubscriptionBytesMax
+    ? invalid(`The subscription takes more than ${groupLimits.groupSubscriptionBytesMax} bytes.`)
+    : undefined
+}
+
+export const namesBytes = (names: ReadonlyArray<string>): number => {
+  let bytes = 0
+  for (const name of names) bytes += 2 * name.length + 2
+  return bytes
+}
+
+/**
+ * Checks Meridian's own limits, which Kafka does not have. An oversized group gets a permanent error. If the limits for
+ * all groups together are exceeded, the error is retriable. `bytes` is how much the request would increase the member's
+ * memory use.
+ */
+export const findLimitProblem = (
+  group: ConsumerGroup,
+  usage: Readonly<GroupsUsage>,
+  member: ConsumerMember | undefined,
+  bytes: number
+): Problem | undefined => {
+  const isNew = member === undefined
+  const more = bytes + (isNew ? groupLimits.groupMemberBytes : 0)
+  if (
+    (isNew && group.members.size >= limits.groupMembersMax) ||
+    (more > 0 && group.bytes + more > limits.groupBytesMax)
+  ) {
+    return {
+      errorCode: errorCodes.GROUP_MAX_SIZE_REACHED,
+      message: "The group has reached its member or memory limit."
+    }
+  }
+  const isFull = isNew && usage.members >= groupLimits.groupMembersOfAllMax
+  return isFull || (more > 0 && usage.bytes + more > groupLimits.groupsBytesMax)
+    ? {
+        errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE,
+        message: "The coordinator has reached its member or memory limit for all groups."
+      }
+    : undefined
+}
+
+const unknownMember = (who: string): Problem => ({
+  errorCode: errorCodes.UNKNOWN_MEMBER_ID,
+  message: `${who} is not a member of the group.`
+})
+
+/**
+ * The member that sent a heartbeat. For a new member, `member` is undefined, and `old` is the member that it replaces,
+ * if any.
+ */
+type Found =
+  | { readonly member: ConsumerMember }
+  | { readonly member: undefined; readonly old: ConsumerMember | undefined }
+
+const isProblem = (found: Found | Problem): found is Problem => "errorCode" in found
+
+const findMember = (group: ConsumerGroup, request: ConsumerHeartbeatRequest): Found | Problem => {
+  const { memberId, memberEpoch, instanceId, topicPartitions } = request
+  const isJoining = memberEpoch === 0
+  if (instanceId === null) {
+    const member = group.members.get(memberId)
+    if (member === undefined) return isJoining ? { member, old: undefined } : unknownMember(`Member ${memberId}`)
+    return epochProblem(member, memberEpoch, topicPartitions) ?? { member }
+  }
+  const member = group.memberOfInstance(instanceId)
+  if (isJoining) {
+    if (member === undefined) {
+      // No member has this instance id. If a member with the request's member id exists, it was a dynamic member until
+      // now, and the static member replaces it.
+      return { member: undefined, old: group.members.get(memberId) }
+    }
+    if (member.classic !== undefined || member.epoch === STATIC_LEAVE_EPOCH) {
+      return idProblem(group, member, memberId) ?? { member: undefined, old: member }
+    }
+    const message = `Instance id ${instanceId} is still in use by member ${member.memberId}.`
+    return { errorCode: errorCodes.UNRELEASED_INSTANCE_ID, message }
+  }
+  if (member === undefined) return unknownMember(`Instance ${instanceId}`)
+  return instanceProblem(member, memberId) ?? epochProblem(member, memberEpoch, topicPartitions) ?? { member }
+}
+
+/**
+ * Rejects a member id that another member already has, which can happen because clients choose their ids. Kafka would
+ * merge the two members. Meridian returns FENCED_INSTANCE_ID to the new member, as it does whenever a member id does
+ * not belong to the instance id. Clients treat that error as fatal, which is right because a retry with the same member
+ * id would fail again.
+ */
+const idProblem = (group: ConsumerGroup, old: ConsumerMember, memberId: string): Problem | undefined => {
+  const holder = group.members.get(memberId)
+  if (holder === undefined || holder === old) return undefined
+  const message = `Member id ${memberId} belongs to another member, not to instance id ${old.instanceId}.`
+  return { errorCode: errorCodes.FENCED_INSTANCE_ID, message }
+}
+
+const instanceProblem = (member: ConsumerMember, memberId: string): Problem | undefined => {
+  if (member.memberId === memberId) return undefined
+  const message = `Member ${memberId} was fenced by member ${member.memberId} of the same instance id.`
+  return { errorCode: errorCodes.FENCED_INSTANCE_ID, message }
+}
+
+/**
+ * Validates the member's epoch. A member may send its previous epoch, because the last response may have been lost. In
+ * that case, all partitions that it reports as owned must still be assigned to it.
+ */
+const epochProblem = (
+  member: ConsumerMember,
+  epoch: number,
+  owned: ReadonlyArray<PartitionsOfTopic> | null
+): Problem | undefined => {
+  if (epoch === 0 || epoch === member.epoch) return undefined
+  if (epoch < member.epoch && epoch === member.previousEpoch && isWithin(owned, member.assigned)) return undefined
+  const message = `The member's epoch is ${member.epoch}, not ${epoch}: it must give up its partitions and rejoin.`
+  return { errorCode: errorCodes.FENCED_MEMBER_EPOCH, message }
+}
+
+const isWithin = (owned: ReadonlyArray<PartitionsOfTopic> | null, assigned: HeldPartitions): boolean =>
+  owned !== null &&
+  owned.every(({ topicId, partitions }) => {
+    const held = assigned.get(topicId)
+    return held !== undefined && partitions.every((partition) => held.partitions.includes(partition))
+  })
+
+const regexProblem = ({ known, request }: Heartbeat, member: ConsumerMember | undefined): Problem | undefined => {
+  const regex = request.subscribedTopicRegex
+  if (regex === null || regex === "" || regex === member?.topicRegex) return undefined
+  const problem = known.patterns.problemOf(regex)
+  if (problem !== undefined) {
+    const message = `SubscribedTopicRegex \`${regex.slice(0, groupLimits.groupReasonLengthMax)}\` is not valid: ${problem}.`
+    return { errorCode: errorCodes.INVALID_REGULAR_EXPRESSION, message }
+  }
+  if (known.patterns.hasSpaceFor(regex)) return undefined
+  const message = `Groups use more than ${groupLimits.groupPatternsMax} regular expressions.`
+  return { errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, message }
+}
+
+/** Returns how many bytes the request adds to the member's topic names and other strings. */
+const addedBytes = (request: ConsumerHeartbeatRequest, member: ConsumerMember | undefined): number => {
+  const names = request.subscribedTopicNames
+  const after = [request.rackId, request.clientId, request.clientHost, request.subscribedTopicRegex]
+  const before = [member?.rackId, member?.clientId, member?.clientHost, member?.topicRegex]
+  let bytes = names === null ? 0 : namesBytes(names) - namesBytes(member?.topicNames ?? [])
+  for (const [index, text] of after.entries()) {
+    if (text !== null) bytes += 2 * (text.length - (before[index]?.length ?? 0))
+  }
+  return bytes
+}
+
+/** Handles the heartbeat of a joining or existing member. */
+export const heartbeat = (context: Heartbeat): ConsumerHeartbeatResponse => {
+  const { event, group, known, settings, request } = context
+  const found = findMember(group, request)
+  if (isProblem(found)) return heartbeatRefusal(found.errorCode, found.message)
+  const present = found.member ?? found.old
+  const problem =
+    regexProblem(context, found.member) ?? findLimitProblem(group, context.usage, present, addedBytes(request, present))
+  if (problem !== undefined) return heartbeatRefusal(problem.errorCode, problem.message)
+  const before = found.member?.assigned
+  const member = found.member ?? addMember(context, found.old)
+  const hasNewSubscription = updateMember(context, member)
+  member.topicFilter = request.topicFilter
+  group.resolve(event.nowMs)
+  if (hasNewSubscription) bumpEpoch(event, group, `member ${member.memberId} subscribes to other topics`)
+  else if (hasChangedPermissions(group, known, member))
+    bumpEpoch(event, group, `member ${member.memberId} may see other topics`)
+  else if (hasOtherTopics(group, known)) bumpEpoch(event, group, "topics have changed")
+  reassignIfDue(group, known, settings, event.nowMs, member)
+  reconcileMember(context, member, hasNewSubscription)
+  member.sessionEndsMs = event.nowMs + settings.sessionTimeoutMs
+  group.wakeBy(member.sessionEndsMs)
+  const isFull =
+    request.rebalanceTimeoutMs !== -1 &&
+    (request.subscribedTopicNames !== null || request.subscribedTopicRegex !== null) &&
+    request.topicPartitions !== null
+  return {
+    errorCode: errorCodes.NONE,
+    errorMessage: null,
+    memberId: member.memberId,
+    memberEpoch: member.epoch,
+    heartbeatIntervalMs: settings.heartbeatIntervalMs,
+    assignment: request.memberEpoch === 0 || isFull || before !== member.assigned ? assignmentOf(member) : null
+  }
+}
+
+const assignmentOf = ({ assigned }: ConsumerMember): ConsumerHeartbeatResponse["assignment"] => ({
+  topicPartitions: Array.from(assigned, ([topicId, { partitions }]) => ({ topicId, partitions }))
+})
+
+/** Adds a member. If the new member replaces a member with the same instance id, it inherits the old member's state. */
+const addMember = ({ event, group, request }: Heartbeat, old: ConsumerMember | undefined): ConsumerMember => {
+  const memberId = request.memberId === "" ? request.freshId : request.memberId
+  if (old === undefined) {
+    const member = newConsumer(memberId, request.instanceId)
+    group.add(member)
+    group.dirty.add(memberKey(memberId)).add(targetKey(memberId))
+    return member
+  }
+  return replaceMember(event, group, old, { memberId, instanceId: request.instanceId })
+}
+
+export const replaceMember = (
+  event: GroupEvent,
+  group: ConsumerGroup,
+  old: ConsumerMember,
+  identity: Pick<ConsumerMember, "memberId" | "instanceId">
+): ConsumerMember => {
+  const { memberId } = identity
+  const member: ConsumerMember = { ...old, ...identity, epoch: 0, previousEpoch: 0, bytes: 0 }
+  member.joinEndsMs = member.syncEndsMs = Infinity
+  group.remove(old)
+  group.add(member)
+  group.dirty.add(memberKey(memberId)).add(targetKey(memberId))
+  event.rebalancing(group, `member ${memberId} takes the place of ${old.memberId}`)
+  return member
+}
+
+/** Updates the member from the request. Returns whether its subscription has changed. */
+const updateMember = ({ group, request }: Heartbeat, member: ConsumerMember): boolean => {
+  const names = request.subscribedTopicNames
+  const details = {
+    rackId: request.rackId ?? member.rackId,
+    clientId: request.clientId,
+    clientHost: request.clientHost,
+    rebalanceTimeoutMs: request.rebalanceTimeoutMs === -1 ? member.rebalanceTimeoutMs : request.rebalanceTimeoutMs,
+    serverAssignor: request.serverAssignor ?? member.serverAssignor,
+    classic: undefined
+  }
+  const topicNames = names === null ? member.topicNames : [...new Set(names)].toSorted()
+  return describeMember(group, member, details, topicNames, request.subscribedTopicRegex ?? member.topicRegex)
+}
+
+type MemberDetails = Pick<
+  ConsumerMember,
+  "rackId" | "clientId" | "clientHost" | "rebalanceTimeoutMs" | "serverAssignor" | "classic"
+>
+
+/** Updates a member of either protocol. Returns whether its subscription has changed. */
+export const describeMember = (
+  group: ConsumerGroup,
+  member: ConsumerMember,
+  details: MemberDetails,
+  topicNames: ReadonlyArray<string>,
+  topicRegex: string
+): boolean => {
+  const hasNewSubscription = !isSameList(member.topicNames, topicNames) || member.topicRegex !== topicRegex
+  const isSame =
+    !hasNewSubscription &&
+    member.rackId === details.rackId &&
+    member.clientId === details.clientId &&
+    member.clientHost === details.clientHost &&
+    member.rebalanceTimeoutMs === details.rebalanceTimeoutMs &&
+    member.serverAssignor === details.serverAssignor &&
+    member.classic === details.classic
+  if (isSame) return false
+  Object.assign(member, details)
+  if (hasNewSubscription) group.subscribe(member, topicNames, topicRegex)
+  else group.recount(member)
+  group.dirty.add(memberKey(member.memberId))
+  return hasNewSubscription
+}
+
+export const bumpEpoch = (event: GroupEvent, group: ConsumerGroup, reason: string): void => {
+  group.epoch += 1
+  group.dirty.add(GROUP_KEY)
+  event.rebalancing(group, reason)
+}
+
+const reconcileMember = (context: Heartbeat, member: ConsumerMember, hasNewSubscription: boolean): void => {
+  const { event, group, known, request } = context
+  const owned = request.topicPartitions
+  const isSubscribed = isSubscribedOf(known, member)
+  if (!reconcile({ group, member, owned, hasNewSubscription, isSubscribed })) return
+  // The member must revoke its partitions within its rebalance timeout.
+  member.revokeEndsMs = member.state === "unrevoked" ? event.nowMs + member.rebalanceTimeoutMs : Infinity
+  group.wakeBy(member.revokeEndsMs)
+}
+
+/**
+ * Returns a predicate that tests whether the member subscribes to a topic. Until the member's regular expression has
+ * been matched against all topic names, the predicate is true for every topic, so that the member loses no partitions
+ * in the meantime.
+ */
+export const isSubscribedOf =
+  ({ topics, patterns }: KnownTopics, { topicNames, topicRegex }: ConsumerMember) =>
+  (topicId: Uuid): boolean => {
+    const topic = topics.topicById(topicId)
+    if (topic === undefined) return false
+    if (topicNames.includes(topic.name)) return true
+    const pattern = patterns.get(topicRegex)
+    return pattern !== undefined && (!pattern.isResolved || pattern.topics.has(topic.name))
+  }
+
+/** Returns the member that is leaving, or the error. */
+export const findLeavingMember = (
+  group: ConsumerGroup,
+  request: ConsumerHeartbeatRequest
+): ConsumerMember | Problem => {
+  const { memberId, instanceId } = request
+  if (instanceId === null) return group.members.get(memberId) ?? unknownMember(`Member ${memberId}`)
+  const member = group.memberOfInstance(instanceId)
+  if (member === undefined) return unknownMember(`Instance ${instanceId}`)
+  return instanceProblem(member, memberId) ?? member
+}
+
+/**
+ * A static member that leaves temporarily keeps its partitions until its session expires, except the partitions that it
+ * was revoking.
+ */
+export const leaveTemporarily = (group: ConsumerGroup, member: ConsumerMember): void => {
+  const assigned = new Map(
+    Array.from(member.assigned, ([topicId, { partitions }]) => [
+      topicId,
+      { partitions, since: partitions.map(() => 0) }
+    ])
+  )
+  member.epoch = STATIC_LEAVE_EPOCH
+  member.revokeEndsMs = Infinity
+  group.setHeld(member, assigned, new Map())
+  group.dirty.add(memberKey(member.memberId))
+}
+
+export const buildLeaveResponse = (memberId: string, memberEpoch: number): ConsumerHeartbeatResponse => ({
+  ...heartbeatRefusal(errorCodes.NONE, null),
+  memberId,
+  memberEpoch
+})

@@ -1,0 +1,374 @@
+/**
+ * Copies segments into the buckets that missed them, for as long as the agent runs.
+ *
+ * The rows of the table `missing_copies` are the work queue. Each bucket has its own worker that scans the rows
+ * repeatedly, so an unavailable or slow bucket delays only its own copies. A row is deleted only when the copy was
+ * found in the bucket or acknowledged by it, or when the bucket no longer needs the copy. A row that cannot be repaired
+ * stays, and is retried with a growing backoff. A crash at any point only wastes work.
+ *
+ * Repair logs the start and the end of each bucket's backlog, and each segment that cannot be repaired.
+ */
+import { Context, Effect, type Scope, Layer } from "effect"
+import { chunksOf } from "effect/Array"
+import { limits } from "#core/model/limits.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
+import { type MetadataError, MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
+import { type Bucket } from "#core/ports/object-store.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
+import { paced } from "#core/runtime/limiting.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { Pauses } from "#replication/copies/pauses.ts"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
+import { inBackground } from "#core/ports/workers.ts"
+import {
+  type CopyBudget,
+  type CopyCounters,
+  type CopyEngine,
+  type CopyResult,
+  copySegment,
+  acceptsCopies,
+  logOnce,
+  makeCopyEngine,
+  noteResult,
+  type CopyPlace
+} from "../copy-engine.ts"
+import { replaceCopy } from "../copy-replacement.ts"
+import { type Stay } from "#replication/quorum/expected-buckets.ts"
+import { QuorumStatus } from "#replication/quorum/quorum.ts"
+import { type ScrubSource, lookUpSegment } from "../scrub/expectations.ts"
+import { MoveStatus } from "../tiering/tiering.ts"
+import { Backlog } from "./backlog.ts"
+import { repairLimits } from "./limits.ts"
+import { type Absence, checkUnswept, judgeAbsence } from "./orphans.ts"
+import { addressOf, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
+import { startAtRiskRepair } from "./at-risk-repair.ts"
+
+export interface RepairOptions extends CopyPlace, CopyBudget {
+  /** The timeout of small reads. */
+  readonly getTimeoutMs: number
+  /** Judges a segment that no bucket has. The result is undefined if the log could not be queried. */
+  readonly judgeAbsence: (address: SegmentAddress) => Effect.Effect<Absence | undefined>
+  /** Schedules a sweep of a listed segment, searches the index, and returns true if the segment is garbage. */
+  readonly checkUnswept: (address: SegmentAddress) => Effect.Effect<boolean>
+  /** Returns whether an operator has given the segment up. */
+  readonly isAbandoned: (address: SegmentAddress) => boolean
+  /** Provides the expected size of a damaged copy. */
+  readonly source: ScrubSource
+  /** Returns whether the bucket currently has this cluster's identity. Copies are replaced only in such a bucket. */
+  readonly isOurs: (bucket: Bucket) => Effect.Effect<boolean>
+  /** Returns the tiering state of a segment in a bucket. */
+  readonly stayIn: (bucket: string, address: SegmentAddress) => Stay
+}
+
+/** The copies that an agent has to repair in one bucket, as of its last complete scan. */
+interface RepairBacklog {
+  readonly bucket: string
+  readonly rows: number
+  /** The number of rows that can be repaired. Rows of segments that no bucket has are not counted. */
+  readonly waiting: number
+  /** The committed segments of which no bucket has an intact copy. */
+  readonly lost: ReadonlyArray<SegmentAddress>
+  /**
+   * The creation time of the oldest segment that lacks a copy. The segment's writer took this time from its log clock.
+   */
+  readonly oldestMs: number | undefined
+}
+
+export class RepairStatus extends Context.Service<
+  RepairStatus,
+  {
+    /** Live counters by bucket, which callers must not change. */
+    readonly counters: Readonly<Record<string, CopyCounters>>
+    readonly backlogs: () => ReadonlyArray<RepairBacklog>
+  }
+>()("meridian/replication/repair/RepairStatus") {}
+
+/** Runs repair in an agent. The agent's log state determines which segments should exist. */
+export const layer = (
+  options: Omit<RepairOptions, "judgeAbsence" | "checkUnswept" | "isAbandoned" | "source" | "stayIn"> & {
+    readonly shard: number
+  }
+) =>
+  Layer.effect(
+    RepairStatus,
+    Effect.gen(function* () {
+      const log = yield* CommitLog
+      const { stayIn } = yield* MoveStatus
+      const store = yield* MetadataStore
+      const source = { store, shard: options.shard, residents: listResidentSegments(log.state), nowMs: log.nowMs }
+      yield* startAtRiskRepair(log, options)
+      return yield* make({
+        ...options,
+        stayIn,
+        source,
+        isAbandoned: (address) => log.state.abandoned.has(address),
+        checkUnswept: (address) => checkUnswept({ store, shard: options.shard, log }, address),
+        judgeAbsence: (address) => judgeAbsence(log, source, address)
+      })
+    }).pipe(inBackground)
+  )
+
+/** Starts repair, which runs until the scope closes. */
+export const make = Effect.fnUntraced(function* (
+  options: RepairOptions
+): Effect.fn.Return<RepairStatus["Service"], never, MetadataStore | QuorumStatus | PeerDirectory | Scope.Scope> {
+  const engine = yield* makeCopyEngine({ ...options, store: yield* MetadataStore, quorum: yield* QuorumStatus })
+  const repairer: Repairer = { ...options, engine, peers: yield* PeerDirectory }
+  const workers = options.buckets.map((target) => new Worker(target))
+  const failure = new PersistentFailure()
+  for (const worker of workers) {
+    yield* startBackgroundTask({
+      work: scanRows(repairer, worker),
+      pauseMs: (scanMs, hasRepaired = false) => restAfterScan(scanMs, hasRepaired),
+      failureEvent: "repair.lookup_failed",
+      failure
+    })
+  }
+  return RepairStatus.of({
+    counters: engine.counters,
+    backlogs: () =>
+      workers.map(({ target, backlog: { rows, oldestMs }, lost }) => ({
+        bucket: target.name,
+        rows,
+        waiting: Math.max(0, rows - lost.size),
+        lost: [...lost.values()].filter((segment) => segment !== "uncommitted"),
+        oldestMs
+      }))
+  })
+})
+
+interface Repairer extends RepairOptions {
+  readonly engine: CopyEngine
+  readonly peers: PeerDirectory["Service"]
+}
+
+class Worker {
+  readonly target: Bucket
+  readonly backlog = new Backlog()
+  readonly rowPauses = new Pauses(
+    { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs },
+    repairLimits.repairRowsPaused
+  )
+  /** The segments without an intact copy, by row. The map holds at most `repairLimits.repairRowsPaused` rows. */
+  lost = new Map<string, SegmentAddress | "uncommitted">()
+  /** The replaced copies that have not been logged yet. */
+  readonly replaced = { count: 0, firstKey: "" }
+
+  constructor(target: Bucket) {
+    this.target = target
+  }
+}
+
+/** Scans this agent's share of the rows once, and returns whether any was repaired. */
+const scanRows = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  worker: Worker
+): Effect.fn.Return<boolean, MetadataError> {
+  const { engine } = repairer
+  const { backlog, target } = worker
+  const stillLost: Worker["lost"] = new Map()
+  let hasRepaired = false
+  let after: RowKey | undefined
+  backlog.startScan()
+  do {
+    const { mine, last } = yield* readRowsAfter(repairer, worker, after)
+    for (const rows of chunksOf(mine, repairLimits.repairRowsPerPage)) {
+      if ((yield* repairRows(repairer, worker, rows)) > 0) hasRepaired = true
+    }
+    for (const key of mine.map(rowKeyOf)) if (worker.lost.has(key)) stillLost.set(key, worker.lost.get(key)!)
+    after = last
+  } while (after !== undefined)
+  backlog.finishScan()
+  // Rows that this scan did not see were deleted by another agent or by a scrub.
+  worker.lost = stillLost
+  const done = backlog.takeDone(monotonicMsOf(engine.clock))
+  if (done !== undefined) yield* logEvent("repair.completed", { bucket: target.name, ...done })
+  return hasRepaired
+})
+
+/**
+ * Reads and counts the next rows that this agent must repair, until it has `repairLimits.repairRowsKnown` of them.
+ * `last` is the row after which reading continues, or undefined at the end.
+ */
+const readRowsAfter = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  { target, backlog }: Worker,
+  begin: RowKey | undefined
+): Effect.fn.Return<{ readonly mine: ReadonlyArray<MissingCopy>; readonly last: RowKey | undefined }, MetadataError> {
+  const { engine, peers } = repairer
+  const bucket = target.name
+  const mine: Array<MissingCopy> = []
+  const members = peers.members()
+  const share = shareOf(peers.self, repairersOf(target, repairer, members))
+  if (share === undefined) return { mine, last: undefined }
+  // The copies of a local set wait until an agent of its region can repair them.
+  const mayRepair = (row: MissingCopy): boolean => !isForeignSet(addressOf(row)?.bucketSet ?? "", peers.self.region)
+  let after = begin ?? { segmentId: share.firstId, bucket: "" }
+  while (mine.length < repairLimits.repairRowsKnown) {
+    const rows = yield* engine.store.missingCopies({ after, limit: repairLimits.repairRowsPerPage })
+    yield* logUnknownBuckets(engine, rows)
+    const found = rows.filter((row) => row.bucket === bucket && share.includes(row.segmentId) && mayRepair(row))
+    mine.push(...found)
+    if (backlog.saw(found, monotonicMsOf(engine.clock))) {
+      yield* logEvent("repair.started", { bucket, seenSoFar: found.length })
+    }
+    const last = rows[repairLimits.repairRowsPerPage - 1]
+    if (last === undefined || last.segmentId > share.lastId) return { mine, last: undefined }
+    after = last
+  }
+  return { mine, last: after }
+})
+
+/** Returns the number of rows that no longer need repair. */
+const repairRows = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  worker: Worker,
+  rows: ReadonlyArray<MissingCopy>
+): Effect.fn.Return<number, MetadataError> {
+  const isRepaired = yield* Effect.forEach(rows, (row) => repairRow(repairer, worker, row), {
+    concurrency: limits.repairsPerBucket
+  })
+  const done = rows.filter((_, index) => isRepaired[index])
+  if (done.length > 0) yield* repairer.engine.store.forgetMissingCopies(done)
+  worker.backlog.forgotten(done.length)
+  for (const row of done) worker.lost.delete(rowKeyOf(row))
+  yield* logReplaced(worker)
+  return done.length
+})
+
+/** Returns whether the row may be deleted. */
+const repairRow = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  worker: Worker,
+  row: MissingCopy
+): Effect.fn.Return<boolean> {
+  const { engine } = repairer
+  const { target, rowPauses } = worker
+  const rowKey = rowKeyOf(row)
+  const nowMs = monotonicMsOf(engine.clock)
+  const address = addressOf(row)
+  if (address !== undefined && repairer.isAbandoned(address)) return true
+  if (!acceptsCopies(engine, target) || rowPauses.isPaused(rowKey, nowMs)) return false
+  if (address === undefined) {
+    rowPauses.failed(rowKey, nowMs)
+    yield* logLost(engine, row, "repair.invalid_key")
+    return false
+  }
+  const stay = repairer.stayIn(target.name, address)
+  if (stay === "left") {
+    engine.counters[target.name]!.left++
+    rowPauses.ended(rowKey)
+    return true
+  }
+  // This segment is about to move, so repair skips it. Tiering copies it from any bucket that has it, and reports the
+  // segment if no bucket has it.
+  if (stay === "leaving") return false
+  const copied = row.isDamaged ? undefined : yield* copySegment(engine, address, target)
+  const isDamaged = copied === undefined || (copied.kind === "damaged" && copied.bucket === row.bucket)
+  const result = isDamaged ? yield* replaceDamaged(repairer, address, target) : copied
+  return yield* settle(repairer, worker, { row, address, isDamaged }, result)
+})
+
+/**
+ * Replaces a damaged copy under the same rules as a scrub: the log must know the segment, and the bucket must belong to
+ * this cluster.
+ */
+const replaceDamaged = (
+  { engine, source, isOurs }: Repairer,
+  address: SegmentAddress,
+  target: Bucket
+): Effect.Effect<CopyResult> => {
+  // These failures are no bucket's fault. They use the role `source`, because the role `target` would pause all copies
+  // to the target.
+  const later = (why: string): CopyResult => ({ kind: "failed", role: "source", bucket: target.name, why })
+  const replaced = Effect.gen(function* () {
+    const segment = yield* lookUpSegment(source, address)
+    // `settle` checks again whether the segment is an orphan.
+    if (segment === "orphan") return { kind: "no-copy" } satisfies CopyResult
+    if (segment === undefined) return later("the log does not list the segment, so its expected size is unknown")
+    if (!(yield* isOurs(target))) return later("the bucket does not have this cluster's identity")
+    // Charge the rate limit for reading the damaged copy twice. The engine charges it for reading the valid copy.
+    yield* paced(engine.rate, segment.segmentBytes * 2)
+    return yield* replaceCopy(engine, segment, target)
+  })
+  // If the database fails, the row stays and is retried as soon as the database responds again.
+  return Effect.orElseSucceed(replaced, (): CopyResult => ({ kind: "closed" }))
+}
+
+/**
+ * The search of the index is expensive, and one loss can affect millions of segments. A worker therefore stops
+ * searching while it knows of a lost segment. The search comes first, because a sweep may unlist the segment meanwhile.
+ */
+const explainAbsence = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  lost: Worker["lost"],
+  address: SegmentAddress
+): Effect.fn.Return<Absence | undefined> {
+  const hasLoss = lost.values().some((segment) => segment !== "uncommitted")
+  if (!hasLoss && (yield* repairer.checkUnswept(address))) return "orphan"
+  return yield* repairer.judgeAbsence(address)
+})
+
+const settle = Effect.fnUntraced(function* (
+  repairer: Repairer,
+  { target, backlog, rowPauses, replaced, lost }: Worker,
+  work: { readonly row: MissingCopy; readonly address: SegmentAddress; readonly isDamaged: boolean },
+  result: CopyResult
+): Effect.fn.Return<boolean> {
+  const { engine } = repairer
+  const { row, isDamaged } = work
+  const rowKey = rowKeyOf(row)
+  if (result.kind === "closed") return false
+  const absence = result.kind === "no-copy" ? yield* explainAbsence(repairer, lost, work.address) : undefined
+  if (absence === "orphan") {
+    engine.counters[target.name]!.orphans++
+    rowPauses.ended(rowKey)
+    return true
+  }
+  noteResult(engine, target, result, isDamaged ? "replaced" : "copied")
+  const isRepaired = result.kind === "copied" || result.kind === "found"
+  if (isRepaired && !isDamaged) {
+    backlog.repaired(result.kind === "copied" ? result.bytes : undefined)
+    rowPauses.ended(rowKey)
+    return true
+  }
+  // The row's backoff grows even after a damaged copy was replaced successfully. If readers keep getting wrong bytes,
+  // the copy is replaced less and less often.
+  rowPauses.failed(rowKey, monotonicMsOf(engine.clock))
+  if (isRepaired) {
+    if (result.kind === "copied" && replaced.count++ === 0) replaced.firstKey = row.objectKey
+    return true
+  }
+  const hasNoSource = absence !== undefined || (result.kind === "damaged" && isDamaged)
+  if (hasNoSource && lost.size < repairLimits.repairRowsPaused) {
+    lost.set(rowKey, absence === "uncommitted" ? absence : work.address)
+  }
+  if (absence === "lost") yield* logLost(engine, row, isDamaged ? "repair.only_copy_damaged" : "repair.segment_lost")
+  if (result.kind === "damaged" && isDamaged) {
+    const fields = { bucket: target.name, key: row.objectKey, why: result.why }
+    yield* logOnce(engine, rowKey, logEvent("repair.no_intact_copy", fields))
+  }
+  return false
+})
+
+const logLost = (engine: CopyEngine, row: MissingCopy, event: EventName): Effect.Effect<void> =>
+  logOnce(engine, rowKeyOf(row), logEvent(event, { missingIn: row.bucket, key: row.objectKey }))
+
+const logUnknownBuckets = (engine: CopyEngine, rows: ReadonlyArray<MissingCopy>): Effect.Effect<void> =>
+  Effect.forEach(
+    new Set(rows.map(({ bucket }) => bucket).filter((bucket) => engine.counters[bucket] === undefined)),
+    (bucket) => logOnce(engine, `bucket ${bucket}`, logEvent("repair.unknown_bucket", { bucket })),
+    { discard: true }
+  )
+
+const logReplaced = Effect.fnUntraced(function* ({ target, replaced }: Worker) {
+  const { count, firstKey } = replaced
+  if (count === 0) return
+  replaced.count = 0
+  yield* logEvent("repair.copies_replaced", { bucket: target.name, count, firstKey })
+})

@@ -1,0 +1,402 @@
+/**
+ * Deletes the segments of one set from one of its source buckets, once they are in all tiering targets.
+ *
+ * Invariants:
+ * - A segment is deleted only if it was created before the recorded progress of every target. Progress is recorded for
+ *   each incarnation, so it describes the buckets that are in use now. Progress only grows, so a frozen cleaner deletes
+ *   too little, never too much.
+ * - A segment is deleted only if this agent's own log state shows that it can no longer be committed. The progress may
+ *   come from an agent that has applied more of the log.
+ * - Nothing is deleted until all agents have the same topology, and therefore know where the segments are.
+ * - Recorded progress is not enough. Immediately before a deletion, the targets are checked for each segment that may
+ *   be referenced. If a target lacks a segment, the missing copy is recorded for repair, and the
+ *   source copy stays until it is repaired.
+ * - The source copy also stays if a target's copy is recorded as damaged. The rows of damaged copies are read before
+ *   each deletion.
+ *
+ * Segments that the log refers to are deleted by key, without a listing, because listing a directory bucket (S3
+ * Express) reads all keys of an hour. Leftovers are segments that were never committed, failed the check before their
+ * deletion, or were written very late. A periodic sweep finds them by listing one hour of keys at a time, after most of
+ * that hour's segments have been deleted by key. Memory therefore holds only the keys of one time range, however many
+ * segments there are.
+ */
+import { Array as Arr, Effect } from "effect"
+import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
+import { limits } from "#core/model/limits.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { portLimits } from "#core/ports/limits.ts"
+import { type MetadataError, type MissingCopy } from "#core/ports/metadata-store.ts"
+import { type Bucket, type ObjectHead, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { parseSegmentKey } from "#core/segment/segment-key.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { incarnationName } from "#replication/buckets/incarnation.ts"
+import { within } from "#replication/quorum/timeouts.ts"
+import { logOnce, recordMissing } from "../copy-engine.ts"
+import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
+import { withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
+import { ALL_GAP_KINDS, isInGap, readGaps } from "#replication/recovery/gap-notes.ts"
+import { readLists } from "../scrub/expectations.ts"
+import { isNewestLog } from "../scrub/restore-guard.ts"
+import { type ExpectedSegment, expectedSegments, ObjectMerge } from "../scrub/scrub-plan.ts"
+import { tieringLimits } from "./limits.ts"
+import {
+  emptiedName,
+  HOUR_MS,
+  hoursOf,
+  leavesBefore,
+  movedName,
+  type MovingSet,
+  type OldKeys,
+  oldKeysOf
+} from "./tiering-plan.ts"
+import { type Tiering } from "./tiering-parts.ts"
+
+export interface SourceCleaner {
+  readonly set: MovingSet
+  readonly zone: Bucket
+  /**
+   * The time of the last search for leftovers, and the creation time at which the next one starts. Undefined before
+   * this agent's first search.
+   */
+  swept: { readonly atMs: number; readonly nextFromMs: number } | undefined
+}
+
+type CleanError = MetadataError | ObjectStoreError
+
+export const cleanSource = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  cleaner: SourceCleaner
+): Effect.fn.Return<void, CleanError> {
+  const { store, clock } = tiering.engine
+  const { set, zone } = cleaner
+  const name = emptiedName(set.name, zone.name)
+  if (!tiering.isMine(set, name)) {
+    cleaner.swept = undefined
+    return
+  }
+  const notedMs = leavesBefore(set, yield* readMovedThrough(tiering, set), tiering.nowMs())
+  const beforeMs = Math.min(notedMs, periodOf((yield* tiering.referenced).throughMs + 1))
+  if (beforeMs === 0) return
+  if (!(yield* tiering.isTopologyShared)) {
+    return yield* logOnce(tiering.engine, "topologies differ", logEvent("tiering.waiting_for_topology"))
+  }
+  const emptiedMs = yield* store.progress(name)
+  if (beforeMs > emptiedMs) yield* deleteMoved(tiering, cleaner, { name, fromMs: emptiedMs, beforeMs })
+  const nowMs = monotonicMsOf(clock)
+  if (cleaner.swept !== undefined && nowMs - cleaner.swept.atMs < tieringLimits.zoneLeftoversMs) return
+  cleaner.swept = { atMs: nowMs, nextFromMs: yield* sweep(tiering, cleaner, beforeMs) }
+})
+
+/** Returns the lowest recorded progress among the set's targets, or 0 if the identity of one of them is unknown. */
+const readMovedThrough = Effect.fnUntraced(function* (
+  { engine, incarnationOf }: Tiering,
+  set: MovingSet
+): Effect.fn.Return<number, MetadataError> {
+  let movedMs = Infinity
+  for (const bucket of set.moves.to) {
+    const incarnation = incarnationOf(bucket)
+    if (incarnation === undefined) return 0
+    const name = movedName(set.name, incarnationName(bucket, incarnation))
+    movedMs = Math.min(movedMs, yield* engine.store.progress(name))
+  }
+  return movedMs
+})
+
+/** Deletes the source copies of all segments that may be referenced, in order of creation, one time range at a time. */
+const deleteMoved = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  cleaner: SourceCleaner,
+  { name, fromMs, beforeMs }: { readonly name: string; readonly fromMs: number; readonly beforeMs: number }
+): Effect.fn.Return<void, CleanError> {
+  const { store, clock } = tiering.engine
+  const { set } = cleaner
+  const residents = yield* listResidentSegments(tiering, set, beforeMs)
+  for (let atMs = fromMs; atMs < beforeMs;) {
+    const verifiedAtMs = monotonicMsOf(clock)
+    const verified = yield* verifyTimeRange(tiering, { set, residents, fromMs: atMs, beforeMs })
+    if ((yield* remove(tiering, cleaner, verified.movedKeys, verifiedAtMs)) === undefined) return
+    atMs = verified.beforeMs
+    // Any segment that was not deleted now is left to the periodic sweep.
+    yield* store.noteProgress({ name, value: atMs })
+  }
+})
+
+/**
+ * Deletes the keys, except for those whose copy in a target is damaged, and returns the number of deleted keys. Returns
+ * undefined if the keys were verified more than `zoneCheckValidMs` ago. They must then be verified again.
+ */
+const remove = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  { set, zone }: SourceCleaner,
+  keys: ReadonlyArray<string>,
+  verifiedAtMs: number
+): Effect.fn.Return<number | undefined, CleanError> {
+  let removed = 0
+  for (const batch of Arr.chunksOf(keys, portLimits.deleteKeysMax)) {
+    const some = yield* filterUndamaged(tiering, set, batch)
+    if (monotonicMsOf(tiering.engine.clock) - verifiedAtMs > tieringLimits.zoneCheckValidMs) return undefined
+    if (some.length === 0) continue
+    yield* within(zone, some[0]!, "delete", tieringLimits.zoneCallMs, zone.store.deleteMany(some))
+    tiering.removed[zone.name] = (tiering.removed[zone.name] ?? 0) + some.length
+    removed += some.length
+  }
+  return removed
+})
+
+/**
+ * Deletes leftovers, and returns the creation time at which the next sweep starts. An agent's first sweep covers all
+ * hours since the set's first segment. Later sweeps start at the oldest hour that still has a leftover, and always
+ * cover the most recent hours. Leftovers are therefore found even after an outage that lasts for days.
+ */
+const sweep = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  cleaner: SourceCleaner,
+  beforeMs: number
+): Effect.fn.Return<number, CleanError> {
+  const { set, swept } = cleaner
+  let nextFromMs = beforeMs - tieringLimits.zoneHoursMax * HOUR_MS
+  const fromMs = swept?.nextFromMs ?? (yield* findFirstSweepMs(tiering, set, beforeMs))
+  for (const { hourMs, prefix, isOver } of hoursOf(set.name, Math.max(0, fromMs), beforeMs)) {
+    const stays = sweepHour(tiering, cleaner, prefix, beforeMs)
+    // A directory bucket may refuse to list the newest hour because it has too many objects (`InvalidRequest`). That
+    // hour's segments are deleted by key in the meantime.
+    const isLeft = yield* isOver
+      ? stays
+      : Effect.catch(stays, (error) => (error.reason === "InvalidRequest" ? Effect.succeed(true) : Effect.fail(error)))
+    if (isLeft) nextFromMs = Math.min(nextFromMs, hourMs)
+  }
+  return nextFromMs
+})
+
+/**
+ * Returns the creation time at which an agent's first sweep starts. It is `zoneHoursMax` hours before the first segment
+ * list, because segments that were never committed may be older than that list.
+ */
+const findFirstSweepMs = Effect.fnUntraced(function* (
+  { engine, shard }: Tiering,
+  set: MovingSet,
+  beforeMs: number
+): Effect.fn.Return<number, MetadataError> {
+  const query = { shard, bucketSet: set.name, fromMs: 0, beforeMs, limit: 1 }
+  const [first] = yield* engine.store.segmentLists(query)
+  return (first?.periodMs ?? beforeMs) - tieringLimits.zoneHoursMax * HOUR_MS
+})
+
+/** Sweeps one hour, and returns whether any object remains that is old enough to be deleted. */
+const sweepHour = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  cleaner: SourceCleaner,
+  prefix: string,
+  beforeMs: number
+): Effect.fn.Return<boolean, CleanError> {
+  const { set, zone } = cleaner
+  const limit = portLimits.listKeysMax
+  let isLeft = false
+  let after: string | undefined
+  while (true) {
+    const list = zone.store.list({ prefix, limit, ...(after === undefined ? {} : { after }) })
+    const heads: ReadonlyArray<ObjectHead> = yield* within(zone, prefix, "list", tieringLimits.zoneCallMs, list)
+    const { old, isEnd } = oldKeysOf(set.name, heads, beforeMs)
+    const verifiedAtMs = monotonicMsOf(tiering.engine.clock)
+    const keys = yield* verifyLeftovers(tiering, set, old)
+    const removed = yield* remove(tiering, cleaner, keys, verifiedAtMs)
+    if (removed === undefined) continue
+    isLeft ||= removed < old.length
+    if (isEnd || heads.length < limit) return isLeft
+    after = heads.at(-1)!.key
+  }
+})
+
+/** Returns the set's segments that runs in memory refer to. */
+const listResidentSegments = (
+  { referenced }: Tiering,
+  set: MovingSet,
+  beforeMs: number
+): Effect.Effect<ReadonlyArray<ListedSegment>> =>
+  Effect.map(referenced, ({ segments }) =>
+    [...segments].filter(({ bucketSet, createdAtMs }) => bucketSet === set.name && createdAtMs < beforeMs)
+  )
+
+/**
+ * Verifies that the tiering targets have a segment, immediately before its source copies are deleted.
+ *
+ * A target's copy may have been lost since its progress was recorded, through a disk failure, an operator or a
+ * lifecycle rule. The source copy may then be the last one. It is not deleted, and the missing copy is recorded, so
+ * that repair copies the segment again.
+ *
+ * Invariants:
+ * - The referenced segments are read from the log state first, and from the database's segment lists second.
+ * - If the log does not refer to a segment and a target lacks it, the segment is deleted only if no bucket was used
+ *   with a later log (docs/internals/decisions/0018).
+ * - A segment that a recovery did not restore is not deleted, because a later recovery may still restore it.
+ * - A copy that is recorded as damaged is treated as missing, even if it has the right size.
+ *
+ * Returns the keys of the segments that all targets have, and the time up to which it checked. It stops early when it
+ * has read as many segments as may be held in memory.
+ */
+const verifyTimeRange = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  timeRange: {
+    readonly set: MovingSet
+    readonly residents: ReadonlyArray<ListedSegment>
+    readonly fromMs: number
+    readonly beforeMs: number
+  }
+): Effect.fn.Return<
+  { readonly beforeMs: number; readonly movedKeys: ReadonlyArray<string> },
+  MetadataError | ObjectStoreError
+> {
+  const { set, residents, fromMs } = timeRange
+  const wanted = { bucketSet: set.name, fromMs, beforeMs: timeRange.beforeMs }
+  const lists = yield* readLists(tiering.engine.store, tiering.shard, wanted)
+  const beforeMs = lists.beforeMs ?? timeRange.beforeMs
+  const resident = residents.filter(({ createdAtMs }) => createdAtMs >= fromMs && createdAtMs < beforeMs)
+  const expected = expectedSegments(set.name, [...lists.listed, ...resident]).filter(
+    ({ address }) => !tiering.isAbandoned(address)
+  )
+  const lacking = new Set<Uuid>()
+  const rows: Array<MissingCopy> = []
+  for (const target of targetsOf(tiering, set)) {
+    for (const { address, objectKey } of yield* findMissing(target, { ...wanted, beforeMs }, expected)) {
+      lacking.add(address.segmentId)
+      rows.push({ segmentId: address.segmentId, objectKey, bucket: target.name })
+    }
+  }
+  yield* record(tiering, rows)
+  const moved = expected.filter(({ address }) => !lacking.has(address.segmentId))
+  return { beforeMs, movedKeys: moved.map(({ objectKey }) => objectKey) }
+})
+
+const targetsOf = ({ buckets }: Tiering, { moves }: MovingSet): ReadonlyArray<Bucket> =>
+  buckets.filter(({ name }) => moves.to.includes(name))
+
+/**
+ * Returns the keys whose copies in the targets are not recorded as damaged. It accepts at most
+ * `portLimits.deleteKeysMax` keys. It must be called immediately before a deletion, because damage is reported late:
+ * readers start to read the targets only a minute before the source copies are deleted. It queries by segment id
+ * instead of scanning `missing_copies`, because an outage leaves a row for every missed copy.
+ */
+const filterUndamaged = Effect.fnUntraced(function* (
+  { engine }: Tiering,
+  { moves }: MovingSet,
+  keys: ReadonlyArray<string>
+): Effect.fn.Return<ReadonlyArray<string>, MetadataError> {
+  const ids = keys.map((key) => parseSegmentKey(key)!.segmentId)
+  const rows = yield* engine.store.damagedCopies(ids)
+  const damaged = new Set(rows.filter(({ bucket }) => moves.to.includes(bucket)).map(({ segmentId }) => segmentId))
+  return keys.filter((_, index) => !damaged.has(ids[index]!))
+})
+
+/** Returns the expected segments that a listing of the bucket omits or shows with a different size. */
+const findMissing = Effect.fnUntraced(function* (
+  target: Bucket,
+  timeRange: { readonly bucketSet: string; readonly fromMs: number; readonly beforeMs: number },
+  expected: ReadonlyArray<ExpectedSegment>
+): Effect.fn.Return<ReadonlyArray<ExpectedSegment>, ObjectStoreError> {
+  if (expected.length === 0) return []
+  const merge = new ObjectMerge({ timeRange, expected, orphansToMs: -1, isDue: () => true })
+  const lacking: Array<ExpectedSegment> = []
+  for (let request = merge.request; request !== undefined; request = merge.request) {
+    const heads = yield* within(target, request.prefix, "list", tieringLimits.zoneCallMs, target.store.list(request))
+    for (const finding of merge.page(heads)) {
+      if (finding.kind === "missing" || finding.kind === "wrong-size") lacking.push(finding.segment)
+    }
+  }
+  return lacking
+})
+
+/**
+ * Returns the keys of the leftovers that may be deleted. There are few leftovers, so each one is checked with its own
+ * request.
+ */
+const verifyLeftovers = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  set: MovingSet,
+  leftovers: OldKeys["old"]
+): Effect.fn.Return<ReadonlyArray<string>, MetadataError | ObjectStoreError> {
+  const rows = new Map<string, ReadonlyArray<MissingCopy>>()
+  const verify = Effect.fnUntraced(function* ({ address, head }: OldKeys["old"][number]) {
+    const lacking: Array<MissingCopy> = []
+    for (const target of targetsOf(tiering, set)) {
+      if (yield* hasObject(target, head)) continue
+      lacking.push({ segmentId: address.segmentId, objectKey: head.key, bucket: target.name })
+    }
+    if (lacking.length > 0) rows.set(head.key, lacking)
+  })
+  yield* Effect.forEach(leftovers, verify, { concurrency: tieringLimits.movesAtOnce, discard: true })
+  const doubtful = leftovers.filter(({ head }) => rows.has(head.key))
+  const referred = yield* findReferenced(
+    tiering,
+    set,
+    new Map(doubtful.map((each) => [each.address.segmentId, each.address]))
+  )
+  const staying = doubtful.filter(({ address }) => referred.has(address.segmentId))
+  const lost = staying.flatMap(({ head }) => rows.get(head.key) ?? [])
+  yield* record(tiering, lost)
+  const isAllKnown = staying.length === doubtful.length || (yield* hasNewestLog(tiering))
+  const remaining = new Set(isAllKnown ? staying : doubtful)
+  const gaps =
+    remaining.size === doubtful.length ? [] : yield* readGaps(tiering.engine.store, tiering.shard, ALL_GAP_KINDS)
+  for (const leftover of doubtful) if (isInGap(gaps, leftover.address)) remaining.add(leftover)
+  // A segment that became garbage before it was copied to the targets stays in the source bucket until
+  // `storage.free.delay.ms` has passed.
+  for (const leftover of doubtful.filter((each) => !remaining.has(each))) {
+    const { segmentId, createdAtMs } = leftover.address
+    const range = {
+      shard: tiering.shard,
+      bucketSet: set.name,
+      fromMs: periodOf(createdAtMs),
+      beforeMs: createdAtMs + 1
+    }
+    if ((yield* readGarbageIds(tiering.engine.store, range)).has(segmentId)) remaining.add(leftover)
+  }
+  return leftovers.flatMap((leftover) => (remaining.has(leftover) ? [] : [leftover.head.key]))
+})
+
+/** A lost bucket must not use up `zoneCheckValidMs`, because the other leftovers would then be verified again and again. */
+const hasNewestLog = (tiering: Tiering): Effect.Effect<boolean> =>
+  Effect.timeoutOrElse(isNewestLog(tiering.engine.store, withoutEvacuated(tiering)), {
+    duration: tieringLimits.zoneCallMs,
+    orElse: () => Effect.succeed(false)
+  })
+
+const hasObject = (target: Bucket, { key, objectBytes }: ObjectHead): Effect.Effect<boolean, ObjectStoreError> =>
+  within(target, key, "head", tieringLimits.zoneCallMs, target.store.head(key)).pipe(
+    Effect.map((head) => head.objectBytes === objectBytes),
+    Effect.catch((error) => (error.reason === "NotFound" ? Effect.succeed(false) : Effect.fail(error)))
+  )
+
+/** Returns those of the given segments that may be referenced. */
+export const findReferenced = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  set: MovingSet,
+  wanted: ReadonlyMap<Uuid, SegmentAddress>
+): Effect.fn.Return<ReadonlySet<Uuid>, MetadataError> {
+  if (wanted.size === 0) return new Set()
+  const found = new Set<Uuid>()
+  const keep = (referred: ReadonlyArray<ListedSegment>): void => {
+    for (const { segmentId } of referred) {
+      const address = wanted.get(segmentId)
+      if (address !== undefined && !tiering.isAbandoned(address)) found.add(segmentId)
+    }
+  }
+  keep(yield* listResidentSegments(tiering, set, Infinity))
+  for (const fromMs of new Set([...wanted.values()].map(({ createdAtMs }) => periodOf(createdAtMs)))) {
+    const timeRange = { bucketSet: set.name, fromMs, beforeMs: fromMs + limits.segmentListPeriodMs }
+    keep((yield* readLists(tiering.engine.store, tiering.shard, timeRange)).listed)
+  }
+  return found
+})
+
+const record = Effect.fnUntraced(function* (
+  { engine }: Tiering,
+  rows: ReadonlyArray<MissingCopy>
+): Effect.fn.Return<void, MetadataError> {
+  yield* recordMissing(engine.store, rows)
+  const [first] = rows
+  if (first === undefined) return
+  const fields = { movesTo: first.bucket, key: first.objectKey, count: rows.length }
+  yield* logOnce(engine, `lost again ${first.objectKey}`, logEvent("tiering.copy_missing", fields))
+})

@@ -1,0 +1,45 @@
+/** What the copiers and source cleaners of an agent work with (tiering.ts). */
+import { type Effect } from "effect"
+import { type ListedSegment } from "#core/log/format/segment-list.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type IncarnationOf } from "#replication/buckets/incarnation.ts"
+import { type CopyEngine, type CopyPlace } from "../copy-engine.ts"
+import { type MovingSet } from "./tiering-plan.ts"
+
+/** The segments that may be referenced, according to one log state. */
+export interface ReferencedSegments {
+  /**
+   * A segment that was created at or before this time is either committed in this log state or can never be committed.
+   */
+  readonly throughMs: number
+  /**
+   * The segments that runs in memory refer to. Any later read of the segment lists finds all other referenced segments.
+   */
+  readonly segments: Iterable<ListedSegment & { readonly bucketSet: string }>
+}
+
+export interface MoveOptions extends CopyPlace {
+  readonly shard: number
+  readonly incarnationOf: IncarnationOf
+  /** The timeout of small reads. */
+  readonly getTimeoutMs: number
+  /** Reads the referenced segments from this agent's log state. */
+  readonly referenced: Effect.Effect<ReferencedSegments>
+  /** Returns whether an operator has given the segment up. Tiering does not wait for such a segment. */
+  readonly isAbandoned: (address: SegmentAddress) => boolean
+  /** Returns the log's time. */
+  readonly nowMs: () => number
+  /**
+   * Returns whether all live agents have this agent's topology. An agent with a different `movesTo` might not find a
+   * moved segment.
+   */
+  readonly isTopologyShared: Effect.Effect<boolean>
+}
+
+/** The state that copiers and source cleaners share. */
+export interface Tiering extends MoveOptions {
+  readonly engine: CopyEngine
+  readonly removed: Record<string, number>
+  /** Returns whether this agent owns the given task of the set. */
+  readonly isMine: (set: MovingSet, task: string) => boolean
+}

@@ -1,0 +1,225 @@
+/**
+ * Moves segments from the buckets that they were written to (the sources) into the buckets of their set's `movesTo`
+ * (the targets), for as long as the agent runs.
+ *
+ * With S3 Express, for example, segments are written to three zonal buckets of a region, which are fast but expensive.
+ * They are then copied to a regional bucket, and deleted from the zones some time later.
+ *
+ * Rendezvous hashing assigns each pair of a set and a bucket to one agent. It is harmless if two agents do the same
+ * task for a while. Copying (copier.ts) and deleting (source-cleaner.ts) communicate only through the progress in the
+ * database.
+ */
+import { Context, Effect, Layer, type Scope } from "effect"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
+import { assert } from "#core/model/assert.ts"
+import { limits } from "#core/model/limits.ts"
+import { PeerLinks } from "#core/peer/peer-links.ts"
+import { MetadataStore } from "#core/ports/metadata-store.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { inBackground } from "#core/ports/workers.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { isOwner } from "#core/model/rendezvous.ts"
+import { topologyAgreement } from "#regions/status/other-topologies.ts"
+import { type CopyCounters, makeCopyEngine } from "../copy-engine.ts"
+import { type Stay, bucketsOf } from "#replication/quorum/expected-buckets.ts"
+import { QuorumStatus } from "#replication/quorum/quorum.ts"
+import { Copier, copyClosed } from "./copier.ts"
+import { tieringLimits } from "./limits.ts"
+import { type MovedSegments, checkMovedSegments } from "./moved-segments.ts"
+import { type SourceCleaner, cleanSource } from "./source-cleaner.ts"
+import { type MovingSet, movingSets, tieringAgentsOf } from "./tiering-plan.ts"
+import { type MoveOptions, type ReferencedSegments, type Tiering } from "./tiering-parts.ts"
+
+/** The progress for one set and one of its targets, as far as this agent knows it. */
+export interface MoveProgress {
+  readonly bucketSet: string
+  readonly bucket: string
+  /** The segments created before this time are in the target. It is 0 if no progress is recorded. */
+  readonly movedMs: number
+  /**
+   * How far `movedMs` is behind the time up to which segments could have moved. It is 0 if another agent does the
+   * copying.
+   */
+  readonly lagMs: number
+  /** The number of segments that tiering could not move and has skipped. */
+  readonly stuck: number
+}
+
+export class MoveStatus extends Context.Service<
+  MoveStatus,
+  {
+    /**
+     * Live counters by bucket, which callers must not change. `removed` counts the objects that were deleted from
+     * source buckets.
+     */
+    readonly counters: {
+      readonly copied: Readonly<Record<string, CopyCounters>>
+      readonly removed: Readonly<Record<string, number>>
+    }
+    readonly progress: () => ReadonlyArray<MoveProgress>
+    readonly stayIn: (bucket: string, address: SegmentAddress) => Stay
+    /** Returns `MovedSegments.completeBuckets`. No bucket is complete before the first check. */
+    readonly completeBuckets: (bucketSet: string) => ReadonlyArray<string>
+    readonly problems: () => ReadonlyArray<string>
+  }
+>()("meridian/replication/tiering/MoveStatus") {}
+
+/** Runs tiering in an agent. The agent's log state determines which segments are referenced. */
+export const layer = (
+  options: Omit<MoveOptions, "referenced" | "isAbandoned" | "nowMs" | "isTopologyShared"> & {
+    readonly topologyDigest?: string
+  }
+) =>
+  Layer.effect(
+    MoveStatus,
+    Effect.gen(function* () {
+      const { state, nowMs } = yield* CommitLog
+      const isTopologyShared = topologyAgreement(yield* PeerDirectory, yield* PeerLinks, options.topologyDigest)
+      return yield* make({
+        ...options,
+        nowMs,
+        isTopologyShared,
+        isAbandoned: (address) => state.abandoned.has(address),
+        referenced: referencedBy(state)
+      })
+    }).pipe(inBackground)
+  )
+
+/**
+ * Reads `forgottenMs` before it scans the runs: any segment that is committed during the scan was created after that
+ * time. A stale log state yields an earlier time, but never a wrong result.
+ */
+const referencedBy = (state: LogState): Effect.Effect<ReferencedSegments> =>
+  Effect.suspend(() => {
+    const throughMs = state.segments.forgottenMs
+    return Effect.map(listResidentSegments(state), ({ segments }) => ({ throughMs, segments: segments.values() }))
+  })
+
+/** Starts tiering, which runs until the scope closes. */
+export const make = Effect.fnUntraced(function* (
+  options: MoveOptions
+): Effect.fn.Return<MoveStatus["Service"], never, MetadataStore | QuorumStatus | PeerDirectory | Scope.Scope> {
+  const peers = yield* PeerDirectory
+  const engine = yield* makeCopyEngine({
+    ...options,
+    store: yield* MetadataStore,
+    quorum: yield* QuorumStatus,
+    bytesPerSecond: tieringLimits.moveBytesPerSecond,
+    bytesInFlight: tieringLimits.moveBytesInFlight
+  })
+  const tiering: Tiering = {
+    ...options,
+    engine,
+    removed: {},
+    isMine: (set, task) => isOwner(peers.self, tieringAgentsOf(set, options.buckets, peers.members()), task)
+  }
+  const tasks: Tasks = { copiers: [], copied: {}, moved: new Map() }
+  const [moving, watched] = [new Set<string>(), new Set<string>()]
+  // A local set appears when a topic first uses it, and can get tiering later, when zonal buckets join.
+  const startNewSets = Effect.gen(function* () {
+    const sets = [...options.bucketSets.values()]
+    for (const set of movingSets(sets)) {
+      if (!moving.has(set.name)) yield* startMoving(tiering, set, tasks)
+      moving.add(set.name)
+    }
+    for (const { name } of sets) {
+      if (!watched.has(name)) yield* watchMovedSegments(tiering, name, tasks.moved)
+      watched.add(name)
+    }
+  })
+  yield* startNewSets
+  yield* startBackgroundTask({ work: startNewSets, pauseMs: limits.tieringCheckMs, pausesFirst: true })
+  return statusOf(tiering, tasks)
+})
+
+/** The results of the tasks that have been started. */
+interface Tasks {
+  readonly copiers: Array<Copier>
+  /** The counters of each target. */
+  readonly copied: Record<string, CopyCounters>
+  readonly moved: Map<string, MovedSegments>
+}
+
+/** A set loses its tiering when its region is evacuated. */
+const isActive = ({ bucketSets }: Tiering, { set }: Copier): boolean => bucketSets.get(set.name)?.moves !== undefined
+
+const startMoving = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSet, { copiers, copied }: Tasks) {
+  const { engine, buckets, bucketSets, removed } = tiering
+  assert(set.moves.to.length > 0, "a set with tiering has at least one target")
+  for (const bucket of set.buckets) removed[bucket] ??= 0
+  for (const target of buckets.filter(({ name }) => set.moves.to.includes(name))) {
+    const copier = new Copier(engine, set, target)
+    copiers.push(copier)
+    copied[target.name] = engine.counters[target.name]!
+    yield* startBackgroundTask({
+      work: Effect.suspend(() => (isActive(tiering, copier) ? copyClosed(tiering, copier) : Effect.void)),
+      pauseMs: limits.tieringCheckMs,
+      failureEvent: "tiering.copy_failed"
+    })
+  }
+  // Buckets that are not yet quorum members also get a cleaner. A bucket in `movesTo` never gets one.
+  for (const zone of buckets.filter(({ name }) => !set.moves.to.includes(name))) {
+    const cleaner: SourceCleaner = { set, zone, swept: undefined }
+    const isWrittenTo = (): boolean => bucketSets.get(set.name)?.buckets.includes(zone.name) === true
+    yield* startBackgroundTask({
+      work: Effect.suspend(() => (isWrittenTo() ? cleanSource(tiering, cleaner) : Effect.void)),
+      pauseMs: limits.zoneCheckMs,
+      failureEvent: "tiering.delete_failed",
+      fields: { bucket: zone.name }
+    })
+  }
+})
+
+/**
+ * Periodically checks which buckets have all moved segments. Sets without `movesTo` are checked too, at longer
+ * intervals, because `movesTo` may have been removed from the topology by mistake.
+ */
+const watchMovedSegments = (tiering: Tiering, name: string, bySet: Tasks["moved"]) => {
+  const check = Effect.gen(function* () {
+    const set = tiering.bucketSets.get(name)
+    // A local set disappears when its region is evacuated.
+    if (set === undefined) return true
+    const moved = yield* checkMovedSegments(tiering, set)
+    if (moved.problem !== undefined && bySet.get(name)?.problem === undefined) {
+      yield* logEvent("tiering.target_not_in_topology", { why: moved.problem })
+    }
+    bySet.set(name, moved)
+    return set.moves === undefined && moved.completeBuckets.length > 0
+  })
+  return startBackgroundTask({
+    work: check,
+    pauseMs: (_checkMs, isSettled) => (isSettled === true ? tieringLimits.movedSettledCheckMs : limits.zoneCheckMs),
+    failureEvent: "tiering.progress_unavailable"
+  })
+}
+
+const statusOf = (tiering: Tiering, { copiers, copied, moved }: Tasks): MoveStatus["Service"] =>
+  MoveStatus.of({
+    completeBuckets: (bucketSet) => moved.get(bucketSet)?.completeBuckets ?? [],
+    problems: () => [...moved.values()].flatMap(({ problem }) => problem ?? []),
+    counters: { copied, removed: tiering.removed },
+    progress: () =>
+      copiers
+        .filter((copier) => isActive(tiering, copier))
+        .map((copier) => ({
+          bucketSet: copier.set.name,
+          bucket: copier.target.name,
+          movedMs: copier.movedMs,
+          lagMs: copier.lagMs,
+          stuck: copier.stuck.size
+        })),
+    stayIn: (bucket, { bucketSet, createdAtMs }) => {
+      const set = tiering.bucketSets.get(bucketSet)
+      if (set?.leaving?.includes(bucket) === true) return "left"
+      if (set?.moves === undefined || !set.buckets.includes(bucket)) return "stays"
+      if (bucketsOf(set, createdAtMs, tiering.nowMs()).should.includes(bucket)) return "stays"
+      const targets = copiers.filter((copier) => copier.set.name === bucketSet)
+      // A bucket that could not be opened has no copier, so its progress is unknown.
+      const isThere = targets.length === set.moves.to.length && targets.every(({ movedMs }) => createdAtMs < movedMs)
+      return isThere ? "left" : "leaving"
+    }
+  })
