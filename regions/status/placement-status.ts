@@ -107,6 +107,6 @@ const pinnedWritesOf = (known: PlacedCluster, region: string): Writes => {
 
 /** Keeps only the fields that are part of the status document. */
 export const moveStatusOf = (move: MoveStatus): MoveStatus => {
-  const { topic, isDeleted = false, placement, phase, remainingBytes, totalBytes } = move
+  const { topic, isDeleted, placement, phase, remainingBytes, totalBytes } = move
   return { topic, isDeleted, placement, phase, remainingBytes, totalBytes }
 }

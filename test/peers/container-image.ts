@@ -88,7 +88,7 @@ async function makeBase(buildah: (...args: readonly string[]) => Promise<string>
   await buildah("commit", "--rm", container, BASE)
 }
 
-/** Returns the mounts that give the build this machine's Node 24, and its npm and apt with their configuration. */
+/** Returns the mounts that give the build this machine's Node, and its npm and apt with their configuration. */
 async function machineMounts(): Promise<readonly string[]> {
   const npm = async (name: string): Promise<string> =>
     (await run("npm", ["config", "get", name], { deadlineMs: STEP_MS })).stdout.toString().trim()

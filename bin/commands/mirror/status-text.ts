@@ -60,7 +60,7 @@ const progressCells = ({ lag, secondsLeft }: Progress): Lines => {
   return [countText(lag.records), bytesText(lag.bytes), durationText(lag.seconds * 1_000), rate, isLevel ? "-" : left]
 }
 
-const feedLines = ({ fedBack = [] }: MirrorStatus, detail: StatusDetail): Lines => {
+const feedLines = ({ fedBack }: MirrorStatus, detail: StatusDetail): Lines => {
   const cells = (partitions: FedTopicStatus["partitions"]): Lines => {
     const seconds = partitions.reduce((most, { lagSeconds = Infinity }) => Math.max(most, lagSeconds), 0)
     const stopped = partitions.filter(({ stop }) => stop !== undefined).length

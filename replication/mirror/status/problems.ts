@@ -94,7 +94,7 @@ const partitionProblems = ({ topic, partitions }: TopicStatus, known: Lines): Li
   )
 
 /** Describes the late records at which reverse feeds have stopped. `problemsOf` reports them with their feeds. */
-export const feedLossesOf = ({ name, fedBack = [] }: MirrorStatus): Lines =>
+export const feedLossesOf = ({ name, fedBack }: MirrorStatus): Lines =>
   fedBack.flatMap(({ topic, partitions }) =>
     partitions
       .filter(({ foreign }) => foreign.length > 0)
@@ -103,7 +103,7 @@ export const feedLossesOf = ({ name, fedBack = [] }: MirrorStatus): Lines =>
       )
   )
 
-const feedLines = ({ fedBack = [], isPaused }: MirrorStatus): Lines =>
+const feedLines = ({ fedBack, isPaused }: MirrorStatus): Lines =>
   fedBack.flatMap(({ topic, partitions }) => {
     const problemOf = ({ problem, agent, lagRecords }: (typeof partitions)[number]): string | undefined => {
       const why =

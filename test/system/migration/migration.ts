@@ -77,7 +77,7 @@ const migrationTest = (title: string, { startSource, pauseMsMax, recordIntervalM
     await returnToKafka(migration)
     await finish(migration)
 
-    await untilStatus(cluster, "the source has all records", ({ fedBack = [] }) =>
+    await untilStatus(cluster, "the source has all records", ({ fedBack }) =>
       fedBack.every(({ partitions }) => partitions.every(({ lagRecords }) => lagRecords === 0))
     )
     operator.say(await checkRecords(migration, applications, hasFaults))
