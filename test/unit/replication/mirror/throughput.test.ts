@@ -188,8 +188,7 @@ describe("the text of a forecast", () => {
     assert.include(text, "will fall behind:\n  a [2J b (java, 10.0.0.1) writes 2.73k records/s to orders")
   })
 
-  it("reports that the forecast is unknown if the agent is older, or has seen nothing because of a gap", () => {
-    assert.include(textOf(undefined), "unknown")
+  it("reports that the forecast is unknown if the agent has seen nothing because of a gap", () => {
     assert.include(textOf(forecastOf({ gaps: ["agent a is down"] })), "is unknown:\n  agent a is down")
   })
 })

@@ -30,7 +30,7 @@ ${BUCKETS.map((name, index) => `  - { name: ${name}, region: r${index + 1}, url:
 metadata: { url: "sqlite:meta.db" }
 `
 
-/** A cluster of three acknowledged segments whose database is put back to when it had one; `wasLost` then works on it. */
+/** A cluster of three acknowledged segments whose database is put back to when it had one; `wasLost` then works on it. The backup has format level 1. */
 const clusterOf = async (onTestFinished, wasLost, settings = "") => {
   const directory = temporaryDirectory(onTestFinished)
   const [config, file, backup] = ["topology.yaml", "meta.db", "backup.db"].map((name) => join(directory, name))
@@ -48,7 +48,7 @@ const clusterOf = async (onTestFinished, wasLost, settings = "") => {
   const firstKey = await onStore((store) =>
     Effect.gen(function* () {
       const log = new ScrubLog({ store, buckets: yield* Effect.all(buckets), nowMs: (yield* store.now) - AGE_MS })
-      yield* log.begin()
+      yield* log.begin(1)
       const identity = encodeIdentity({ clusterId: log.clusterId, id: "0c".repeat(16), emptySinceMs: 0 })
       for (const bucket of log.buckets) yield* bucket.put(CLUSTER_KEY, [identity])
       const { key } = yield* log.lay()
