@@ -1,12 +1,17 @@
 /** Covers changing and listing the configs of topics, brokers and groups, with valid and invalid input. */
 import { dynamicConfigByName } from "#core/config/broker-config.ts"
 import { LISTENER_CONFIGS } from "#core/config/kept-broker-configs.ts"
+import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "#core/config/topic-config.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { ListConfigResources } from "#core/protocol/api/74-list-config-resources.ts"
 import { type Body, type Steps, ask, brokerName, each, group, topic, versionsOf } from "../step.ts"
 import { configsOf, make } from "./set-up.ts"
+
+/** The configs that size a Kafka broker's own threads, log cleaner and assignor. */
+const SIZES_KAFKA =
+  /^(background\.threads|num\.(io|network|recovery)\.threads|num\.replica\.fetchers|log\.cleaner\.|group\.consumer\.assignment\.)/
 
 type Change = readonly [operation: keyof typeof OPERATIONS, name: string, value?: string | null]
 
@@ -197,12 +202,13 @@ const brokers = (): Steps => {
  * values are accepted, and the errors for the others.
  */
 const decided = (): Steps => {
+  const topicDefaults = new Set([...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS].map(({ brokerName: name }) => name))
   const set = (what: string, name: string, value: string, broker: unknown): Steps =>
     ask(IncrementalAlterConfigs, 1, {
       [`decided of ${what}: ${name}=${value}`]: validated(changed(BROKER, broker, ["set", name, value]))
     })
-  const others = [...dynamicConfigByName.values()].flatMap(({ name, type, defaultValue, feature }) => {
-    if (feature === undefined || defaultValue === undefined) return []
+  const others = [...dynamicConfigByName.values()].flatMap(({ name, type, defaultValue }) => {
+    if (topicDefaults.has(name) || SIZES_KAFKA.test(name) || defaultValue === undefined) return []
     const isNumber = ["int", "short", "long", "double"].includes(type)
     const values = isNumber ? [defaultValue, "-1", "0", "x"] : [defaultValue]
     return values.flatMap((value) => [...set("all", name, value, ""), ...set("one", name, value, brokerName)])
