@@ -94,15 +94,15 @@ export const replaceDatabase = (
   const { database } = cluster
   world.trace.add("database", () => `is lost with ${model.state.seq} rows`)
   swarm.stopUsers(0)
-  const isCalm = injector?.injected === 0
-  let dueSeq = isCalm ? model.seqAt(world.nowMs - LAG_MS_MAX) : 0
+  const isCalm = (): boolean => injector?.injected === 0
+  let dueSeq = isCalm() ? model.seqAt(world.nowMs - LAG_MS_MAX) : 0
   database.breakConnections()
   const endOutage = database.away(random.pick(["refuse", "hang"]))
   const survivors = random.pick(["none", "none", "briefly all", "all but the sequencer"] as const)
   if (survivors === "briefly all") swarm.pass(random.between(0, 3_000))
   if (survivors === "all but the sequencer") {
     const appliedSeq = outliveSequencer(swarm)
-    if (isCalm && archiveLimits.recentRowBytesMax >= MiB) dueSeq = Math.max(dueSeq, appliedSeq)
+    if (isCalm() && archiveLimits.recentRowBytesMax >= MiB) dueSeq = Math.max(dueSeq, appliedSeq)
   }
   const releases = cluster.agents.map((agent) => agent.kill("reset"))
   const owners = new Map(model.owners)
