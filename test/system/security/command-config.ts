@@ -96,7 +96,7 @@ export const commandConfig: SystemTest = {
       assert.match(await list(port, properties), expected)
     }
     const status = await meridian(`status --bootstrap-server 127.0.0.1:${sasl}`, withLogin("admin"))
-    assert.match(status, /between agents: none: clients authenticate/)
+    assert.match(status, /between agents: required, with the secret from the database/)
     const drill = "drill --dir p --kill-region eu-west-1 --for 10s"
     assert.match(await meridian(drill, ""), /^2 [^]*no PLAINTEXT listener/)
     assert.match(await meridian(drill, withLogin("admin")), /^0 /)
