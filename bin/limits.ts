@@ -2,7 +2,6 @@
 import { assert } from "#core/model/assert.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
 import { regionLimits } from "#regions/limits.ts"
-import { statusLimits } from "#regions/status/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
 
 export const programLimits = {
@@ -199,7 +198,7 @@ export const programLimits = {
 } as const
 
 assert(
-  statusLimits.statusReportTimeoutMs < programLimits.commandNextAgentMs,
+  regionLimits.reportWaitMs < programLimits.commandNextAgentMs,
   "one silent agent must not cause a second status request"
 )
 assert(programLimits.commandNextAgentMs < programLimits.statusRequestMs, "a silent address must not block a command")

@@ -132,7 +132,7 @@ const test = (args) => {
 const check = async () => {
   const code = await tools([
     ["tsc", ["-p", "."]],
-    ["tsc", ["-p", "bin/status/page"]],
+    ["tsc", ["-p", "reports/status/page"]],
     ["oxlint", ["--type-aware"]],
     ["oxfmt", ["--check", "."]],
     ["sql", [], "test/lint/sql-subset.ts"]

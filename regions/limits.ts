@@ -4,6 +4,10 @@ import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 
 export const regionLimits = {
+  /** How long an agent waits for another agent's report (agent-report.ts). */
+  reportWaitMs: 900,
+  /** The maximum number of agents whose reports are requested. */
+  reportingAgentsMax: 512,
   /**
    * How long an agent of an agent group waits for the first sequencer of a new cluster, and how often it checks. The wait
    * is shorter than the five minutes that ECS allows for a start.

@@ -8,9 +8,9 @@
  */
 import { Context, Effect, Layer } from "effect"
 import { type Handler } from "#core/agent/cluster-commands.ts"
-import { encodeReport } from "#regions/status/agent-report.ts"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { AgentStatus } from "#replication/status/agent-status.ts"
+import { encodeReport } from "#regions/agent-report.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
+import { AgentStatus } from "#reports/status/agent-status.ts"
 import * as commands from "../commands/all.ts"
 
 export class ControlPlane extends Context.Service<

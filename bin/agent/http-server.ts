@@ -9,7 +9,7 @@
  *   clients should use other agents. The `degraded` field of a 200 response lists problems that an operator should fix,
  *   but that are no reason to route clients elsewhere.
  * - /metrics returns the metrics for Prometheus.
- * - /status returns the status of the whole cluster as JSON (replication/status/cluster-status.ts), or 503 while the agent
+ * - /status returns the status of the whole cluster as JSON (reports/status/cluster-status.ts), or 503 while the agent
  *   starts.
  * - / is a web page that shows the live status.
  *
@@ -29,8 +29,8 @@ import { type ListenError } from "#core/ports/network.ts"
 import { canonicalHost } from "#core/model/host.ts"
 import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { programLimits } from "../limits.ts"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { statusPage } from "../status/status-page.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
+import { statusPage } from "./status-page.ts"
 
 interface HttpOptions {
   readonly host: string

@@ -4,7 +4,7 @@
  */
 import { type RequestListener } from "node:http"
 import { Effect } from "effect"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 
 const STARTING = "the agent is starting"
 

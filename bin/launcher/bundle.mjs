@@ -26,7 +26,7 @@ import { PAGE_FILE, buildPage } from "./page.mjs"
 import { programFile } from "./program.mjs"
 import { SetupFailed } from "./setup-failed.mjs"
 
-const SOURCE_FOLDERS = ["bin", "core", "backends", "regions", "replication"]
+const SOURCE_FOLDERS = ["bin", "core", "backends", "regions", "replication", "reports"]
 const SOURCE_FILES = ["package.json", "package-lock.json"]
 /** Each of these programs is one file. Shared chunks would slow down the start of the agent and of its threads. */
 const THREAD_PROGRAMS = {

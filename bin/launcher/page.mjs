@@ -3,7 +3,7 @@
  * other files.
  *
  * The bundle contains the result. An agent that runs from source builds the page on the first request
- * (bin/status/status-page.ts).
+ * (bin/agent/status-page.ts).
  */
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -11,7 +11,7 @@ import { join } from "node:path"
 /** The name of the page's file in dist/. */
 export const PAGE_FILE = "status-page.html"
 
-const FOLDER = join("bin", "status", "page")
+const FOLDER = join("reports", "status", "page")
 
 /** Returns undefined if the sources contain no page. */
 export const buildPage = async (root) => {

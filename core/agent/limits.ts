@@ -2,6 +2,8 @@
 import { MiB } from "#core/model/byte-units.ts"
 
 export const agentLimits = {
+  /** A producer's settings are judged only after it has been observed for this long. */
+  producerObservedSecondsMin: 5,
   /** How long an agent that is cut off uses its passwords and ACLs. It exceeds the time that a database failover takes. */
   cutOffMs: 60_000,
   cutOffCheckMs: 500,

@@ -2,7 +2,7 @@
  * A short digest of the parts of the topology on which all agents of a cluster must agree [pure].
  *
  * It excludes URLs, credentials, listeners, the database and settings, which may differ between regions on purpose.
- * Settings that should be equal are compared individually (regions/status/topology-problems.ts). The order of items in
+ * Settings that should be equal are compared individually (reports/status/overview/topology-problems.ts). The order of items in
  * the file does not matter.
  */
 import { createHash } from "node:crypto"

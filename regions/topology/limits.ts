@@ -1,8 +1,10 @@
 /** Limits of a rolling change of the topology file. */
 import { assert } from "#core/model/assert.ts"
-import { statusLimits } from "#regions/status/limits.ts"
+import { regionLimits } from "../limits.ts"
 
 export const topologyLimits = {
+  /** How often an agent that waits for its turn to restart observes the other agents. */
+  topologyObserveMs: 1_000,
   /**
    * How often an agent reads its topology file. It uses the shorter interval while the file differs from the topology
    * in use.
@@ -27,6 +29,6 @@ export const topologyLimits = {
 } as const
 
 assert(
-  statusLimits.statusReportTimeoutMs < topologyLimits.topologySettleMs,
+  regionLimits.reportWaitMs < topologyLimits.topologySettleMs,
   "an agent that starts to wait is seen before another one restarts"
 )

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { type ProofSurvey, surveyProofs } from "#core/peer/proof-survey.ts"
 import { type TopologyPeers } from "./security.ts"
-import { type AgentReport } from "#regions/status/agent-report.ts"
+import { type AgentReport } from "#regions/agent-report.ts"
 
 type Peers = TopologyPeers | undefined
 

@@ -11,8 +11,8 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
-import { decodeReport } from "#regions/status/agent-report.ts"
-import { statusLimits } from "#regions/status/limits.ts"
+import { decodeReport } from "#regions/agent-report.ts"
+import { regionLimits } from "../limits.ts"
 import { topologyLimits } from "./limits.ts"
 import { type Condition, RestartTurn } from "./restart-order.ts"
 
@@ -40,7 +40,7 @@ export class RestartTurns {
     const conditionOf = (region: string, serves: boolean, waits = false): Condition =>
       serves || drainedRegions(state).has(region) ? (waits ? "waits" : "works") : "away"
     const observe = Effect.map(monotonicMs, (nowMs) => turn.observe(members(), nowMs))
-    yield* startBackgroundTask({ work: observe, pauseMs: statusLimits.statusSampleMs })
+    yield* startBackgroundTask({ work: observe, pauseMs: topologyLimits.topologyObserveMs })
     const look = (agent: AgentRecord): Effect.Effect<void> =>
       Effect.gen(function* () {
         const { serves, waits } = yield* queryRestartState(links, agent)
@@ -78,7 +78,7 @@ interface RestartState {
 
 /** Queries whether an agent serves clients and whether it is waiting to restart. */
 const queryRestartState = (links: PeerLinks["Service"], agent: AgentRecord): Effect.Effect<RestartState> =>
-  Effect.map(requestReport(links, agent, statusLimits.statusReportTimeoutMs), (response) => {
+  Effect.map(requestReport(links, agent, regionLimits.reportWaitMs), (response) => {
     if (response.kind !== "report" || response.report.length === 0) return { serves: false }
     const report = decodeReport(response.report)
     if (report === undefined) return { serves: true }

@@ -1,7 +1,7 @@
 /** Status documents of a playground with three regions, for the tests of the status page. */
 import { ROLES } from "#core/model/agent-profile.ts"
-import { type AgentStatus, type BucketStatus } from "#regions/status/overview.ts"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { type AgentStatus, type BucketStatus } from "#reports/status/overview/overview.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { type MirrorPlan, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import { commandOf } from "#replication/mirror/plan/plan-words.ts"
 

@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { type Topology } from "#regions/topology/topology.ts"
-import { type Bill } from "#replication/cost/bill/bill.ts"
-import { wholeBillOf } from "#replication/cost/bill/whole-bill.ts"
-import { type Options, planDeployment } from "../unit/replication/cost/deployments.ts"
+import { type Bill } from "#reports/cost/bill/bill.ts"
+import { wholeBillOf } from "#reports/cost/bill/whole-bill.ts"
+import { type Options, planDeployment } from "../unit/reports/cost/deployments.ts"
 import { repository } from "./repository.ts"
 
 const SOURCE = readFileSync(join(repository, "terraform/examples/starter/main.tf"), "utf8")

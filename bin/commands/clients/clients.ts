@@ -12,10 +12,10 @@ import {
   libraryText,
   type Names,
   UNKNOWN_ZONE_ADVICE
-} from "#replication/clients/client-list.ts"
-import { type ClientFilter, ClientsCommand } from "#replication/clients/client-requests.ts"
-import { clientListLimits } from "#replication/clients/limits.ts"
-import { type Column, READ, WRITTEN } from "#replication/status/cell.ts"
+} from "#reports/clients/client-list.ts"
+import { type ClientFilter, ClientsCommand } from "#reports/clients/client-requests.ts"
+import { clientListLimits } from "#reports/clients/limits.ts"
+import { type Column, READ, WRITTEN } from "#reports/status/cell.ts"
 import { programLimits } from "../../limits.ts"
 import { invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"

@@ -28,5 +28,5 @@ export const clients = command("clients", {
   run: async (flags) => (await import("./clients.ts")).run(flags)
 }).pipe(
   listedIn("operate", 2),
-  handledBy(async () => (await import("#replication/clients/client-command.ts")).clientHandlers)
+  handledBy(async () => (await import("#reports/clients/client-command.ts")).clientHandlers)
 )

@@ -1,8 +1,8 @@
 /** Formats the whole bill of `meridian cost`, and its comparison with Kafka [pure]. */
 import { percentText } from "#core/model/text/formatting.ts"
-import { agentsNeeded } from "#replication/cost/bill/agents-needed.ts"
-import { type Bill, dollarsOf, gibPerMonth } from "#replication/cost/bill/bill.ts"
-import { type Deployment } from "#replication/cost/bill/deployment.ts"
+import { agentsNeeded } from "#reports/cost/bill/agents-needed.ts"
+import { type Bill, dollarsOf, gibPerMonth } from "#reports/cost/bill/bill.ts"
+import { type Deployment } from "#reports/cost/bill/deployment.ts"
 import { type Lines, linesText, textTable } from "../shared/output.ts"
 
 export interface Bills {

@@ -1,10 +1,10 @@
 /** Formats the cost of the buckets for `meridian cost` [pure], as tables or as one JSON document. */
 import { GiB, MiB } from "#core/model/byte-units.ts"
 import { percentText } from "#core/model/text/formatting.ts"
-import { type PlacedReport } from "#replication/cost/by-placement.ts"
-import { COST_KINDS, HOURS_PER_MONTH, total } from "#replication/cost/cost-model.ts"
-import { type CostReport, putsPerMonth, savedPerMonth } from "#replication/cost/estimate.ts"
-import { type PriceKind } from "#replication/cost/prices.ts"
+import { type PlacedReport } from "#reports/cost/by-placement.ts"
+import { COST_KINDS, HOURS_PER_MONTH, total } from "#reports/cost/cost-model.ts"
+import { type CostReport, putsPerMonth, savedPerMonth } from "#reports/cost/estimate.ts"
+import { type PriceKind } from "#reports/cost/prices.ts"
 import { textTable } from "../shared/output.ts"
 
 export const textReport = (report: PlacedReport): string => {

@@ -18,7 +18,7 @@ import {
 import { type InspectedSurvival, type Inspection } from "#backends/metadata/postgres/inspection.ts"
 import { checkHost } from "#backends/metadata/sqlite/host.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { survivalText } from "#regions/status/words.ts"
+import { survivalText } from "#reports/status/overview/words.ts"
 import { databaseRegions, type MetadataLocation, type PostgresEndpoint } from "#regions/topology/metadata.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { refuseNewDatabase } from "#replication/buckets/new-database.ts"

@@ -1,6 +1,6 @@
 /** Formats the forecast of the producers' throughput, for `mirror plan` and the dry runs of `promote` and `apply` [pure]. */
 import { countText, plural } from "#core/model/text/formatting.ts"
-import { libraryText } from "#replication/clients/client-list.ts"
+import { libraryText } from "#reports/clients/client-list.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { namesText } from "#replication/mirror/mirrored-topic.ts"
 import {

@@ -4,7 +4,7 @@ import { EMULATED_GET_MS, EMULATED_PUT_MS } from "#backends/emulation/delayed-bu
 import { wanOf } from "#backends/emulation/wan.ts"
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
 import { plural } from "#core/model/text/formatting.ts"
-import { agentGroupText } from "#regions/status/words.ts"
+import { agentGroupText } from "#reports/status/overview/words.ts"
 import { anonymousListener } from "#regions/topology/exposure.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { shownHost } from "../../process/host-name.ts"

@@ -12,5 +12,5 @@ export const status = command("status", {
   run: async (flags) => (await import("./status.ts")).run(flags)
 }).pipe(
   listedIn("operate", 1),
-  handledBy(async () => (await import("#replication/status/agent-status.ts")).statusHandlers)
+  handledBy(async () => (await import("#reports/status/agent-status.ts")).statusHandlers)
 )

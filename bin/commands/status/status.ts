@@ -5,8 +5,8 @@
  * command runs until it is stopped, even while no agent responds.
  */
 import { Effect } from "effect"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { StatusCommand } from "#replication/status/status-request.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
+import { StatusCommand } from "#reports/status/status-request.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"

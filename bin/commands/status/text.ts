@@ -1,9 +1,9 @@
 /**
  * Formats the status of a cluster for a terminal [pure]: its state, the views of the sections
- * (replication/status/view.ts), the current problems, and the effect of losing one more region.
+ * (reports/status/view.ts), the current problems, and the effect of losing one more region.
  */
 import { agoText } from "#core/model/text/formatting.ts"
-import { type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
+import { type RegionLoss, type StatusProblem } from "#reports/status/overview/overview.ts"
 import {
   clientsText,
   isDown,
@@ -15,10 +15,10 @@ import {
   strandedText,
   survivalText,
   writesText
-} from "#regions/status/words.ts"
-import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
-import { type Cell, cellOf, type Content } from "#replication/status/cell.ts"
-import { type Block, blocksFor, facts } from "#replication/status/view.ts"
+} from "#reports/status/overview/words.ts"
+import { type ClusterStatus, SECTIONS } from "#reports/status/cluster-status.ts"
+import { type Cell, cellOf, type Content } from "#reports/status/cell.ts"
+import { type Block, blocksFor, facts } from "#reports/status/view.ts"
 import { type Lines, printable, textTable } from "../shared/output.ts"
 
 export type Paint = (tone: Cell["tone"], text: string) => string

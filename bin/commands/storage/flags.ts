@@ -31,5 +31,5 @@ export const storage = commandGroup("storage", "Shows what a running cluster sto
   undelete
 ]).pipe(
   listedIn("topics", 2),
-  handledBy(async () => (await import("#replication/garbage-collection/storage-command.ts")).storageHandlers)
+  handledBy(async () => (await import("./handlers.ts")).storageHandlers)
 )

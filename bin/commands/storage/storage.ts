@@ -1,19 +1,18 @@
 /**
  * `meridian storage status` and `undelete`. Any agent can execute them
- * (replication/garbage-collection/storage-command.ts).
+ * (bin/commands/storage/handlers.ts).
  */
 import { Effect } from "effect"
-import { bytesText, countText, durationText, isoSeconds, plural } from "#core/model/text/formatting.ts"
+import { bytesText, countText, durationText, isoSeconds, plural, storedTopicText } from "#core/model/text/formatting.ts"
 import {
   type MergeLimit,
   type PlacementStorage,
   StorageCommand,
   type StorageStatus,
   type Undeletion
-} from "#replication/garbage-collection/storage-requests.ts"
+} from "./requests.ts"
 import { GiB } from "#core/model/byte-units.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
-import { storedTopicText } from "#regions/status/words.ts"
 import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
 import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"

@@ -51,3 +51,9 @@ export const durationText = (durationMs: number): string => {
   const { unit, ms: unitMs } = STEPS.find(({ until }) => ms < until)!
   return `${Math.floor(ms / unitMs)} ${unit}`
 }
+
+/** Rounds a rate, because more digits add nothing and would make every status differ from the previous one. */
+export const roundRate = (rate: number): number => (rate >= 10 ? Math.round(rate) : Math.round(rate * 100) / 100)
+
+/** A deleted topic is marked, because a live topic may have the same name. */
+export const storedTopicText = (name: string, isDeleted = false): string => (isDeleted ? `${name} (deleted)` : name)

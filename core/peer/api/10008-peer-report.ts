@@ -4,7 +4,7 @@
  *     request  =>
  *     response => report
  *
- * `report` is UTF-8 JSON (regions/status/agent-report.ts), and is empty while the agent is starting. It is only for
+ * `report` is UTF-8 JSON (regions/agent-report.ts), and is empty while the agent is starting. It is only for
  * operators, and no agent bases a decision on it. Fields may be added without a new API version. The response does not
  * wait for earlier responses.
  */

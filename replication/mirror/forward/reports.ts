@@ -4,13 +4,19 @@ import { truncate } from "#core/model/text/user-text.ts"
 import { type Mutable } from "effect/Types"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type BlockedForwarding } from "#regions/status/log-facts.ts"
 import { divergedOf, goneText, isSealed, placeText } from "#replication/mirror/mirrored-topic.ts"
 import { type Mirror, topicsOfMirror } from "#replication/mirror/mirrors-in-log.ts"
 import { type CollectedReports } from "#replication/mirror/status/collected-reports.ts"
 import { type ForwardedWriter, type ForwardReport, type SwitchedProducer } from "../status/mirror-report.ts"
 import { forwardLimits } from "./limits.ts"
 import { switchedKeyOf, type SwitchedWrite } from "./switched-producers.ts"
+
+/** The topics whose writes a mirror with `forward` cannot send to its source. */
+export interface BlockedForwarding {
+  readonly mirror: string
+  readonly isPaused: boolean
+  readonly topics: ReadonlyArray<string>
+}
 
 /** Counts the writes that this agent forwards for one mirror. */
 export class ForwardTally {

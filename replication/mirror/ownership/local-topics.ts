@@ -5,7 +5,7 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { type Shortened } from "#regions/status/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"

@@ -4,7 +4,7 @@
  */
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { type Shortened } from "#regions/status/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { reservationsOf } from "#core/log/features/ownership/reserved-names.ts"
 import {

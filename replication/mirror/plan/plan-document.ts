@@ -3,7 +3,7 @@
  * one plan for each mirror. The rules of cluster-status.ts apply: the field names are a public interface, `null` means
  * that a value is unknown, and times are in UTC.
  */
-import { type Shortened } from "#regions/status/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
 import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
 export interface MirrorPlan {

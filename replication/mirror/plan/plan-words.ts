@@ -1,5 +1,5 @@
 /** Formats the plan of a mirror for the terminal and the status page [pure]. */
-import { type Shortened } from "#regions/status/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
 import {
   isOwnedHere,
   type MirrorPlan,

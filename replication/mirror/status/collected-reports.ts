@@ -4,8 +4,8 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { type PeerLinks } from "#core/peer/peer-links.ts"
 import { requestReport } from "#core/peer/peer-report.ts"
-import { type AgentReport, decodeReport } from "#regions/status/agent-report.ts"
-import { statusLimits } from "#regions/status/limits.ts"
+import { type AgentReport, decodeReport } from "#regions/agent-report.ts"
+import { regionLimits } from "#regions/limits.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type GroupSync, type MirrorReport, mirrorReportsIn } from "./mirror-report.ts"
 import { type MirrorServices } from "../mirror-services.ts"
@@ -46,7 +46,7 @@ export const collectReports = Effect.fnUntraced(function* (
       if (report === undefined) return []
       return [{ name: agent.name, report: members.has(agent.session) ? report : forwardedPartOf(report) }]
     }),
-    { concurrency: statusLimits.statusAgentsMax }
+    { concurrency: regionLimits.reportingAgentsMax }
   )
   return reportsByMirror(log, reports.flat())(mirror)
 })

@@ -4,7 +4,7 @@
  * The fields `trouble` and `troubles` hold problem messages. Their names are part of the released JSON format.
  */
 import { Option, Schema } from "effect"
-import { type AgentReport } from "#regions/status/agent-report.ts"
+import { type AgentReport } from "#regions/agent-report.ts"
 
 const Count = Schema.Finite
 const Texts = Schema.Array(Schema.String)

@@ -1,7 +1,7 @@
 /** Combines the observations of all agents into producers, and judges each of them [pure]. */
 import { meanBatchBytesOf, sumOfLoads } from "#core/telemetry/produce-load.ts"
-import { roundRate } from "#regions/status/words.ts"
-import { isMostlyWaiting, waitsForEachResponse } from "../../clients/producer-settings.ts"
+import { roundRate } from "#core/model/text/formatting.ts"
+import { isMostlyWaiting, waitsForEachResponse } from "#core/agent/producer-settings.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type ForwardedConnection, type OtherWriters } from "./agent-observations.ts"
 import { type DirectLoad } from "./direct-loads.ts"

@@ -2,7 +2,7 @@
  * The forecast of each producer's throughput after a promotion [pure]. It is the field `throughput` in the JSON of
  * `meridian mirror plan`, and of the dry runs of `promote` and `apply`. The field names are a public interface.
  */
-import { type Shortened } from "#regions/status/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
 
 export interface ThroughputForecast {
   /** The producers that will fall behind come first, and then the unknown ones. */

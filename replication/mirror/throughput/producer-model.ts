@@ -17,12 +17,11 @@
  * Full batches reveal the batch size for both cases (core/telemetry/produce-load.ts). An idempotent producer of a known
  * library is assumed to have its default window, unless it is blocked on a smaller one.
  */
-import { bytesText, plural } from "#core/model/text/formatting.ts"
+import { bytesText, plural, roundRate } from "#core/model/text/formatting.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { type TimeRange } from "#core/produce/write-times.ts"
 import { meanBatchBytesOf, type ProduceLoad } from "#core/telemetry/produce-load.ts"
-import { roundRate } from "#regions/status/words.ts"
-import { clientListLimits } from "../../clients/limits.ts"
+import { agentLimits } from "#core/agent/limits.ts"
 import {
   adviceOf,
   isKnownLibrary,
@@ -30,7 +29,7 @@ import {
   type LimitCause,
   settingsOf,
   waitingText
-} from "../../clients/producer-settings.ts"
+} from "#core/agent/producer-settings.ts"
 import { type Judgement, type Verdict } from "./forecast-document.ts"
 
 export interface ObservedProducer {
@@ -82,7 +81,7 @@ export const judgeProducer = (producer: ObservedProducer, latencyOf: LatencyOf):
   const highest = (field: "best" | "worst"): Usage =>
     usages.reduce((most, each) => (each[field] > most[field] ? each : most))
   const [certain, possible] = [highest("best"), highest("worst")]
-  const isObserved = load.seconds >= clientListLimits.producerObservedSecondsMin
+  const isObserved = load.seconds >= agentLimits.producerObservedSecondsMin
   const verdict = isObserved ? verdictOf(certain.best, possible.worst) : "unknown"
   const { cause, why } = verdict === "falls-behind" ? certain : possible
   const mayGetAliases = producer.isIdempotent && !load.isTransactional && connected?.brokerIds === 1

@@ -1,7 +1,7 @@
 /** Loads a realistic playground with 50 MiB/s, and has `meridian cost` price its counters at S3's prices. */
 import { join } from "node:path"
 import { GiB, MiB } from "#core/model/byte-units.ts"
-import { HOURS_PER_MONTH } from "#replication/cost/cost-model.ts"
+import { HOURS_PER_MONTH } from "#reports/cost/cost-model.ts"
 import { delay, run } from "../../peers/child-process.ts"
 import { sources } from "../../system/harness.ts"
 import { DISTANT_REGIONS } from "../../system/regions/distant-regions.ts"

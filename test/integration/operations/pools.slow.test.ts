@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { type AgentFlags, NO_AUTOMATIC_GUESTS, startAgentProcess } from "../../support/agent-process.ts"
 import { FIXED_MEMORY } from "../../support/fixed-memory.ts"
 import { freePort } from "../../support/free-ports.ts"

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { LIMIT_NAMES } from "#core/telemetry/capacity-limits.ts"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import { runMeridian } from "../../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"

@@ -1,7 +1,7 @@
 // The search for the topics of a lost segment also finds runs in index pages. The test runs three agents in one process.
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { watchLostRecords } from "#replication/status/lost-records.ts"
+import { watchLostRecords } from "#reports/status/lost-records.ts"
 import { eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
 import { flushAll } from "../rewritten-cluster.ts"
 

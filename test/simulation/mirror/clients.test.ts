@@ -5,7 +5,7 @@
 import { assert, it } from "vitest"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { PeerCommand } from "#core/peer/api/10011-peer-command.ts"
-import { type ClientList } from "#replication/clients/client-list.ts"
+import { type ClientList } from "#reports/clients/client-list.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 it("lists and forecasts the clients of another agent, and hides their ids on an HTTP port without a token", () => {

@@ -5,7 +5,7 @@
 import { assert, it } from "vitest"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { fetchOtherTopologies } from "#regions/status/other-topologies.ts"
+import { fetchOtherTopologies } from "#regions/topology/other-topologies.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { setUp } from "./two-way-mirror.ts"
 

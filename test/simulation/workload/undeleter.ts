@@ -1,7 +1,7 @@
 /** Sets a short grace period for deleted topics, and undeletes some of them through a random agent. */
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { undelete } from "#replication/garbage-collection/storage-command.ts"
+import { undelete } from "../../../bin/commands/storage/handlers.ts"
 import { streamOf } from "../engine/prng.ts"
 import { type Simulation } from "../simulation.ts"
 import { guarded } from "./actor.ts"

@@ -8,8 +8,8 @@ import { writeFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { type AddressInfo } from "node:net"
 import { join } from "node:path"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { statusPage } from "../../../bin/status/status-page.ts"
+import { type ClusterStatus } from "#reports/status/cluster-status.ts"
+import { statusPage } from "../../../bin/agent/status-page.ts"
 import { type Page, startChromium } from "../../peers/chromium.ts"
 import {
   BUCKET_DOWN,

@@ -56,7 +56,7 @@ describe("the package", () => {
   })
 
   it("depends on native modules only: everything else is in the bundle, and belongs to devDependencies", () => {
-    const loaded = ["core", "backends", "regions", "replication", "bin"].flatMap((folder) => {
+    const loaded = ["core", "backends", "regions", "replication", "reports", "bin"].flatMap((folder) => {
       const files = readdirSync(join(repository, folder), { recursive: true, encoding: "utf8" })
       return files
         .filter((name) => name.endsWith(".ts"))

@@ -12,7 +12,7 @@ import { layeredSettings } from "#core/config/setting-sources.ts"
 import { defaultSettings, parseSettings, SETTINGS } from "#core/config/settings.ts"
 import { GiB, MiB } from "#core/model/byte-units.ts"
 import { threadsOfCores } from "#core/config/thread-settings.ts"
-import { sharedSettings } from "#regions/status/topology-problems.ts"
+import { sharedSettings } from "#reports/status/overview/topology-problems.ts"
 
 const SIZES = [0.25, 1, 1.1, 1.5, 2, 3, 4, 8, 16, 64, 4_096].map((gib) => Math.floor(gib * GiB))
 

@@ -7,11 +7,11 @@ import { join } from "node:path"
 import { Result } from "effect"
 import { assert, it } from "vitest"
 import { parseTopology, type Topology } from "#regions/topology/topology.ts"
-import { agentsNeeded } from "#replication/cost/bill/agents-needed.ts"
-import { dollarsOf, gibPerMonth } from "#replication/cost/bill/bill.ts"
-import { kafkaBillOf } from "#replication/cost/bill/kafka-bill.ts"
-import { SERVICE_PRICES } from "#replication/cost/bill/service-prices.ts"
-import { wholeBillOf } from "#replication/cost/bill/whole-bill.ts"
+import { agentsNeeded } from "#reports/cost/bill/agents-needed.ts"
+import { dollarsOf, gibPerMonth } from "#reports/cost/bill/bill.ts"
+import { kafkaBillOf } from "#reports/cost/bill/kafka-bill.ts"
+import { SERVICE_PRICES } from "#reports/cost/bill/service-prices.ts"
+import { wholeBillOf } from "#reports/cost/bill/whole-bill.ts"
 import { billsText } from "../../../bin/commands/cost/bill-report.ts"
 import { textReport } from "../../../bin/commands/cost/report.ts"
 import { planStarter, STARTER_COMMAND, STARTER_FLUSH_INTERVAL_MS } from "../../support/starter-bill.ts"
@@ -24,7 +24,7 @@ import {
   type Region,
   threeRegionsWith,
   topologyOf
-} from "../replication/cost/deployments.ts"
+} from "../reports/cost/deployments.ts"
 
 const read = (path: string) => readFileSync(join(repository, path), "utf8")
 const whole = (dollars: number) => Math.round(dollars).toLocaleString("en-US")

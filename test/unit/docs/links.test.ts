@@ -7,7 +7,7 @@ import { dirname, join, normalize } from "node:path"
 import { assert, describe, it } from "vitest"
 import { repository } from "../../support/repository.ts"
 
-const FOLDERS = "{backends,bin,core,docs,regions,replication,terraform}"
+const FOLDERS = "{backends,bin,core,docs,regions,replication,reports,terraform}"
 const PAGES = ["*.md", `${FOLDERS}/**/*.md`, "test/**/*.md"]
 const README_CHARACTERS_MAX = 6_000
 
@@ -67,7 +67,7 @@ describe("paths in code spans", () => {
   }
 
   it("exist if they start with a top-level folder", () => {
-    const fromRoot = /^(backends|bin|core|docs|regions|replication|terraform|test)\/[\w./-]+$/
+    const fromRoot = /^(backends|bin|core|docs|regions|replication|reports|terraform|test)\/[\w./-]+$/
     assert.deepEqual(
       missingPaths(fromRoot, (path) => existsSync(join(repository, path))),
       []

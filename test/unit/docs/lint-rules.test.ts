@@ -111,12 +111,12 @@ const loadedWith = (entry: string): Array<string> =>
 it("loads no code of the agent before the program has chosen a command", () => {
   const loaded = loadedWith("bin/meridian.ts")
   assert.include(loaded, "bin/commands/topic/flags.ts")
-  assert.isEmpty(loaded.filter((file) => /^(bin\/agent|core\/agent|replication)\//.test(file)))
+  assert.isEmpty(loaded.filter((file) => /^(bin\/agent|core\/agent|replication|reports)\//.test(file)))
 })
 
 it("loads the views for `meridian status`, but neither their collectors nor the agent", () => {
   const loaded = loadedWith("bin/commands/status/status.ts")
-  assert.include(loaded, "replication/status/sections/topics/view.ts")
+  assert.include(loaded, "reports/status/sections/topics/view.ts")
   const ofAgent = /^(bin\/agent|core\/agent\/handlers|core\/log\/state)\/|\/collect\.ts$/
   assert.isEmpty(loaded.filter((file) => ofAgent.test(file)))
 })

@@ -4,7 +4,7 @@ import { assert, it } from "vitest"
 import { requestOf } from "#core/agent/cluster-commands.ts"
 import { limits } from "#core/model/limits.ts"
 import { makeCommandHandler } from "#core/peer/peer-commands.ts"
-import { ClientsCommand } from "#replication/clients/client-requests.ts"
+import { ClientsCommand } from "#reports/clients/client-requests.ts"
 
 it("responds with an error instead of a result that is too large", () => {
   const run = () => Effect.succeed("x".repeat(limits.peerFrameBytesMax))

@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
 import { isAutoInlineRecommended } from "#core/produce/inline/inline-conditions.ts"
 import { inlineCheckOf, inlineWarnings } from "#regions/inline-check.ts"
-import { section } from "#replication/status/sections/inline/view.ts"
+import { section } from "#reports/status/sections/inline/view.ts"
 
 const REGIONS = { failureDomain: "region", writes: 2 }
 const ZONES = { failureDomain: "zone", writes: 2 }

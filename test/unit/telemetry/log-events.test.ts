@@ -34,7 +34,7 @@ const reference = (): string =>
     .join("\n\n")
 
 const sources = (): ReadonlyArray<{ readonly path: string; readonly text: string }> =>
-  globSync("{backends,bin,core,regions,replication}/**/*.ts", { cwd: repository })
+  globSync("{backends,bin,core,regions,replication,reports}/**/*.ts", { cwd: repository })
     .filter((path) => !path.startsWith("core/telemetry/"))
     .map((path) => ({ path, text: readFileSync(join(repository, path), "utf8") }))
 

@@ -6,7 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Scope } from "effect"
 import { acceptLoss, readLosses } from "#core/log/tail/log-history.ts"
-import { statusLimits } from "#regions/status/limits.ts"
+import { statusLimits } from "#reports/status/limits.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
 import { batchOf, commitOf, createTopicOf, runOf } from "../log-builders.ts"
 import { agentOf, allRows, inTime, makeWorld, nowMs, setClock } from "../log-harness.ts"

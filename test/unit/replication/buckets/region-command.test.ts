@@ -17,7 +17,7 @@ import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { regionHandlers } from "#replication/buckets/region-command.ts"
-import { type AgentReport, encodeReport } from "#regions/status/agent-report.ts"
+import { type AgentReport, encodeReport } from "#regions/agent-report.ts"
 import { startAgent } from "../../regions/started-agent.ts"
 import { runCommand } from "../../../support/cluster-commands.ts"
 

@@ -9,7 +9,7 @@ import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { localSetOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { undelete } from "#replication/garbage-collection/storage-command.ts"
+import { undelete } from "../../../../bin/commands/storage/handlers.ts"
 import { batchOf, commitOf, createTopicOf, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
 
 const logOf = (state: MutableLogState) =>

@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "vitest"
-import { wholeBillOf } from "#replication/cost/bill/whole-bill.ts"
+import { wholeBillOf } from "#reports/cost/bill/whole-bill.ts"
 import { type Bills, billsJson, billsText } from "../../../../../bin/commands/cost/bill-report.ts"
 import { billsOf, type CostFlags, flagProblem } from "../../../../../bin/commands/cost/cost.ts"
 import {
@@ -15,7 +15,7 @@ import {
   threeRegionsWith,
   topologyDocumentOf,
   topologyOf
-} from "../../../replication/cost/deployments.ts"
+} from "../../../reports/cost/deployments.ts"
 import { runMeridian } from "../../meridian-process.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 

@@ -5,7 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { AgentStatus } from "#replication/status/agent-status.ts"
+import { AgentStatus } from "#reports/status/agent-status.ts"
 import { topicHandlers } from "../../../../../bin/commands/topic/handlers.ts"
 import { descriptionText } from "../../../../../bin/commands/topic/topic.ts"
 import { runCommand } from "../../../../support/cluster-commands.ts"

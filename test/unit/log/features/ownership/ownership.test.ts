@@ -89,7 +89,7 @@ describe("the stored ownership", () => {
 
   it("is read and written only by its codec", () => {
     const cwd = join(import.meta.dirname, "../../../../..")
-    const users = globSync("{core,regions,replication,bin}/**/*.ts", { cwd }).filter((file) =>
+    const users = globSync("{core,regions,replication,reports,bin}/**/*.ts", { cwd }).filter((file) =>
       /\bMIRROR_(\w+_)?CONFIG\b/.test(readFileSync(join(cwd, file), "latin1"))
     )
     assert.deepEqual(users, ["core/model/mirror-config.ts"])

@@ -1,0 +1,79 @@
+/**
+ * The result of `meridian clients --json` [pure]. The field names are a public interface. The status has a part of these
+ * fields, so this file also runs in the browser.
+ */
+import { type Traffic } from "#reports/status/overview/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
+
+export interface ClientList<Row = Application> {
+  /** The applications that need attention come first, and then the busiest. `total` is a lower bound if there are gaps. */
+  readonly applications: Shortened<Row>
+  /** The defects that the listed applications have. */
+  readonly defects: ReadonlyArray<DescribedDefect>
+  /** The reasons why clients may be missing, or their rates too low. */
+  readonly gaps: ReadonlyArray<string>
+}
+
+/** The facts that identify nobody. */
+export interface ClientGroup extends Traffic {
+  /** The library and its version are empty if they are unknown. */
+  readonly library: string
+  readonly version: string
+  readonly region: string
+  /** The open connections. */
+  readonly connections: number
+  readonly produceRequestsPerSecond: number
+  /** The mean time from reading a Produce request to responding, or null if there was no response. */
+  readonly produceLatencyMs: number | null
+  /** Null unless the agents have seen that the application's own settings limit one of its producers. */
+  readonly limit: OwnLimit | null
+  /** Whether the client id names a zone that the region does not have. */
+  readonly hasUnknownZone: boolean
+  /** The ids of the known defects that the application or its operator must work around. */
+  readonly defects: ReadonlyArray<string>
+  /** The ids of the known defects that agents work around. */
+  readonly avoidedDefects: ReadonlyArray<string>
+}
+
+/** The connections of one application in one region. */
+export interface Application extends ClientGroup {
+  /** If the instances have different ids, `*` replaces the parts that differ. */
+  readonly clientId: string
+  readonly principal: string
+  readonly hosts: Names
+  readonly topics: Names
+}
+
+export interface Names {
+  readonly shown: ReadonlyArray<string>
+  readonly hasMore: boolean
+}
+
+export interface OwnLimit {
+  readonly cause: string
+  readonly why: string
+  /** The change, with the library's own names of its settings. */
+  readonly advice: string
+}
+
+export interface DescribedDefect {
+  readonly id: string
+  readonly problem: string
+  readonly advice: string
+}
+
+export const needsAttention = (group: ClientGroup): boolean => findingsText(group) !== ""
+
+export const UNKNOWN_ZONE_ADVICE =
+  "zone=NAME in the client id is not a zone of the region, so the client uses agents of all zones: write a zone of the topology"
+
+export const libraryText = ({ library, version }: Pick<ClientGroup, "library" | "version">): string =>
+  `${library || "unknown"} ${version}`.trimEnd()
+
+/** Returns a few words for a table's cell. They are empty if there is no finding. */
+export const findingsText = ({ limit, defects, hasUnknownZone }: ClientGroup): string =>
+  [
+    ...(limit === null ? [] : [`limited by ${limit.cause}`]),
+    ...(defects.length > 0 ? ["known bugs"] : []),
+    ...(hasUnknownZone === true ? ["unknown zone"] : [])
+  ].join(", ")

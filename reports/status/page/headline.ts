@@ -1,0 +1,138 @@
+/** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
+import { isLive, type Overview, type RegionLoss, type StatusProblem } from "../overview/overview.ts"
+import { isDown, maintenanceOf, problemText } from "../overview/words.ts"
+import { type Tone } from "../cell.ts"
+import { hasReadyAgent, isPlanned } from "./conditions.ts"
+
+export interface Headline {
+  readonly tone: Tone
+  /** The worst problem, or an empty string if there is none. */
+  readonly problem: string
+  readonly title: string
+  readonly lead: string
+}
+
+export const headlineOf = (status: Overview): Headline => {
+  const { state, problems } = status
+  if (state === "healthy") return incompleteHeadline(status) ?? healthyHeadline(status)
+  // Maintenance must not hide a failure that happens at the same time.
+  const worst = problems.find((each) => !isPlanned(each, status)) ?? problems[0]
+  const problem = worst === undefined ? "Producers cannot write." : problemSentence(worst, status)
+  if (state === "unavailable") {
+    const records = problems.find(({ kind }) => kind === "records")
+    const lead = records === undefined ? "Acknowledged records are safe." : problemSentence(records, status)
+    return { tone: "bad", problem, title: "", lead: worst?.why ?? lead }
+  }
+  const ofTopics = problems.filter(isOfTopics)
+  const stranded = status.ifRegionLost.filter((loss) => isDown(loss) && loss.clients?.stranded.length)
+  if (stranded.length > 0) {
+    const causes = stranded.map(({ clients }) => sentence(clients!.why!))
+    const lead = [...causes, ...ofTopics.map((each) => problemSentence(each, status))].join(" ")
+    return { tone: "bad", problem, title: "Clients cannot fail over.", lead }
+  }
+  if (ofTopics.length > 0) return topicsHeadline(status, isOfTopics(worst!) ? undefined : problem, ofTopics)
+  const isMaintenance = worst !== undefined && isPlanned(worst, status)
+  const incomplete = isMaintenance ? incompleteHeadline(status) : undefined
+  if (incomplete !== undefined) return incomplete
+  const lead = [...(isMaintenance ? ["This is planned maintenance."] : []), ...readable(status), forecastOf(status)]
+  return { tone: isMaintenance ? "planned" : "bad", problem, title: "Writes continue.", lead: lead.join(" ") }
+}
+
+const isOfTopics = ({ kind }: StatusProblem): boolean => ["placement", "records", "mirror"].includes(kind)
+
+/** The names of topics can be long, so they are in the lead. `cause` is a more severe problem, such as a failed region. */
+const topicsHeadline = (
+  status: Overview,
+  cause: string | undefined,
+  problems: ReadonlyArray<StatusProblem>
+): Headline => {
+  const affected = "Topics are affected."
+  const lead = [...problems.map((each) => problemSentence(each, status)), "Writes to other topics continue."]
+  return { tone: "bad", problem: cause ?? affected, title: cause === undefined ? "" : affected, lead: lead.join(" ") }
+}
+
+/**
+ * Returns a headline if a region has no agent that is known to be ready. An agent that is starting or sends no report
+ * is not listed as a problem, but it is not known to serve clients either.
+ */
+const incompleteHeadline = ({ regions }: Overview): Headline | undefined => {
+  const unconfirmed = regions
+    .filter((region) => !region.isBucketsOnly && !region.isDrained && !hasReadyAgent(region))
+    .map(({ name }) => name)
+  if (unconfirmed.length === 0) return undefined
+  const lead = `No agent in ${anyOf(unconfirmed)} has reported that it is ready.`
+  return { tone: "unknown", problem: "", title: "The status is incomplete.", lead }
+}
+
+const healthyHeadline = (status: Overview): Headline => {
+  const { regions } = status
+  const areAllServing = regions.length > 1 && regions.every(({ isBucketsOnly }) => !isBucketsOnly)
+  const title = areAllServing ? `All ${numberText(regions.length)} regions are serving.` : "The cluster is healthy."
+  return { tone: "good", problem: "", title, lead: forecastOf(status) }
+}
+
+/** The sentence about a region that is down names all such regions. */
+const problemSentence = (problem: StatusProblem, status: Overview): string => {
+  if (isPlanned(problem, status)) {
+    return `${problem.name} is ${maintenanceOf(status.buckets.filter(({ region }) => region === problem.name))}.`
+  }
+  // A region that has lost only its serving agents is not down.
+  const down = status.problems.filter(
+    (each) =>
+      each.kind === "region" &&
+      !isPlanned(each, status) &&
+      !status.regions.some(({ name, agents }) => name === each.name && agents.some(isLive))
+  )
+  if (!down.includes(problem)) return sentence(problemText(problem))
+  return `${listOf(
+    down.map(({ name }) => name),
+    "and"
+  )} ${down.length === 1 ? "is" : "are"} down.`
+}
+
+const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+
+/** For a region that is already down, its entry in `ifRegionLost` describes the current state. */
+const readable = ({ ifRegionLost }: Overview): ReadonlyArray<string> =>
+  ifRegionLost.some(({ isLost, reads }) => isLost && reads.extent === "all")
+    ? ["Every acknowledged record can still be read."]
+    : []
+
+const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
+
+const numberText = (count: number): string => NUMBERS[count] ?? String(count)
+
+const listOf = (names: ReadonlyArray<string>, conjunction: string): string =>
+  names.length === 1 ? names[0]! : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`
+
+const anyOf = (names: ReadonlyArray<string>): string => listOf(names, "or")
+
+const forecastOf = ({ ifRegionLost }: Overview): string => {
+  // The buckets of a region that is down may still work, and be needed.
+  const remaining = ifRegionLost.filter((loss) => !loss.isLost && !(isDown(loss) && isHarmless(loss)))
+  const downCount = ifRegionLost.filter(isDown).length
+  const isOneDown = downCount > 0
+  const needed = remaining.filter((loss) => !isHarmless(loss)).map(({ region }) => region)
+  if (needed.length === 0) {
+    return `If ${isOneDown ? "another" : "any one"} region failed now, clients would continue to write and read.`
+  }
+  if (remaining.every((loss) => isHarmless(loss) || (loss.writes.goOn && loss.reads.isByPlacement))) {
+    return `Quorum topics would survive the loss of any one region. Losing ${anyOf(needed)} would affect async or local topics.`
+  }
+  const stranding = remaining
+    .filter(({ writes }) => writes.isByClients && !writes.isUnknown)
+    .map(({ region }) => region)
+  if (stranding.length > 0 && remaining.every(({ writes }) => writes.goOn || writes.isUnknown || writes.isByClients))
+    return `If ${anyOf(stranding)} failed now, its clients could not fail over, because guest listeners are missing.`
+  if (remaining.every((loss) => isHarmless(loss) || (loss.writes.isUnknown && loss.writes.isByClients)))
+    return "It is not known whether clients could fail over to another region."
+  if (remaining.every((loss) => isHarmless(loss) || loss.writes.isUnknown)) {
+    return "It is not known whether the metadata database would survive the loss of a region."
+  }
+  if (isOneDown && needed.length === remaining.length)
+    return `The cluster cannot lose another region until ${downCount === 1 ? "the" : "a"} failed one is back.`
+  return `Losing ${anyOf(needed)} now would interrupt writes or reads.`
+}
+
+export const isHarmless = ({ writes, reads }: Pick<RegionLoss, "writes" | "reads">): boolean =>
+  writes.goOn && reads.extent === "all"

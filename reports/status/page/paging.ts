@@ -1,0 +1,30 @@
+/** Selects the rows that a table shows: it applies the search, and cuts out one page [pure]. */
+import { type Shortened } from "#core/model/collections/shortened.ts"
+
+export const ROWS_PER_PAGE = 8
+
+export interface Page<Item> {
+  readonly rows: ReadonlyArray<Item>
+  /** The page number, from 0. It is lower than the requested number if the list has become shorter. */
+  readonly index: number
+  readonly isLast: boolean
+  /** The position in the list, for example `9–16 of 35`. */
+  readonly summary: string
+}
+
+/** The search is a case-insensitive substring match on the name. */
+export const pageOf = <Item extends { readonly name: string }>(
+  { shown, total }: Shortened<Item>,
+  request: { readonly search: string; readonly index: number }
+): Page<Item> => {
+  const search = request.search.trim().toLowerCase()
+  const matches = shown.filter(({ name }) => name.toLowerCase().includes(search))
+  const lastIndex = Math.max(0, Math.ceil(matches.length / ROWS_PER_PAGE) - 1)
+  const index = Math.max(0, Math.min(request.index, lastIndex))
+  const first = index * ROWS_PER_PAGE
+  const rows = matches.slice(first, first + ROWS_PER_PAGE)
+  const position = rows.length === 0 ? "No matches" : `${first + 1}–${first + rows.length} of ${matches.length}`
+  // Without this note, an empty search result would suggest that the item does not exist.
+  const unlisted = total > shown.length ? ` (${total - shown.length} more are not listed or searched)` : ""
+  return { rows, index, isLast: index === lastIndex, summary: position + unlisted }
+}

@@ -1,0 +1,96 @@
+/**
+ * Takes the archive's state from the sequencer's report. The other agents learn of its progress only through the
+ * database, so they overstate the lag while they cannot read it.
+ */
+import { Effect, Schema } from "effect"
+import { reportsWith } from "#regions/agent-report.ts"
+import { type StatusProblem } from "../../overview/overview.ts"
+import { sinceOf } from "../../overview/words.ts"
+import { ArchiveStatus } from "#replication/archive/archiver.ts"
+import { archiveLimits } from "#replication/archive/limits.ts"
+import { type Collector, defineSection } from "../../collector.ts"
+import { type ArchiveFields, type ArchiveState, section as view } from "./view.ts"
+
+const ArchiveReport = Schema.Struct({
+  archive: Schema.Struct({
+    mode: Schema.Literals(["on", "disabled", "unprotected"]),
+    archivedSeq: Schema.Finite,
+    lagMs: Schema.Finite,
+    baseLagMs: Schema.Finite,
+    repairLagMs: Schema.Finite,
+    hasLateChange: Schema.Boolean,
+    failure: Schema.NullOr(Schema.String)
+  })
+})
+type ArchiveReport = typeof ArchiveReport.Type
+
+export const makeCollector = (status: ArchiveStatus["Service"]): Collector<ArchiveFields> => ({
+  report: (): ArchiveReport => {
+    const { archivedSeq, lagMs, hasLateChange } = status.progress
+    const lags = {
+      lagMs: Math.ceil(lagMs),
+      baseLagMs: Math.ceil(status.baseLagMs()),
+      repairLagMs: Math.ceil(status.repairLagMs())
+    }
+    return { archive: { mode: status.mode(), archivedSeq, ...lags, hasLateChange, failure: status.failure() ?? null } }
+  },
+  collect: ({ reports, nowMs }) => {
+    const all = reportsWith(reports, ArchiveReport).map(({ report }) => report)
+    const ofSequencer = all.find(({ sequencer }) => sequencer.isActing)?.archive
+    const archive = combine(all, ofSequencer, ofSequencer?.mode ?? status.mode())
+    return { archive, problems: problemsOf(archive, nowMs) }
+  }
+})
+
+export const section = defineSection(view, Effect.map(ArchiveStatus, makeCollector))
+
+const combine = (
+  all: ReadonlyArray<ArchiveReport>,
+  ofSequencer: ArchiveReport["archive"] | undefined,
+  mode: ArchiveState["mode"]
+): ArchiveState => {
+  if (mode !== "on")
+    return {
+      mode,
+      archivedSeq: null,
+      lagMs: null,
+      baseLagMs: null,
+      repairLagMs: null,
+      hasUnarchivedChange: false,
+      failure: null
+    }
+  const archivedSeq = Math.max(0, ...all.map(({ archive }) => archive.archivedSeq))
+  // Only the agent that has responded to a request knows that it has given up waiting. Its view may be outdated.
+  const isLate = ({ archive }: ArchiveReport): boolean => archive.hasLateChange && archive.archivedSeq === archivedSeq
+  return {
+    mode,
+    archivedSeq: archivedSeq === 0 ? null : archivedSeq,
+    lagMs: ofSequencer?.lagMs ?? null,
+    baseLagMs: ofSequencer?.baseLagMs ?? null,
+    repairLagMs: ofSequencer?.repairLagMs ?? null,
+    hasUnarchivedChange: all.some(isLate),
+    failure: ofSequencer?.failure ?? null
+  }
+}
+
+const problemsOf = (archive: ArchiveState, nowMs: number): ReadonlyArray<StatusProblem> => {
+  const { archivedSeq, lagMs, baseLagMs, repairLagMs, hasUnarchivedChange, failure } = archive
+  const cause =
+    failure === null ? "Check the buckets from the sequencer's region." : `The sequencer reports: ${failure}`
+  const problem = (text: string, risk: string, forMs: number | null): ReadonlyArray<StatusProblem> => [
+    { kind: "archive", name: "", text, why: `${risk} ${cause}`, since: sinceOf(nowMs, forMs ?? undefined) }
+  ]
+  const loss =
+    archivedSeq === null
+      ? "The database may not be rebuildable from the buckets yet."
+      : `If the database is lost now, a rebuild is exact only up to row ${archivedSeq}.`
+  if (hasUnarchivedChange) return problem("a change of topics, configs or access is not archived", loss, lagMs)
+  if ((lagMs ?? 0) >= archiveLimits.lagProblemMs) return problem("the archive is behind", loss, lagMs)
+  if ((baseLagMs ?? 0) >= archiveLimits.baseLagProblemMs)
+    return problem("the archive's next base is overdue", GROWTH, baseLagMs)
+  if ((repairLagMs ?? 0) < archiveLimits.repairLagProblemMs) return []
+  return problem("a bucket's copy of the archive cannot be updated", UNREPAIRED, repairLagMs)
+}
+
+const GROWTH = "The archive keeps deleted inline records and grows, so a rebuild needs more time and memory."
+const UNREPAIRED = "A rebuild may need all other buckets, and that bucket may keep deleted inline records."

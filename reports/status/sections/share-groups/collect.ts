@@ -1,0 +1,71 @@
+/**
+ * Lists the share groups that lag most, from the log state. The lists have the same limits as those of consumer groups.
+ * Members are only counted, because their ids and hosts identify clients.
+ */
+import { Effect } from "effect"
+import { type GroupLag, NO_OFFSET, surveyLags } from "#core/groups/coordinator/group-lag.ts"
+import { type ShareGroup } from "#core/log/features/shares/format.ts"
+import { offsetCountOf, rangesOutside } from "#core/log/features/shares/offset-ranges.ts"
+import { deletedRangesOf, isLocked, startOffsetOf } from "#core/log/features/shares/share-partition.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { makeYielder } from "#core/runtime/slices.ts"
+import { byName } from "../../overview/assemble.ts"
+import { statusLimits } from "../../limits.ts"
+import { SLICE } from "../../overview/log-facts.ts"
+import { type Collector, defineSection, Largest, type StatusSource } from "../../collector.ts"
+import { lagFieldsOf } from "../../lag.ts"
+import { section as view, type ShareGroupsFields, type ShareGroupStatus, type SharePartitionStatus } from "./view.ts"
+
+export const collector: Collector<ShareGroupsFields> = {
+  collect: Effect.fnUntraced(function* ({ log }: StatusSource) {
+    const all: Array<ShareGroupStatus> = []
+    const yieldAfter = makeYielder(SLICE)
+    const { ofShareGroup } = surveyLags(log.state)
+    for (const group of log.state.shares.groups()) {
+      all.push(describeGroup(log, group, ofShareGroup(group)))
+      yield* yieldAfter(1 + all.at(-1)!.partitions.total)
+    }
+    all.sort((left, right) => (right.lag ?? -1) - (left.lag ?? -1) || byName(left, right))
+    return { shareGroups: { total: all.length, shown: limitPartitions(all.slice(0, statusLimits.statusListedMax)) } }
+  })
+}
+
+export const section = defineSection(view, collector)
+
+const describeGroup = (
+  { state, databaseMs }: StatusSource["log"],
+  { groupId, members }: ShareGroup,
+  measured: GroupLag
+): ShareGroupStatus => {
+  const largest = new Largest<SharePartitionStatus>(statusLimits.statusGroupPartitionsMax)
+  const nowMs = databaseMs()
+  let allLocked = 0
+  measured.forEachPartition((log, _offset, lag, missed) => {
+    const { topic, partition, logStartOffset, highWatermark: endOffset } = log
+    const share = state.shares.partition({ groupId, topicId: topic.topicId, partition })
+    const held = share?.pending.filter((range) => isLocked(range, nowMs)) ?? []
+    const locked = share ? offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset))) : 0
+    allLocked += locked
+    largest.add(lag + missed, () => ({
+      topic: topic.name,
+      partition,
+      startOffset: share ? startOffsetOf(share, log) : NO_OFFSET,
+      endOffset,
+      ...lagFieldsOf({ lag, missed, uncommitted: share ? 0 : lag }),
+      locked
+    }))
+  }, statusLimits.statusUncommittedPartitionsMax)
+  const partitions = { ...largest.list(), total: measured.partitions }
+  const lag = partitions.total === 0 ? { lag: null } : lagFieldsOf(measured)
+  return { name: truncate(groupId), members: members.length, ...lag, locked: allLocked, partitions }
+}
+
+/** Every group keeps the partition in which it lags most. The first groups get the remaining rows. */
+const limitPartitions = (groups: ReadonlyArray<ShareGroupStatus>): ReadonlyArray<ShareGroupStatus> => {
+  let spareRows = statusLimits.statusPartitionsMax - groups.length
+  return groups.map(({ partitions, ...group }) => {
+    const shown = partitions.shown.slice(0, 1 + spareRows)
+    spareRows -= shown.length - 1
+    return { ...group, partitions: { ...partitions, shown } }
+  })
+}

@@ -1,0 +1,158 @@
+/** The topics: their state, placement, traffic, size and retention, and their partitions and consumers [pure]. */
+import { bytesText, durationText } from "#core/model/text/formatting.ts"
+import { isServing, type Overview, type TopicCondition, type Traffic } from "../../overview/overview.ts"
+import { type Shortened } from "#core/model/collections/shortened.ts"
+import { type Cell, type Column, type Content, countCell, exactText, NONE, READ, UNKNOWN, WRITTEN } from "../../cell.ts"
+import { lagCell, type LagFields } from "../../lag.ts"
+import { type Block, facts, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
+
+export interface TopicsFields {
+  /** `shown` has the topics with a problem, and then the busiest topics. */
+  readonly topics: Shortened<TopicStatus> & {
+    /** Some traffic belongs to topics that an agent does not count separately, so a rate of 0 proves nothing. */
+    readonly hasUncountedTraffic?: true
+  }
+}
+
+export interface TopicStatus extends Traffic {
+  readonly name: string
+  readonly partitions: number
+  /** The end offset minus the start offset, summed over all partitions. A compacted topic has fewer records. */
+  readonly records: number
+  readonly placement?: string
+  readonly isInline?: boolean
+  readonly state?: TopicCondition
+  /** The size of one copy of the records. */
+  readonly sizeBytes?: number
+  /** Null if the caller may not see the topic's configs. */
+  readonly retention?: Retention | null
+  readonly largestPartitions?: ReadonlyArray<PartitionSize>
+  /** The groups that consume the topic or have offsets in it, by descending lag. */
+  readonly consumers?: Shortened<Consumer>
+}
+
+/** A limit of -1 means that retention deletes nothing for that reason, as in Kafka. */
+export interface Retention {
+  readonly ms: number
+  readonly bytesPerPartition: number
+  readonly isCompacted: boolean
+  /** A mirror topic ignores these limits, because its records are deleted when the source deletes them. */
+  readonly followsSource: boolean
+}
+
+export interface PartitionSize {
+  readonly partition: number
+  readonly startOffset: number
+  readonly endOffset: number
+  readonly sizeBytes: number
+}
+
+export interface Consumer extends LagFields {
+  readonly group: string
+  readonly lag: number
+  readonly isShareGroup?: true
+}
+
+export const section: SectionView<TopicsFields> = {
+  title: "Topics",
+  position: 20,
+  isWide: true,
+  view: ({ topics, regions }) => {
+    if (topics.total === 0) return [onPage(firstStep(regions))]
+    // The topics that have a problem come first, so that they are on the first page.
+    const rows = sortedBy(topics, ({ name, state }) => `${state === "available" ? 1 : 0} ${name}`)
+    const rates = topics.hasUncountedTraffic ? [WRITTEN, READ].map(unlessIdle) : [WRITTEN, READ]
+    return [onPage(table(rows, { nameOf, columns: columnsWith(rates), details: (topic) => detailsOf(topic, rates) }))]
+  }
+}
+
+const firstStep = (regions: Overview["regions"]): Block => {
+  const address = regions.flatMap(({ agents }) => agents).find(isServing)?.address ?? "HOST:9092"
+  const text = `echo hello | kcat -P -b ${address} -t greetings`
+  return note(undefined, "There are no topics yet. Write the first record:", { text, tone: "command" })
+}
+
+const unlessIdle = (column: Column<Traffic>): Column<Traffic> => ({
+  ...column,
+  cell: (row) => (column.cell(row) === NONE ? UNKNOWN : column.cell(row))
+})
+
+const TONES: Readonly<Record<TopicCondition, Cell["tone"]>> = {
+  available: "good",
+  "records-lost": "bad",
+  unavailable: "bad",
+  "records-unreachable": "bad",
+  unknown: "unknown",
+  "partly-writable": "warning",
+  "at-risk": "warning",
+  "not-writable": "bad"
+}
+
+const columnsWith = (rates: ReadonlyArray<Column<Traffic>>): ReadonlyArray<Column<TopicStatus>> => [
+  { head: "topic", kind: "name", cell: nameOf },
+  { head: "state", cell: ({ state = "unknown" }) => ({ tone: TONES[state], text: state.replace("-", " ") }) },
+  { head: "placement", isOptional: true, cell: placementCell },
+  { head: "retention", isOptional: true, cell: retentionCell },
+  ...rates,
+  { head: "size", kind: "number", cell: ({ sizeBytes }) => (sizeBytes === undefined ? UNKNOWN : bytesText(sizeBytes)) },
+  { head: "partitions", kind: "number", isOptional: true, cell: ({ partitions }) => countCell(partitions) },
+  {
+    head: "groups",
+    kind: "number",
+    isOptional: true,
+    cell: ({ consumers }) => (consumers ? countCell(consumers.total) : UNKNOWN)
+  }
+]
+
+const placementCell = ({ placement, isInline }: TopicStatus): Content =>
+  placement === undefined ? UNKNOWN : `${placement}${isInline ? ", inline" : ""}`
+
+const HIDDEN: Cell = {
+  text: "hidden",
+  tone: "unknown",
+  hint: "With ACLs, the page shows configs only if it has a token."
+}
+
+const retentionCell = ({ retention }: TopicStatus): Content => {
+  if (!retention) return retention === null ? HIDDEN : UNKNOWN
+  const { ms, bytesPerPartition, isCompacted, followsSource } = retention
+  if (followsSource) return "as at the source"
+  const parts = [
+    isCompacted && "compacted",
+    ms >= 0 && durationText(ms),
+    bytesPerPartition >= 0 && `${bytesText(bytesPerPartition)} per partition`
+  ]
+  return parts.filter((part) => part !== false).join(", ") || "unlimited"
+}
+
+/** The facts repeat the columns that a narrow screen hides. */
+const detailsOf = (topic: TopicStatus, rates: ReadonlyArray<Column<Traffic>>): ReadonlyArray<Block> => [
+  facts(undefined, [
+    ["placement", placementCell(topic)],
+    ["retention", retentionCell(topic)],
+    ...rates.map(({ head, cell }) => [head, cell(topic)] as const),
+    ["offset span", { text: exactText(topic.records), hint: "A compacted topic has fewer records than offsets." }]
+  ]),
+  table(topic.consumers ?? [], {
+    nameOf: ({ group }) => group,
+    columns: [
+      {
+        head: "consumer group",
+        kind: "name",
+        cell: ({ group, isShareGroup }) => (isShareGroup ? `${group} (share group)` : group)
+      },
+      { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) }
+    ]
+  }),
+  table(sortedBy({ total: topic.partitions, shown: topic.largestPartitions ?? [] }, partitionText), {
+    nameOf: partitionText,
+    columns: [
+      { head: "partition", kind: "name", cell: partitionText },
+      { head: "start offset", kind: "number", isOptional: true, cell: ({ startOffset }) => exactText(startOffset) },
+      { head: "end offset", kind: "number", cell: ({ endOffset }) => exactText(endOffset) },
+      { head: "size", kind: "number", cell: ({ sizeBytes }) => bytesText(sizeBytes) }
+    ]
+  })
+]
+
+const partitionText = ({ partition }: PartitionSize): string => String(partition)
