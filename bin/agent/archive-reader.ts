@@ -9,7 +9,7 @@
  */
 import { Effect, FiberHandle, Layer, type Scope } from "effect"
 import * as Agent from "#core/agent/agent.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { accessLimits } from "#core/security/requests/limits.ts"
 import { checksAccess } from "#core/security/requests/cut-off.ts"
 import * as StatedAclMode from "#core/security/authorization/stated-mode.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
@@ -76,7 +76,7 @@ const read = Effect.fnUntraced(function* (parts: ReaderParts, report: (text: str
   const custody = yield* custodyOf(topology.bucketSets)
   const isSecured = checksAccess(topology.settings, parts.listeners)
   // A reader that is cut off from the buckets would not notice a revocation.
-  const options = { ...viewOptionsOf(parts), silenceMsMax: isSecured ? agentLimits.cutOffMs : Infinity }
+  const options = { ...viewOptionsOf(parts), silenceMsMax: isSecured ? accessLimits.cutOffMs : Infinity }
   if (exposesKey(custody) && isSecured) {
     report(cannotServe("no secret protects it, so it cannot be trusted with users and ACLs"))
     return yield* Effect.never

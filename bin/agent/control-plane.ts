@@ -7,7 +7,7 @@
  * report to other agents.
  */
 import { Context, Effect, Layer } from "effect"
-import { type Handler } from "#core/agent/cluster-commands.ts"
+import { type Handler } from "#core/server/cluster-commands.ts"
 import { encodeReport } from "#regions/agent-report.ts"
 import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { AgentStatus } from "#reports/status/agent-status.ts"

@@ -4,9 +4,6 @@ import { MiB } from "#core/model/byte-units.ts"
 export const agentLimits = {
   /** A producer's settings are judged only after it has been observed for this long. */
   producerObservedSecondsMin: 5,
-  /** How long an agent that is cut off uses its passwords and ACLs. It exceeds the time that a database failover takes. */
-  cutOffMs: 60_000,
-  cutOffCheckMs: 500,
   /** The number of running or queued requests at which a connection's socket is paused. */
   requestsInFlightPerConnection: 64,
   /** The longest that a fetch waits, even if the client requests more. */
@@ -54,8 +51,6 @@ export const agentLimits = {
   barrierWhileRedirectingMs: 1_000,
   /** How long the first request for a coordinator waits for the creation of `__consumer_offsets`. */
   offsetsTopicWaitMs: 2_000,
-  /** The timeout of a command from the `meridian` program, unless the command has its own. */
-  clusterCommandMs: 20_000,
   /** The total number of partitions that one request may create, as in Kafka. */
   partitionsPerRequestMax: 10_000,
   /**
@@ -93,7 +88,5 @@ export const agentLimits = {
   /** The concurrent reads with which an agent checks that the records of a commit or a retry still exist. */
   copyProbesAtOnce: 16,
   /** How long DeleteRecords waits for records that a mirror has yet to feed back to its source. */
-  feedWaitMs: 3_000,
-  /** The pauses between attempts to create `security.firstUser`. */
-  firstUserBackoff: { firstMs: 200, maxMs: 5_000 }
+  feedWaitMs: 3_000
 } as const

@@ -5,7 +5,7 @@
  */
 import { type TlsSettings } from "#core/ports/connector.ts"
 import { type AwsKeys, type BearerToken, type LoginSource } from "#core/ports/login-source.ts"
-import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { hasSasl, hasTls, type SecurityProtocol } from "#core/model/security-protocol.ts"
 
 export interface ClientSecurity {
   readonly protocol: SecurityProtocol

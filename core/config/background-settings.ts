@@ -1,5 +1,4 @@
 /** The settings of merging, compaction, mirrors and repair [pure]. They are part of SETTINGS (settings.ts). */
-import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
 import { GiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { configLimits } from "./limits.ts"
@@ -58,7 +57,7 @@ export const REWRITE_SETTINGS = {
   compactionKeysMax: integer({
     name: "compaction.keys.max",
     unit: "count",
-    defaultValue: compactionLimits.keysMax,
+    defaultValue: configLimits.compactionKeysMax,
     min: 1,
     max: 100_000_000,
     isShared: true,

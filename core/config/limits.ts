@@ -5,6 +5,8 @@ import { limits } from "#core/model/limits.ts"
 
 /** The defaults of budgets are those of an agent with 1 GiB of memory. memory-budgets.ts derives larger ones. */
 export const configLimits = {
+  /** The default of `compaction.keys.max`, which gives a 57 MiB key map. */
+  compactionKeysMax: 3_000_000,
   /** The smallest `memory.bytes`. An idle agent needs almost this much. */
   memoryBytesMin: 256 * MiB,
   /** The memory that no setting changes: an idle process (210 MiB), and the buffers and caches of a fixed size. */

@@ -1,5 +1,4 @@
 /** Reads the configs of a share group [pure]. group-config.ts defines them, and the log stores only valid values. */
-import { type ConfigResource } from "#core/log/format/resource.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 import { groupConfigByName } from "./group-config.ts"
 
@@ -18,7 +17,7 @@ export interface ShareGroupConfig {
 type Configs = ReadonlyMap<string, string>
 
 export const shareGroupConfigOf = (
-  state: { readonly configsOf: (resource: ConfigResource) => Configs },
+  state: { readonly configsOf: (resource: { readonly type: "group"; readonly name: string }) => Configs },
   name: string
 ): ShareGroupConfig => parseConfigs(state.configsOf({ type: "group", name }))
 

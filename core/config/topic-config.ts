@@ -4,7 +4,6 @@
  * Configs are stored and returned as the client wrote them, so tools that read, change and write them back work.
  * Configs that do not apply to object storage (flush.ms, index.interval.bytes, …) are stored but have no effect.
  */
-import { type CompactionConfig } from "#core/log/features/rewrites/compaction-pass.ts"
 import { INLINE_DEFINITION, inlineConflictProblem } from "./inline-config.ts"
 import { PLACEMENT_DEFINITION } from "./placement-config.ts"
 import {
@@ -407,3 +406,13 @@ export const MERIDIAN_TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [
 export const topicConfigByName: ReadonlyMap<string, TopicConfig> = new Map(
   [...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS].map((config) => [config.name, config])
 )
+
+/** The topic configs that control compaction. */
+export interface CompactionConfig {
+  readonly deleteRetentionMs: number
+  readonly minLagMs: number
+  readonly maxLagMs: number
+  readonly dirtyRatioMin: number
+  readonly segmentBytes: number
+  readonly segmentMs: number
+}

@@ -4,7 +4,7 @@ import { type LeaderPolicy, type ReportedPolicy } from "#core/ports/leader-polic
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type ClientAddress, type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
-import { SECURITY_PROTOCOLS } from "#core/security/rules/security-protocol.ts"
+import { SECURITY_PROTOCOLS } from "#core/model/security-protocol.ts"
 import { PeerAddresses } from "./api/10007-peer-addresses.ts"
 import { peerLimits } from "./limits.ts"
 import { type PeerLinks } from "./peer-links.ts"

@@ -14,7 +14,7 @@ import {
   invalid,
   requestOf,
   type ResultOf
-} from "#core/agent/cluster-commands.ts"
+} from "#core/server/cluster-commands.ts"
 import { isObject, parseJson } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"

@@ -14,7 +14,7 @@ import { type Metrics } from "#core/telemetry/metrics.ts"
 import { BlockServer } from "./block-server.ts"
 import { type BlockPeersOptions, layer as blockPeersLayer } from "./peer-block-peers.ts"
 import { type PeerLinks } from "./peer-links.ts"
-import { linksLayer } from "./peered-log.ts"
+import { linksLayer } from "./own-links.ts"
 
 interface RegionBlocksOptions extends RunReaderOptions, BlockPeersOptions {
   /** The shard whose genesis entry has the cluster id. */

@@ -6,7 +6,7 @@
  */
 import { Context } from "effect"
 import { type Client } from "#core/model/client-libraries.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 
 /** A broker as Kafka clients see it. */
 export interface Broker {

@@ -2,7 +2,7 @@
 import { Context, type Effect } from "effect"
 import { type AgentRecord } from "./metadata-store.ts"
 import { type RisingEpoch } from "#core/model/leader-epoch.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 
 /**
  * Whether clients must move away from this agent. `no` means that they can stay, `agent` that they must leave this

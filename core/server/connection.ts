@@ -17,7 +17,7 @@
 import { type Effect, Exit, type Fiber } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type AcceptedTransport } from "#core/ports/network.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { ConnectionHistory } from "./connection-history.ts"
 import { foreignProtocol, FRAME_BYTES_MIN, FrameReader } from "./frame-reader.ts"
 import { serverLimits } from "./limits.ts"

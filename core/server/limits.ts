@@ -2,6 +2,8 @@
 import { KiB, MiB } from "#core/model/byte-units.ts"
 
 export const serverLimits = {
+  /** The timeout of a command from the `meridian` program, unless the command has its own. */
+  clusterCommandMs: 20_000,
   /**
    * A client whose requests are permanently rejected is logged once per `refusalLogMs`. Up to `refusedClientsMax` such
    * clients are remembered.

@@ -5,7 +5,7 @@
 import { type Effect } from "effect"
 import { type Client } from "#core/model/client-libraries.ts"
 import { type TlsSession } from "#core/ports/network.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { type ConnectionHistory } from "./connection-history.ts"
 import { type ProduceOrder } from "./produce-order.ts"
 import { type SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"

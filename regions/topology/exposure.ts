@@ -9,7 +9,7 @@ import { aclModeMissingText, lacksAclMode } from "#core/security/authorization/s
 import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
 import { isLoopback } from "#core/model/host.ts"
 import { settingAdvice } from "#core/model/text/setting-advice.ts"
-import { hasSasl, hasTls } from "#core/security/rules/security-protocol.ts"
+import { hasSasl, hasTls } from "#core/model/security-protocol.ts"
 import { type Topology } from "./topology.ts"
 
 type Exposed = Pick<Topology, "listeners" | "security" | "settings">

@@ -10,7 +10,7 @@
  */
 import { type Problem } from "#core/config/problem.ts"
 import { PORT_MAX } from "#core/model/host.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { agentRegionFault, type NamedRegion } from "./agent-regions.ts"
 import { fillReferences, type ReferenceValues } from "./references.ts"
 import { type TopologyDocument } from "./schema.ts"

@@ -7,7 +7,7 @@
 import { Result, Schema, SchemaParser, SchemaTransformation } from "effect"
 import { type Problem } from "#core/config/problem.ts"
 import { settingByName } from "#core/config/settings.ts"
-import { SECURITY_PROTOCOLS } from "#core/security/rules/security-protocol.ts"
+import { SECURITY_PROTOCOLS } from "#core/model/security-protocol.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { fillReferences, hasReferences, type ReferenceValues } from "./references.ts"
 import { type FieldProblem, pathOf, problemsOfIssue, valueAt } from "./issues.ts"

@@ -12,7 +12,7 @@
  * before, and adds only what has been lost since.
  */
 import { Effect } from "effect"
-import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OpenRewrite, segmentsOfRewrites } from "#core/log/features/rewrites/rewrites.ts"

@@ -4,7 +4,7 @@
  * The change is stored in the log (regions/drained-regions.ts, regions/bucket-members.ts), where every agent sees it.
  */
 import { Effect, Option, Semaphore } from "effect"
-import { type CommandRefused, implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, implement, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
 import { plural } from "#core/model/text/formatting.ts"

@@ -3,7 +3,7 @@
  * request returns the progress.
  */
 import { Schema } from "effect"
-import { declareCommand } from "#core/agent/cluster-commands.ts"
+import { declareCommand } from "#core/server/cluster-commands.ts"
 import { bucketLimits } from "./limits.ts"
 
 const OfRegion = Schema.Struct({ region: Schema.String })

@@ -12,7 +12,7 @@
  */
 import { Effect } from "effect"
 import { sumOf } from "#core/model/collections/sum-of.ts"
-import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, unavailable } from "#core/server/cluster-commands.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"

@@ -8,7 +8,7 @@
  * - An offset becomes a gap only after the log has recorded it as abandoned.
  */
 import { Effect, Semaphore } from "effect"
-import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { movedOutIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"

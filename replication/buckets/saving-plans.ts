@@ -6,7 +6,7 @@
  * offsets that have old copies, and a restore may still find those copies damaged.
  */
 import { Effect } from "effect"
-import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, unavailable } from "#core/server/cluster-commands.ts"
 import { type RewritePlan, sharePartition, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"

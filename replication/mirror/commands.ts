@@ -11,7 +11,7 @@ import {
   type ActionOf,
   type ArgumentsOf,
   implement
-} from "#core/agent/cluster-commands.ts"
+} from "#core/server/cluster-commands.ts"
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"

@@ -14,7 +14,7 @@ import {
   type ResultOf,
   simpleArguments,
   withDefault
-} from "#core/agent/cluster-commands.ts"
+} from "#core/server/cluster-commands.ts"
 import { type AuditFields } from "#core/security/authorization/change-audit.ts"
 import { type MirrorPlan } from "#replication/mirror/plan/plan-document.ts"
 import { type Carried } from "./carry-over/carry-over.ts"

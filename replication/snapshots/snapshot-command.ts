@@ -5,7 +5,7 @@
  * does all the work (core/log/features/snapshots/snapshots.ts), so nothing is left to clean up if this agent stops meanwhile.
  */
 import { Effect } from "effect"
-import { type CommandRefused, implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, implement, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { awaitState, CommitLog } from "#core/log/commit-log.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { logLimits } from "#core/log/limits.ts"

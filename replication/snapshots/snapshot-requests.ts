@@ -1,6 +1,6 @@
 /** Declares the cluster command `snapshot`. Users' scripts depend on the fields of its results. */
 import { Schema } from "effect"
-import { declareCommand, NO_ARGUMENTS, withDefault } from "#core/agent/cluster-commands.ts"
+import { declareCommand, NO_ARGUMENTS, withDefault } from "#core/server/cluster-commands.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
 

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { Agent } from "#core/agent/agent.ts"
 import { type ClientConnection, type ClientTable } from "#core/agent/client-table.ts"
-import { implement } from "#core/agent/cluster-commands.ts"
+import { implement } from "#core/server/cluster-commands.ts"
 import { matchesGlob } from "#core/model/text/glob.ts"
 import { queryAllAgents, type Survey } from "#core/peer/peer-commands.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"

@@ -1,6 +1,6 @@
 /** Declares the cluster command `clients`. */
 import { Schema } from "effect"
-import { declareCommand, reportWith, withDefault } from "#core/agent/cluster-commands.ts"
+import { declareCommand, reportWith, withDefault } from "#core/server/cluster-commands.ts"
 import { type AgentPart } from "./applications.ts"
 import { type Application, type ClientList } from "./client-list.ts"
 import { clientListLimits } from "./limits.ts"

@@ -1,6 +1,6 @@
 /** The status of a running agent: whether it is ready, what is degraded, its report for other agents, and the status of the cluster. */
 import { Context, Effect, Layer } from "effect"
-import { implement } from "#core/agent/cluster-commands.ts"
+import { implement } from "#core/server/cluster-commands.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"

@@ -1,5 +1,5 @@
 /** The cluster command of `meridian status`. */
-import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/agent/cluster-commands.ts"
+import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/server/cluster-commands.ts"
 import { type ClusterStatus } from "./cluster-status.ts"
 
 export const StatusCommand = declareCommand("status", {

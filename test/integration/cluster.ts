@@ -23,7 +23,7 @@ import { type Bucket, type ObjectStore, type ObjectStoreCounters } from "#core/p
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ServerTls } from "#core/ports/network.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { type ClientListener } from "#regions/topology/listeners.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"

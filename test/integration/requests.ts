@@ -1,7 +1,7 @@
 /** Helpers for requests that must succeed at the first attempt. Each uses partition 0 of its topic. */
 import { strict as assert } from "node:assert"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
-import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"

@@ -2,11 +2,11 @@
 import { randomBytes } from "node:crypto"
 import { Effect, Layer } from "effect"
 import * as entropy from "#backends/entropy.ts"
-import { changeSecurityRows } from "#core/security/requests/security-tables.ts"
+import { changeSecurityRows } from "#core/security/authorization/table-changes.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { directLog } from "#core/log/upkeep/direct-log.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { credentialRowOf, type UserCredential } from "#core/security/rules/credentials.ts"
+import { credentialRowOf, type UserCredential } from "#core/security/authentication/credentials.ts"
 import {
   credentialOf,
   deriveSaltedPassword,

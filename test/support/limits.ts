@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { networkLimits } from "#backends/network/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
+import { accessLimits } from "#core/security/requests/limits.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { clientLimits } from "#core/client/limits.ts"
 import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
@@ -45,6 +46,7 @@ const ALL = [
   networkLimits,
   objectStoreLimits,
   programLimits,
+  accessLimits,
   agentLimits,
   clientLimits,
   compactionLimits,

@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
 import { openToRead } from "../metadata/metadata.ts"
 import {

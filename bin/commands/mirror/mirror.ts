@@ -14,7 +14,7 @@ import { abandonedCopyLines, feedLossesOf, lossesOf, problemsOf } from "#replica
 import { EXCLUDING } from "#replication/mirror/document/topic-patterns.ts"
 import { namesText } from "#replication/mirror/mirrored-topic.ts"
 import { nameConflictLines } from "#replication/mirror/ownership/local-topics.ts"
-import { type Send as SendRequest } from "#core/agent/cluster-commands.ts"
+import { type Send as SendRequest } from "#core/server/cluster-commands.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/files.ts"

@@ -2,7 +2,7 @@
 import { shellWord } from "#core/model/text/user-text.ts"
 import { EMULATED_GET_MS, EMULATED_PUT_MS } from "#backends/emulation/delayed-bucket.ts"
 import { wanOf } from "#backends/emulation/wan.ts"
-import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { hasSasl, hasTls, type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { agentGroupText } from "#reports/status/overview/words.ts"
 import { anonymousListener } from "#regions/topology/exposure.ts"

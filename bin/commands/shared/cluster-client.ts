@@ -1,5 +1,5 @@
 /**
- * Sends a command to a running cluster over the port for Kafka clients (core/agent/cluster-commands.ts).
+ * Sends a command to a running cluster over the port for Kafka clients (core/server/cluster-commands.ts).
  *
  * The addresses are tried in order until an agent responds. If an address does not respond quickly, for example because
  * its region is down, the command is also sent to the next address. Several agents may thus run a command, so every
@@ -8,7 +8,7 @@
 import { Effect, Schema, type Scope } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
-import { type Command, requestOf, type Send, UNKNOWN_ACTION } from "#core/agent/cluster-commands.ts"
+import { type Command, requestOf, type Send, UNKNOWN_ACTION } from "#core/server/cluster-commands.ts"
 import { type Address, addressText, parseAddress } from "#core/client/address-book.ts"
 import { type ClientError } from "#core/client/client-error.ts"
 import { connect } from "#core/client/connection.ts"

@@ -4,7 +4,7 @@
  */
 import { Context, Effect, Predicate } from "effect"
 import { Command } from "effect/cli"
-import type { Handler } from "#core/agent/cluster-commands.ts"
+import type { Handler } from "#core/server/cluster-commands.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { toggle } from "./common-flags.ts"
 import { type Reported, WantsJson } from "./output.ts"

@@ -14,7 +14,7 @@
  *    get their committed offsets back. No data is copied.
  */
 import { Effect } from "effect"
-import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { implement, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { NameGuard } from "#core/agent/topics/name-guard.ts"
 import { restrictionsOfName } from "#core/log/features/ownership/reserved-names.ts"
 import { missingRestrictions, restrictionsText } from "#core/model/restrictions.ts"

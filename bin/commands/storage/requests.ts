@@ -1,6 +1,6 @@
 /** Declares the cluster command `storage`: `status` reports what the cluster stores, and `undelete` restores a topic. */
 import { Schema } from "effect"
-import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/agent/cluster-commands.ts"
+import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/server/cluster-commands.ts"
 import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
 import { type SetStorage, type StorageReport } from "#replication/garbage-collection/storage-report.ts"
 

@@ -1,6 +1,6 @@
 /** Handles the cluster command `topic`. */
 import { Effect } from "effect"
-import { implement, invalid, unavailable } from "#core/agent/cluster-commands.ts"
+import { implement, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"

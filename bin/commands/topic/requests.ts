@@ -1,6 +1,6 @@
 /** Declares the cluster command `topic`, which covers the facts about topics and their names that Kafka's APIs do not have. */
 import { Schema } from "effect"
-import { declareCommand } from "#core/agent/cluster-commands.ts"
+import { declareCommand } from "#core/server/cluster-commands.ts"
 
 const Move = Schema.Struct({
   /** One of `MOVE_PHASES`. */

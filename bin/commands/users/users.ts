@@ -7,7 +7,7 @@
 import { hostname, userInfo } from "node:os"
 import { Context, Effect, Layer, type Scope } from "effect"
 import * as SystemEntropy from "#backends/entropy.ts"
-import { type CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused } from "#core/server/cluster-commands.ts"
 import { withAuthor } from "#core/security/requests/direct-change-audit.ts"
 import {
   type ListedCredential,
@@ -27,7 +27,7 @@ import {
   credentialRowOf,
   credentialsOf,
   type UserCredential
-} from "#core/security/rules/credentials.ts"
+} from "#core/security/authentication/credentials.ts"
 import { principalOf, userOf } from "#core/security/rules/principal.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"

@@ -1,7 +1,7 @@
 /**
  * ClusterCommand (key 20000), v0. This private API is not advertised (core/agent/api/20000-cluster-command.ts).
  *
- * The request's declaration sets its permission, its audit event and its timeout (core/agent/cluster-commands.ts).
+ * The request's declaration sets its permission, its audit event and its timeout (core/server/cluster-commands.ts).
  * Invalid arguments get INVALID_REQUEST, a command that cannot run now gets COORDINATOR_NOT_AVAILABLE, and a command
  * that may have been cut short gets REQUEST_TIMED_OUT. Each error has a message for the user.
  *
@@ -12,7 +12,7 @@ import { isObject, parseJson } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"
 import { DONE, errorCodes } from "#core/protocol/error-codes.ts"
 import { ClusterCommand } from "../api/20000-cluster-command.ts"
-import { CommandRefused, invalid } from "../cluster-commands.ts"
+import { CommandRefused, invalid } from "#core/server/cluster-commands.ts"
 import { clusterDenial, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { CLUSTER } from "#core/security/rules/acl.ts"
 import { auditChange } from "#core/security/authorization/change-audit.ts"

@@ -13,7 +13,7 @@ import { Effect } from "effect"
 import { brokerConfigs, clusterConfigs } from "#core/config/broker-config.ts"
 import { agentLimits } from "../limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
-import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
+import { DescribeConfigs, RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import {
   type ConfigDescription,
@@ -25,7 +25,7 @@ import {
 import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
-import { dynamicConfigsOf, RESOURCE_TYPES } from "../topics/resource-configs.ts"
+import { dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { type Certainty, confirmState, errorOfMissing, referenceTo } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/security/authorization/access.ts"
 import { configDenial } from "#core/security/requests/access-checks.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { DescribeUserScramCredentials } from "#core/protocol/api/50-describe-user-scram-credentials.ts"
 import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
-import { credentialIdsIn, iterationsIn } from "#core/security/rules/credentials.ts"
+import { credentialIdsIn, iterationsIn } from "#core/security/authentication/credentials.ts"
 import { SCRAM, SCRAM_MECHANISMS } from "#core/security/rules/scram.ts"
 import { repeatedOf } from "#core/server/topic-lookup.ts"
 import { defineHandler, onCluster } from "../handler.ts"

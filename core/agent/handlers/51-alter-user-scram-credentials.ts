@@ -4,21 +4,21 @@
  * As in Kafka 4.3, a request may list each user only once, even with different mechanisms. The salted password is not
  * stored, because anyone who read it could authenticate. Only the keys derived from it are stored. Unlike Kafka, the
  * handler rejects a credential with which no client could ever authenticate. It also deletes the user's other
- * credential if Meridian derived both from one password (core/security/rules/credentials.ts).
+ * credential if Meridian derived both from one password (core/security/authentication/credentials.ts).
  */
 import { Effect } from "effect"
 import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { AlterUserScramCredentials } from "#core/protocol/api/51-alter-user-scram-credentials.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { credentialKeyOf, credentialRowOf } from "#core/security/rules/credentials.ts"
+import { credentialKeyOf, credentialRowOf } from "#core/security/authentication/credentials.ts"
 import { saslLimits } from "#core/security/rules/sasl/limits.ts"
 import { credentialOf, SCRAM, scramMechanismOf } from "#core/security/rules/scram.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { changeCredentials } from "#core/security/requests/credential-changes.ts"
-import { rowProblem } from "#core/security/requests/security-tables.ts"
+import { rowProblem } from "#core/security/authorization/table-changes.ts"
 
 type Request = RequestOf<typeof AlterUserScramCredentials>
 type Alteration = Request["deletions" | "upsertions"][number]

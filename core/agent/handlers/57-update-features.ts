@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { UpdateFeatures } from "#core/protocol/api/57-update-features.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
-import { FEATURES } from "../features.ts"
+import { FEATURES } from "#core/server/api-versions.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 
 type RequestedUpdate = RequestOf<typeof UpdateFeatures>["featureUpdates"][number]

@@ -10,7 +10,7 @@ import { type ResponseInput } from "#core/protocol/schema.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { RESOURCE_TYPES } from "../topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 
 type Listed = ResponseInput<typeof ListConfigResources>["configResources"][number]

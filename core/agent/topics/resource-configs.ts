@@ -3,9 +3,6 @@ import { type DynamicConfigs } from "#core/config/broker-config.ts"
 import { type AgentServices } from "../handler.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
-/** Kafka's ids of the resource types that have configs. */
-export const RESOURCE_TYPES = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const
-
 /** The dynamic broker configs of this agent. */
 export const dynamicConfigsOf = ({ log, cluster }: Pick<AgentServices, "log" | "cluster">): DynamicConfigs => ({
   broker: log.state.configsOf({ type: "broker", name: String(cluster.selfNodeId) }),

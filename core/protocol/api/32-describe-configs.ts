@@ -53,3 +53,6 @@ export const DescribeConfigs = api({
     })
   }
 })
+
+/** Kafka's ids of the resource types that have configs. */
+export const RESOURCE_TYPES = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const

@@ -3,7 +3,7 @@
  * owner: the name of the mirror that copied the ACL, or empty if the ACL was created in this cluster.
  */
 import { type Effect } from "effect"
-import { changeSecurityRows, rowProblem } from "#core/security/requests/security-tables.ts"
+import { changeSecurityRows, rowProblem } from "./table-changes.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { type Outcome } from "#core/protocol/error-codes.ts"

@@ -15,7 +15,7 @@ import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts
 import { CLUSTER, groupResource, type Operation, type Resource, topicResource } from "#core/security/rules/acl.ts"
 import { type OperationSet } from "#core/security/rules/operation-set.ts"
 import { type Certainty, confirmIfMissing, confirmState, type TopicReference } from "#core/server/topic-lookup.ts"
-import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 
 type Log = CommitLog["Service"]
 

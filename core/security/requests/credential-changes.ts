@@ -7,10 +7,10 @@ import { type SecurityRow } from "#core/log/features/security/security-tables.ts
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { DONE, type Outcome } from "#core/protocol/error-codes.ts"
-import { credentialIdOfKey, credentialKeyOf, withDecoySecret } from "#core/security/rules/credentials.ts"
+import { credentialIdOfKey, credentialKeyOf, withDecoySecret } from "../authentication/credentials.ts"
 import { SCRAM_MECHANISMS } from "#core/security/rules/scram.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { changeSecurityRows } from "./security-tables.ts"
+import { changeSecurityRows } from "../authorization/table-changes.ts"
 
 export interface CredentialChanger {
   readonly log: SecurityLog

@@ -3,7 +3,7 @@
  *
  * The agent is in contact while the database completes its reads and writes, or while entries arrive from the sequencer.
  * Reads alone are not enough, because a replaced primary still serves them. A confirmed outage of the database also
- * counts, because nothing can be revoked then (core/peer/outage-watch.ts). After `agentLimits.cutOffMs` without contact,
+ * counts, because nothing can be revoked then (core/peer/outage-watch.ts). After `accessLimits.cutOffMs` without contact,
  * the agent closes every connection that sends a request, so that its clients try other agents.
  */
 import { Clock, Context, Effect, Layer } from "effect"
@@ -14,9 +14,9 @@ import { DatabaseOutage } from "#core/ports/database-outage.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { hasSasl, type SecurityProtocol } from "#core/security/rules/security-protocol.ts"
+import { hasSasl, type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { accessLimits } from "./limits.ts"
 
 /**
  * Undefined if the agent checks no access, and in the archive reader, which watches the buckets instead
@@ -46,11 +46,11 @@ export const layer: Layer.Layer<never, never, CommitLog | LogCheck | PeerDirecto
     const check = Effect.suspend(() => {
       if (outage.areGroupsFrozen()) hear()
       const aloneMs = Math.min(Math.max(silentMs(), writeOverdueMs()), monotonicMsOf(clock) - heardAtMs)
-      if (isCutOff === aloneMs >= agentLimits.cutOffMs) return Effect.void
+      if (isCutOff === aloneMs >= accessLimits.cutOffMs) return Effect.void
       isCutOff = !isCutOff
       return logEvent(isCutOff ? "access.suspended" : "access.resumed")
     })
-    yield* startBackgroundTask({ work: check, pauseMs: agentLimits.cutOffCheckMs })
+    yield* startBackgroundTask({ work: check, pauseMs: accessLimits.cutOffCheckMs })
     return () => isCutOff
   })
 )

@@ -1,7 +1,7 @@
 /** The cluster command of `meridian acls denials`. Its result has one report for each agent. */
 import { Schema } from "effect"
 import { type AgentDenials } from "#core/security/authorization/denial-report.ts"
-import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/agent/cluster-commands.ts"
+import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/server/cluster-commands.ts"
 
 export const AclsCommand = declareCommand("acls", {
   denials: {

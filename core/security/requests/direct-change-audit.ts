@@ -12,7 +12,7 @@
 import { Effect, FiberSet, Option, Schema, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
-import { DIRECT_CHANGE_KEY } from "#core/security/rules/credentials.ts"
+import { DIRECT_CHANGE_KEY } from "../authentication/credentials.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { auditCredentials } from "./credential-changes.ts"
 

@@ -16,12 +16,12 @@ import {
   credentialRowOf,
   credentialsOf,
   DECOY_KEY
-} from "#core/security/rules/credentials.ts"
+} from "../authentication/credentials.ts"
 import { saslLimits } from "#core/security/rules/sasl/limits.ts"
 import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { accessLimits } from "./limits.ts"
 
 const FIELD = "security.firstUser"
 
@@ -39,7 +39,7 @@ export const makeFirstUser = Effect.fnUntraced(function* (log: SecurityLog, user
     if (Result.isFailure(outcome) && failure.failed(yield* monotonicMs) !== undefined) {
       yield* logEvent("user.first_delayed", { user: user.name, why: outcome.failure })
     }
-    yield* Effect.sleep(pauseAfter(attempts, agentLimits.firstUserBackoff))
+    yield* Effect.sleep(pauseAfter(attempts, accessLimits.firstUserBackoff))
   }
 })
 

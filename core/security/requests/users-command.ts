@@ -16,7 +16,7 @@ import {
   credentialRowOf,
   iterationsIn,
   withoutMark
-} from "#core/security/rules/credentials.ts"
+} from "../authentication/credentials.ts"
 import { SCRAM_MECHANISMS } from "#core/security/rules/scram.ts"
 import {
   type CommandRefused,
@@ -25,7 +25,7 @@ import {
   invalid,
   NO_ARGUMENTS,
   unavailable
-} from "#core/agent/cluster-commands.ts"
+} from "#core/server/cluster-commands.ts"
 import { changeCredentials, type CredentialChanger } from "./credential-changes.ts"
 
 const Mechanism = Schema.Literals(SCRAM_MECHANISMS)

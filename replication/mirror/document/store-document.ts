@@ -1,6 +1,6 @@
 /** The last step of `mirror apply`. It stores the document, unless another command has changed what `apply` checked. */
 import { Effect } from "effect"
-import { invalid } from "#core/agent/cluster-commands.ts"
+import { invalid } from "#core/server/cluster-commands.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type MirrorDocument } from "./mirror-document.ts"
 import { type Failure, requireDone } from "../mirror-error.ts"

@@ -6,7 +6,7 @@
  * rollback leaves every record at the source, so the command first checks that they are there.
  */
 import { Effect } from "effect"
-import { invalid } from "#core/agent/cluster-commands.ts"
+import { invalid } from "#core/server/cluster-commands.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type Precondition, submitWhile } from "#core/log/submit-while.ts"

@@ -1,6 +1,6 @@
 /** Guards the commands that delete topics so that the mirror copies them again. Such a topic may be the last copy. */
 import { Effect, type Scope } from "effect"
-import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, unavailable } from "#core/server/cluster-commands.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { type Mirror } from "../mirrors-in-log.ts"

@@ -3,7 +3,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { fullText, rowProblem } from "#core/security/requests/security-tables.ts"
+import { fullText, rowProblem } from "#core/security/authorization/table-changes.ts"
 import { describeAcls } from "#core/client/admin/acls.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type Precondition, submitWhile } from "#core/log/submit-while.ts"

@@ -5,7 +5,7 @@
  * It adds up the ranges, searches for deleted keys if compaction has removed records at the source, and derives the verdict.
  */
 import { Effect } from "effect"
-import { type ArgumentsOf, type Send } from "#core/agent/cluster-commands.ts"
+import { type ArgumentsOf, type Send } from "#core/server/cluster-commands.ts"
 import { type MirrorCommand, type MirrorResponses } from "../mirror-requests.ts"
 import { type OffsetRange } from "./compare-batches.ts"
 import { type DeletedKeys, findDeletedKeys } from "./deleted-keys.ts"

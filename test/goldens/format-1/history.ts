@@ -20,7 +20,7 @@ import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
-import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestInput } from "#core/protocol/schema.ts"

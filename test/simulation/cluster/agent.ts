@@ -2,7 +2,7 @@
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { Context, Effect, Layer } from "effect"
 import { RunReader } from "#core/fetch/run-reader.ts"
-import { type CommandArguments, type CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandArguments, type CommandRefused } from "#core/server/cluster-commands.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"

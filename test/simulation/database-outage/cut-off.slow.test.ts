@@ -4,7 +4,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { agentLimits } from "#core/agent/limits.ts"
+import { accessLimits } from "#core/security/requests/limits.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { CreateAcls } from "#core/protocol/api/30-create-acls.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
@@ -13,7 +13,7 @@ import { type Fault } from "../faults/fault.ts"
 import { NO_COMMITS, ScriptedCluster, TOPIC } from "./scripted-cluster.ts"
 
 const [HOME, , THIRD] = REGIONS
-const TOO_LONG_MS = agentLimits.cutOffMs + 5_000
+const TOO_LONG_MS = accessLimits.cutOffMs + 5_000
 const OUTAGE: Fault = { kind: "database-away", manner: "refuse" }
 const ISOLATION: Fault = { kind: "isolate", region: THIRD }
 const DENY_READ = { resourceType: 2, resourcePatternType: 3, operation: 3, permissionType: 2 }

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { offsetCommitApi } from "#core/agent/handlers/08-offset-commit.ts"
-import { changeSecurityRows } from "#core/security/requests/security-tables.ts"
+import { changeSecurityRows } from "#core/security/authorization/table-changes.ts"
 import { MIRROR_CLIENT_HOST, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { aclKey } from "#core/security/rules/acl-codes.ts"
 import { ANONYMOUS } from "#core/security/rules/principal.ts"

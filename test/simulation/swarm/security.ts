@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { type ListedCredential, type StoredUser, type UserChange } from "#core/security/requests/users-command.ts"
 import { type AgentDenials } from "#core/security/authorization/denial-report.ts"
-import { credentialRowOf } from "#core/security/rules/credentials.ts"
+import { credentialRowOf } from "#core/security/authentication/credentials.ts"
 import { insist, send } from "./requests.ts"
 import { type SwarmUser } from "./swarm.ts"
 

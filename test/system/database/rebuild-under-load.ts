@@ -10,7 +10,7 @@
 import { strict as assert } from "node:assert"
 import { mkdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
-import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorCommand } from "../../goldens/format-4/agent.ts"
 import { configsOf } from "../../integration/cluster-contents.ts"

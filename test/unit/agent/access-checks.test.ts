@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { makeHandlerLookup, requestOf } from "#core/agent/cluster-commands.ts"
+import { makeHandlerLookup, requestOf } from "#core/server/cluster-commands.ts"
 import { confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { offsetCommit } from "#core/agent/handlers/08-offset-commit.ts"

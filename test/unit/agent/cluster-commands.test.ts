@@ -14,7 +14,7 @@ import {
   NO_ARGUMENTS,
   unavailable,
   withDefault
-} from "#core/agent/cluster-commands.ts"
+} from "#core/server/cluster-commands.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { advertisedVersions, makeKafkaDispatcher } from "#core/agent/kafka-dispatcher.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

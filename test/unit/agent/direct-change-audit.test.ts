@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { auditDirectChanges } from "#core/security/requests/direct-change-audit.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
-import { credentialKeyOf, DIRECT_CHANGE_KEY } from "#core/security/rules/credentials.ts"
+import { credentialKeyOf, DIRECT_CHANGE_KEY } from "#core/security/authentication/credentials.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { applyEffects, stateWithTopic } from "../log/log-builders.ts"
 

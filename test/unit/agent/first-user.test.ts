@@ -5,7 +5,12 @@
 import { afterEach, assert, beforeEach, it, vi } from "@effect/vitest"
 import { Deferred, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { credentialIdsIn, credentialIn, credentialRowOf, withDecoySecret } from "#core/security/rules/credentials.ts"
+import {
+  credentialIdsIn,
+  credentialIn,
+  credentialRowOf,
+  withDecoySecret
+} from "#core/security/authentication/credentials.ts"
 import { credentialOf, deriveSaltedPassword, SCRAM_MECHANISMS } from "#core/security/rules/scram.ts"
 import { topologyWarnings } from "#regions/topology/warnings.ts"
 import { makeFirstUser } from "#core/security/requests/first-user.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { assert, it } from "vitest"
 import { alterResources } from "#core/agent/topics/alter-configs.ts"
-import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { FULL_ACCESS } from "#core/security/authorization/access.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

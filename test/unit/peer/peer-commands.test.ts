@@ -1,7 +1,7 @@
 /** Goal: an agent's part of a cluster command never exceeds a frame of the connection between agents. */
 import { Effect } from "effect"
 import { assert, it } from "vitest"
-import { requestOf } from "#core/agent/cluster-commands.ts"
+import { requestOf } from "#core/server/cluster-commands.ts"
 import { limits } from "#core/model/limits.ts"
 import { makeCommandHandler } from "#core/peer/peer-commands.ts"
 import { ClientsCommand } from "#reports/clients/client-requests.ts"

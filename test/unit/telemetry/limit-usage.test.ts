@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
 import { CAPACITY_LIMITS } from "#core/telemetry/capacity-limits.ts"
 import { LimitUsages } from "#core/telemetry/limit-usage.ts"
+import { LIMIT_TEXTS } from "./limit-texts.ts"
 
 const sampled = (name: string, values: ReadonlyArray<number | undefined>, isSequencer = true): LimitUsages => {
   const usages = new LimitUsages()
@@ -38,7 +39,8 @@ describe("the usage of a limit", () => {
 })
 
 it("docs/reference/limits.md has the table of limits", () => {
-  const rows = Object.entries(CAPACITY_LIMITS).map(([name, { title, value, effect, fix }]) => {
+  const rows = Object.entries(CAPACITY_LIMITS).map(([name, { title, fix }]) => {
+    const { value, effect } = LIMIT_TEXTS[name]
     const code = fix.replaceAll(/--roles \w+|max_connections|\w+(?:\.\w+)+/g, "`$&`")
     return `| \`${name}\` | ${title} | ${value} | ${effect} | ${code[0]!.toUpperCase()}${code.slice(1)} |\n`
   })

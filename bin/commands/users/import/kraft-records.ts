@@ -2,7 +2,7 @@
  * The records of Kafka's metadata log that concern SCRAM credentials (KIP-900), and the credentials that result from
  * applying them [pure].
  */
-import { credentialKeyOf, type UserCredential } from "#core/security/rules/credentials.ts"
+import { credentialKeyOf, type UserCredential } from "#core/security/authentication/credentials.ts"
 import { type ScramCredential, scramMechanismOf } from "#core/security/rules/scram.ts"
 
 interface Named {

@@ -6,7 +6,7 @@
  *     {"version":1,"config":{"SCRAM-SHA-256":"salt=…,stored_key=…,server_key=…,iterations=4096"}}
  *     Configs for user-principal 'NAME' are SCRAM-SHA-256=salt=…,stored_key=…,server_key=…,iterations=4096,producer_byte_rate=…
  */
-import { credentialOfValue, type UserCredential } from "#core/security/rules/credentials.ts"
+import { credentialOfValue, type UserCredential } from "#core/security/authentication/credentials.ts"
 import { SCRAM_MECHANISMS } from "#core/security/rules/scram.ts"
 
 const BASE64 = "([A-Za-z0-9+/]+=*)"

@@ -8,7 +8,7 @@
  *     transaction    session i64 · cxid i32 · zxid i64 · time i64 · type i32 · its fields
  */
 import { basename } from "node:path"
-import { type UserCredential } from "#core/security/rules/credentials.ts"
+import { type UserCredential } from "#core/security/authentication/credentials.ts"
 import { FileReader } from "./file-reader.ts"
 import { credentialsInConfigs } from "./zookeeper-configs.ts"
 

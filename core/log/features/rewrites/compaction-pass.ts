@@ -16,6 +16,7 @@
  * `markerHorizonMs` if it is set. An unset time is stored as 0.
  */
 import { compactionLimits } from "./limits.ts"
+import { type CompactionConfig } from "#core/config/topic-config.ts"
 
 export interface Pass {
   readonly dirtyOffset: number
@@ -42,16 +43,6 @@ export interface Pass {
    * started below format level 5, and the pass then leaves all markers unchanged.
    */
   readonly markerHorizonMs: number
-}
-
-/** The topic configs that control compaction. */
-export interface CompactionConfig {
-  readonly deleteRetentionMs: number
-  readonly minLagMs: number
-  readonly maxLagMs: number
-  readonly dirtyRatioMin: number
-  readonly segmentBytes: number
-  readonly segmentMs: number
 }
 
 /** The dirty records that are eligible for cleaning. */

@@ -5,8 +5,6 @@
 import { MiB } from "#core/model/byte-units.ts"
 
 export const compactionLimits = {
-  /** The default of `compaction.keys.max`, which gives a 57 MiB key map. */
-  keysMax: 3_000_000,
   /**
    * A key map for this many keys takes 2 MiB. An agent holds only one larger map in memory, so passes with larger maps
    * that share a worker run one after the other.

@@ -5,7 +5,7 @@
 import { Clock, Effect, Schema } from "effect"
 import { Agent } from "#core/agent/agent.ts"
 import { type ClientTable } from "#core/agent/client-table.ts"
-import { reportWith } from "#core/agent/cluster-commands.ts"
+import { reportWith } from "#core/server/cluster-commands.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { reportsWith } from "#regions/agent-report.ts"
 import {

@@ -1,5 +1,5 @@
 /** The simulated source's handlers for the start offsets and configs of share groups. */
-import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { GROUP_CONFIGS } from "#core/config/group-config.ts"
 import { type IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { type DescribeShareGroupOffsets } from "#core/protocol/api/90-describe-share-group-offsets.ts"

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { type CommandArguments } from "#core/agent/cluster-commands.ts"
+import { type CommandArguments } from "#core/server/cluster-commands.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"

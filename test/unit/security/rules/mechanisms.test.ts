@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { scramExchange } from "#core/client/sasl/scram.ts"
-import { credentialIn, credentialKeyOf, credentialRowOf } from "#core/security/rules/credentials.ts"
+import { credentialIn, credentialKeyOf, credentialRowOf } from "#core/security/authentication/credentials.ts"
 import { saslLimits } from "#core/security/rules/sasl/limits.ts"
 import { clientProofOf, deriveSaltedPassword } from "#core/security/rules/scram.ts"
 import { userCredentialOf } from "../../../samples/scram-users.ts"

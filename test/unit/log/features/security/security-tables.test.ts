@@ -4,7 +4,7 @@
  */
 import { Clock, Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import { changeSecurityRows } from "#core/security/requests/security-tables.ts"
+import { changeSecurityRows } from "#core/security/authorization/table-changes.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"

@@ -1,11 +1,11 @@
 /** Assembles a shard's log, its connections to the other agents, its group coordinator, and the peer listener. */
 import { Effect, Layer } from "effect"
-import { type Handler, makeHandlerLookup } from "#core/agent/cluster-commands.ts"
-import { groupApis } from "#core/agent/groups/group-apis.ts"
+import { type Handler, makeHandlerLookup } from "#core/server/cluster-commands.ts"
+import { groupApis } from "./groups/group-apis.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { coordinatorSettingsOf } from "#core/groups/coordinator/coordinator-settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { LogPeers } from "#core/log/log-peers.ts"
 import {
   LogServer,
@@ -13,35 +13,33 @@ import {
   type SequencedLogOptions,
   type SequencerView
 } from "#core/log/sequenced-log.ts"
-import { assert } from "#core/model/assert.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { GroupCoordinator } from "#core/groups/coordinator/group-coordinator.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type Connector } from "#core/ports/connector.ts"
 import { type ListenError, type Network } from "#core/ports/network.ts"
 import { LeaderPolicy } from "#core/ports/leader-policy.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
-import { BlockServer } from "./block-server.ts"
-import { peerLimits } from "./limits.ts"
-import { makeCommandHandler } from "./peer-commands.ts"
-import { coordinatorPeersLayer, makeGroupHandler } from "./peer-coordinator.ts"
-import { PeerLinks } from "./peer-links.ts"
-import { listen } from "./peer-listener.ts"
-import { makeLogHandlers, makeLogPeers } from "./peer-log-peers.ts"
-import { makeAddressesHandler } from "./peer-addresses.ts"
-import { makeWorkCheckHandler } from "./peer-work-check.ts"
-import { makePutHandler } from "./peer-puts.ts"
+import { BlockServer } from "../peer/block-server.ts"
+import { peerLimits } from "../peer/limits.ts"
+import { makeCommandHandler } from "../peer/peer-commands.ts"
+import { coordinatorPeersLayer, makeGroupHandler } from "../peer/peer-coordinator.ts"
+import { PeerLinks } from "../peer/peer-links.ts"
+import { listen } from "../peer/peer-listener.ts"
+import { makeLogHandlers, makeLogPeers } from "../peer/peer-log-peers.ts"
+import { makeAddressesHandler } from "../peer/peer-addresses.ts"
+import { makeWorkCheckHandler } from "../peer/peer-work-check.ts"
+import { makePutHandler } from "../peer/peer-puts.ts"
 import { type SegmentCommits } from "#core/log/segment-commits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
-import { makeReportHandler } from "./peer-report.ts"
+import { makeReportHandler } from "../peer/peer-report.ts"
 import { type RegionPreference } from "#core/log/sequencer/region-preference.ts"
-import { PeerSecurity } from "./peer-security.ts"
 import { Authorization } from "#core/security/authorization/authorization.ts"
-import { authorizationLayer, makeDenialsHandler } from "./peer-denials.ts"
+import { authorizationLayer, makeDenialsHandler } from "../peer/peer-denials.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
-import { outageLayer, type OutageOptions } from "./outage-watch.ts"
+import { outageLayer, type OutageOptions } from "../peer/outage-watch.ts"
+import { ownIdentity } from "../peer/own-links.ts"
 
 interface PeeredLogOptions extends RegionPreference {
   readonly shard: number
@@ -110,28 +108,3 @@ export const layer = (
     Layer.provide(peers)
   )
 }
-
-/** Provides this agent's links to the other agents. */
-export const linksLayer = ({
-  shard
-}: {
-  readonly shard: number
-}): Layer.Layer<PeerLinks, never, FollowedLog | PeerDirectory | Connector | Metrics> =>
-  Layer.unwrap(
-    Effect.gen(function* () {
-      const own = yield* ownIdentity(shard)
-      const directory = yield* PeerDirectory
-      return PeerLinks.layer({ ...own, members: directory.allAgents })
-    })
-  )
-
-/**
- * Reads this agent's identity and the cluster id. The cluster id is in the genesis entry, which only the first shard
- * has, and which `FollowedLog` has already applied.
- */
-const ownIdentity = Effect.fnUntraced(function* (shard: number) {
-  const { self } = yield* PeerDirectory
-  const { clusterId } = (yield* FollowedLog).tail.state
-  assert(clusterId !== undefined, `shard ${shard} has no genesis`)
-  return { self, clusterId, security: yield* PeerSecurity }
-})

@@ -8,10 +8,10 @@
 import { createHmac, pbkdf2 } from "node:crypto"
 import { Effect, Semaphore } from "effect"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { areSameKeys, credentialOf, SCRAM, SCRAM_MECHANISMS } from "../scram.ts"
+import { areSameKeys, credentialOf, SCRAM, SCRAM_MECHANISMS } from "../rules/scram.ts"
 import { type CredentialLookup, type PlainCandidate } from "./credential-lookup.ts"
-import { saslLimits } from "./limits.ts"
-import { IMPERSONATION, MALFORMED, NO_TOKEN, type SaslStep, type TakeToken } from "./mechanism.ts"
+import { saslLimits } from "../rules/sasl/limits.ts"
+import { IMPERSONATION, MALFORMED, NO_TOKEN, type SaslStep, type TakeToken } from "../rules/sasl/mechanism.ts"
 
 /** Kafka's text, which applications look for. */
 const WRONG_PASSWORD = "Authentication failed: Invalid username or password"

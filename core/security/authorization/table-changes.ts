@@ -15,7 +15,7 @@ import {
   type SecurityTableName
 } from "#core/log/features/security/security-tables.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { otherCredentialAfter } from "#core/security/rules/credentials.ts"
+import { otherCredentialAfter } from "../authentication/credentials.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
 
 type Log = Pick<SecurityLog, "state" | "submit">

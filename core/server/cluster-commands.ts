@@ -20,7 +20,7 @@ import { type Actor, type AuditFields } from "#core/security/authorization/chang
 import { isObject } from "#core/model/json.ts"
 import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { agentLimits } from "./limits.ts"
+import { serverLimits } from "./limits.ts"
 
 /** The arguments as they were sent, before they are decoded. */
 export type CommandArguments = Readonly<Record<string, unknown>>
@@ -37,7 +37,7 @@ interface Declaration {
    * `simpleArguments`.
    */
   readonly audit?: ((args: CommandArguments) => AuditFields) | false
-  /** The timeout of both the agent and the program. The default is `agentLimits.clusterCommandMs`. */
+  /** The timeout of both the agent and the program. The default is `serverLimits.clusterCommandMs`. */
   readonly timeoutMs?: number
   /**
    * True if a repetition may not report all that the first request has done. The program then waits longer for an agent
@@ -106,7 +106,7 @@ export const unavailable = (cause: string | { readonly message: string }): Comma
 /** Returns a request's declaration with its defaults, and the names under which the request is sent. */
 export const requestOf = ({ name, actions }: Command, action: string) => {
   const declared = actions[action]!
-  const { audit = simpleArguments, timeoutMs = agentLimits.clusterCommandMs, releasedAs } = declared
+  const { audit = simpleArguments, timeoutMs = serverLimits.clusterCommandMs, releasedAs } = declared
   return { ...declared, audit, timeoutMs, command: releasedAs ?? name, action: releasedAs ? undefined : action }
 }
 

@@ -1,8 +1,8 @@
 /** The server's side of SCRAM (../scram.ts). As in Kafka, there is no channel binding. */
 import { Effect } from "effect"
-import { isClientProof, type ScramMechanism, serverSignatureOf, unescapedName } from "../scram.ts"
+import { isClientProof, type ScramMechanism, serverSignatureOf, unescapedName } from "../rules/scram.ts"
 import { type CredentialLookup } from "./credential-lookup.ts"
-import { IMPERSONATION, MALFORMED, type Refused, type SaslStep, type TakeToken } from "./mechanism.ts"
+import { IMPERSONATION, MALFORMED, type Refused, type SaslStep, type TakeToken } from "../rules/sasl/mechanism.ts"
 
 const NAME = "(?:[^=,]|=2C|=3D)+"
 const EXTENSIONS = "(?:,[A-Za-z]+=[^,]*)*"

@@ -15,7 +15,7 @@ import { randomBytes } from "node:crypto"
 import { logLimits } from "#core/log/limits.ts"
 import { rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { saslLimits } from "./sasl/limits.ts"
+import { saslLimits } from "../rules/sasl/limits.ts"
 import {
   credentialOf,
   deriveSaltedPassword,
@@ -25,7 +25,7 @@ import {
   type ScramMechanism,
   scramMechanismOf,
   textSaltOf
-} from "./scram.ts"
+} from "../rules/scram.ts"
 
 type Rows = ReadonlyMap<string, string>
 

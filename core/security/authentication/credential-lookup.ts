@@ -15,10 +15,10 @@ import {
   credentialKeyOf,
   decoySecretIn,
   isReplaced
-} from "../credentials.ts"
-import { SCRAM, SCRAM_MECHANISMS, type ScramCredential, textSaltOf } from "../scram.ts"
-import { saslLimits } from "./limits.ts"
-import { type Refused } from "./mechanism.ts"
+} from "./credentials.ts"
+import { SCRAM, SCRAM_MECHANISMS, type ScramCredential, textSaltOf } from "../rules/scram.ts"
+import { saslLimits } from "../rules/sasl/limits.ts"
+import { type Refused } from "../rules/sasl/mechanism.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "barrier">
 
