@@ -32,7 +32,6 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { traceSettingsOf } from "./trace-settings.ts"
-import { makeThreadUsage } from "./thread-usage.ts"
 
 export interface AgentIdentity {
   readonly agent: string
@@ -206,3 +205,38 @@ export const openTracing = Effect.fnUntraced(function* (
   yield* logEvent("tracing.enabled", { collector: new URL(settings.url).host, ratio: settings.ratio })
   return yield* exportTraces(settings, resourceOf(identity).attributes)
 })
+
+/** The main thread's totals since the process started. */
+interface ThreadTimes {
+  readonly busyMs: number
+  readonly idleMs: number
+  readonly cpuMs: number
+}
+
+/** A thread that is never idle counts as fully starved if it waits for a CPU for this part of the time. */
+const STARVED_SHARE = 0.25
+
+const readThreadTimes = (): ThreadTimes => {
+  const { active, idle } = performance.eventLoopUtilization()
+  const { user, system } = process.threadCpuUsage()
+  return { busyMs: active, idleMs: idle, cpuMs: (user + system) / 1_000 }
+}
+
+/**
+ * Measures the main thread. A busy event loop either runs or waits for a CPU, and the two need different fixes: less work,
+ * or a machine with more CPU.
+ *
+ * Returns a function that reports the usage since its last call. If the thread is never idle, one of the two is at least 0.8.
+ */
+export const makeThreadUsage = (kind: "running" | "starved", read = readThreadTimes): (() => number) => {
+  let last = read()
+  return () => {
+    const before = last
+    last = read()
+    const shareOf = (field: keyof ThreadTimes): number =>
+      (last[field] - before[field]) / (last.busyMs + last.idleMs - before.busyMs - before.idleMs)
+    const busy = shareOf("busyMs")
+    const running = Math.min(busy, shareOf("cpuMs"))
+    return kind === "running" ? running : Math.min(busy, (busy - running) / STARVED_SHARE)
+  }
+}

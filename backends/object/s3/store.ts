@@ -13,25 +13,35 @@ import {
   DeleteObjectsCommand,
   PutObjectCommand,
   type PutObjectCommandInput,
-  type S3ClientConfig
+  type S3ClientConfig,
+  GetObjectCommand,
+  type GetObjectCommandOutput,
+  type S3Client
 } from "@aws-sdk/client-s3"
 import { Effect, type Scope } from "effect"
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { type ObjectBody, type ObjectStore, ObjectStoreError, PROBE_KEY } from "#core/ports/object-store.ts"
-import { bytesOf } from "#core/model/memory/copy-bytes.ts"
+import {
+  type ObjectBody,
+  type ObjectStore,
+  ObjectStoreError,
+  PROBE_KEY,
+  type ByteRange,
+  type ObjectBytes
+} from "#core/ports/object-store.ts"
+import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { type BucketCall, runCall } from "#backends/object/http/call.ts"
 import { computeDigest } from "#backends/object/http/digest.ts"
 import { checkingRequests, type ObjectOperation, type PutMode } from "#backends/object/request-check.ts"
 import { connect, failureOf, type S3Connection, S3Fault } from "./client.ts"
 import { type S3Failure, s3Message, classifyS3Failure } from "./error.ts"
-import { getObject, getSize } from "./get.ts"
 import { DirectoryBucketLists } from "./express-list.ts"
 import { listOrdered } from "./list.ts"
-import { Upload } from "./request-handler.ts"
+import { Upload, type Download, type SendOptions } from "./request-handler.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 import { Budget } from "#core/model/budget.ts"
+import { rangeHeader, resolveRange } from "#backends/object/bytes.ts"
 
 interface S3Options {
   /** The bucket's name in the topology, for errors and metrics. */
@@ -307,3 +317,94 @@ const toError = (bucket: S3Bucket, call: CallSummary, error: unknown): ObjectSto
 }
 
 const isSessionOver = ({ phase, code }: S3Failure): boolean => phase === "request" && SESSION_ENDED.has(code)
+
+interface ReadObject {
+  readonly client: S3Client
+  readonly bucket: string
+  /** The full key, including the prefix. */
+  readonly key: string
+  readonly call: BucketCall
+}
+
+/**
+ * Reads a whole object or a range.
+ *
+ * Every response is verified. The range and size that the store reports must match the request, and the number of bytes
+ * must match both. A whole object must also match the CRC-32C that the store keeps with it. A connection that closes in
+ * the middle of a body is a network error, not corruption.
+ */
+const getObject = async (read: ReadObject, range: ByteRange | undefined, into?: Buffer): Promise<ObjectBytes> => {
+  const { client, bucket, key, call } = read
+  const options: SendOptions = { abortSignal: call.signal, download: { call, into } }
+  const response = await client.send(
+    new GetObjectCommand({ Bucket: bucket, Key: key, ...(range === undefined ? {} : { Range: rangeHeader(range) }) }),
+    options
+  )
+  const { bytes } = response.Body as unknown as Download
+  const named = CONTENT_RANGE.exec(response.ContentRange ?? "")
+  if (named === null || range === undefined) return await verifyWhole(response, bytes, range, call)
+  const [first, last, objectBytes] = [Number(named[1]), Number(named[2]), Number(named[3])]
+  const part = resolveRange(range, objectBytes)
+  if (part === undefined || first !== part.offset || last !== part.offset + part.length - 1) {
+    throw new S3Fault("Truncated", `the store returned "${response.ContentRange}" for the range ${rangeHeader(range)}`)
+  }
+  if (bytes.length !== part.length) {
+    throw new S3Fault("Truncated", `the store sent ${bytes.length} bytes instead of ${part.length}`)
+  }
+  return { bytes, objectBytes }
+}
+
+/**
+ * Returns the size of the object in bytes.
+ *
+ * The size is read with a GET of one byte, not with HEAD. An object must be reported as missing only if its bucket
+ * exists. A response to HEAD has no body, so a missing key, a missing bucket, a wrong region and a wrong secret would
+ * all look the same. The GET has the same price as a HEAD and needs the same permission.
+ */
+const getSize = async (read: ReadObject): Promise<number> => {
+  try {
+    return (await getObject(read, { offset: 0, length: 1 })).objectBytes
+  } catch (error) {
+    // Only an empty object has no first byte.
+    if (isEmpty(error)) return 0
+    throw error
+  }
+}
+
+const isEmpty = (error: unknown): boolean =>
+  error instanceof Error &&
+  (error.name === "InvalidRange" ||
+    (error as { readonly $metadata?: { readonly httpStatusCode?: number } }).$metadata?.httpStatusCode === 416 ||
+    (error instanceof S3Fault && error.code === "InvalidRange"))
+
+const CONTENT_RANGE = /^bytes (\d+)-(\d+)\/(\d+)$/
+
+/**
+ * Verifies a response that contains the whole object. A store may also send such a response to a range request, if it does
+ * not support ranges or if the range covers the whole object.
+ */
+const verifyWhole = async (
+  response: GetObjectCommandOutput,
+  bytes: Buffer,
+  range: ByteRange | undefined,
+  call: BucketCall
+): Promise<ObjectBytes> => {
+  const objectBytes = response.ContentLength
+  if (objectBytes === undefined) throw new S3Fault("Truncated", "the store did not report the object's size")
+  const part = resolveRange(range, objectBytes)
+  if (part === undefined) throw new S3Fault("InvalidRange", `the object has ${objectBytes} bytes`)
+  await verifyChecksum(response, bytes, call)
+  if (part.length === objectBytes) return { bytes, objectBytes }
+  return { bytes: copyChunks([bytes.subarray(part.offset, part.offset + part.length)]), objectBytes }
+}
+
+/**
+ * Verifies the object's CRC-32C. A multipart object is skipped, because it has only a checksum of its parts' checksums.
+ */
+const verifyChecksum = async (response: GetObjectCommandOutput, bytes: Buffer, call: BucketCall): Promise<void> => {
+  const kept = response.ChecksumCRC32C
+  if (kept === undefined || response.ChecksumType === "COMPOSITE" || kept.includes("-")) return
+  const found = await computeDigest("crc32c", [bytes], call)
+  if (found !== kept)
+    throw new S3Fault("ChecksumMismatch", `the received data has CRC-32C ${found}, but the store has ${kept}`)
+}

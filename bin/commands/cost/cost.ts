@@ -26,8 +26,7 @@ import { readTopologyOfBuckets } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 import { readSecrets } from "../../security/agent-credentials.ts"
 import { report } from "../shared/output.ts"
-import { type Bills, billsJson, billsText } from "./bill-report.ts"
-import { jsonReport, textReport } from "./report.ts"
+import { type Bills, billsJson, billsText, jsonReport, textReport } from "./report.ts"
 
 export interface CostFlags extends CostOptions, BillOptions {
   readonly config: TopologySource

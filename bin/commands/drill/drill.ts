@@ -22,7 +22,7 @@ import { drillLimits } from "./limits.ts"
 import { connectCluster, type Load, startLoad, createQuorumTopic, topicCreator } from "./load.ts"
 import { type Target, type DrillFlags, type DrillPlan, planDrill } from "./plan.ts"
 import { startPlacements } from "./placements.ts"
-import { openPlayground } from "./playground.ts"
+import { openPlayground, startPlayground } from "./playground.ts"
 import { findObstacle, type ProcessorOptions, startProcessors } from "./processors.ts"
 import {
   type AbortedReport,
@@ -41,7 +41,6 @@ import {
 import { abortedPage, reportPage } from "./report-page.ts"
 import { Screen } from "./screen.ts"
 import { startShareGroup } from "./share-group.ts"
-import { startPlayground } from "./temporary-playground.ts"
 import { copiesText, startWatch, type Watch } from "./watch.ts"
 
 export const run = (flags: DrillFlags & { readonly version: string }) =>

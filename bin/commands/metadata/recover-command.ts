@@ -5,7 +5,6 @@ import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type CommandFailed, explainMetadata, failed, invalid } from "../../process/command-failed.ts"
-import { keepHeapSmall } from "../../process/small-heap.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { readKeyCustody } from "../../security/agent-credentials.ts"
 import { openAll, openOfOneCluster } from "../shared/offline-buckets.ts"
@@ -14,6 +13,7 @@ import { print, quietly, report as printReport } from "../shared/output.ts"
 import { hasLog, recoverFromArchive } from "./from-archive.ts"
 import { openIfPresent, openOrCreate, openToRead } from "./metadata.ts"
 import { type RecoverFlags, type Report } from "./recover.ts"
+import { setFlagsFromString } from "node:v8"
 
 /** The recovery describes its findings while it runs, and the JSON repeats those lines. */
 export const run = Effect.fnUntraced(function* (flags: RecoverFlags & { readonly dryRun: boolean }) {
@@ -70,3 +70,12 @@ const openBuckets = Effect.fnUntraced(function* (
     return yield* openOfOneCluster(topology, isDryRun)
   return yield* openAll(topology, yield* openLog(store, "up to a hole"), isDryRun)
 })
+
+/**
+ * Makes V8 collect garbage early. The launcher's flags (launcher/process-settings.mjs) save an agent's CPU time, but a
+ * command that streams gigabytes through buffers would keep hundreds of MiB of dead ones. V8 reads these flags whenever it
+ * schedules a collection, so they can change while it runs.
+ */
+const keepHeapSmall: Effect.Effect<void> = Effect.sync(() =>
+  setFlagsFromString("--optimize-for-size --heap-growing-percent=10")
+)

@@ -1,12 +1,13 @@
 /**
- * Goal: the event loop's delay is how late timers ran, and nothing else. Method: this process's own loop, which is blocked once
- * for a known time.
+ * Goal: the event loop's delay is how late timers ran, and nothing else, and a thread that waits for a CPU is not
+ * reported as one that has too much work. Method: this process's own loop, which is blocked once for a known time, and
+ * given readings of a thread's times.
  */
 import { type ELDHistogram, monitorEventLoopDelay } from "node:perf_hooks"
 import { assert, describe, it, vi } from "@effect/vitest"
 import { Effect } from "effect"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { observeProcess } from "../../../bin/agent/telemetry.ts"
+import { makeThreadUsage, observeProcess } from "../../../bin/agent/telemetry.ts"
 import { untilEffect } from "../../support/until.ts"
 import { observedMetrics } from "./observed-metrics.ts"
 
@@ -35,4 +36,21 @@ describe("the event loop's delay", () => {
       assert.strictEqual(longest, longestGapMs - SAMPLE_INTERVAL_MS)
     })
   )
+})
+
+it.each([
+  ["a starved machine", 990, 85, [0.085, 0.99]],
+  ["a container that is limited to half a core", 1_000, 500, [0.5, 1]],
+  ["a saturated thread", 1_000, 980, [0.98, 0.08]],
+  ["a thread with spare time", 300, 300, [0.3, 0]]
+])("the usage of the main thread names the cause on %s", (_case, busyMs, cpuMs, expected) => {
+  const usages = ["running", "starved"].map((kind) => {
+    const readings = [1, 2].map((seconds) => ({
+      busyMs: 7 + seconds * busyMs,
+      idleMs: seconds * (1_000 - busyMs),
+      cpuMs: seconds * cpuMs
+    }))
+    return Number(makeThreadUsage(kind, () => readings.shift())().toFixed(3))
+  })
+  assert.deepEqual(usages, expected)
 })

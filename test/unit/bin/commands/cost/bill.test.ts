@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "vitest"
 import { wholeBillOf } from "#reports/cost/bill/whole-bill.ts"
-import { type Bills, billsJson, billsText } from "../../../../../bin/commands/cost/bill-report.ts"
+import { type Bills, billsJson, billsText } from "../../../../../bin/commands/cost/report.ts"
 import { billsOf, type CostFlags, flagProblem } from "../../../../../bin/commands/cost/cost.ts"
 import {
   DEFAULT_OPTIONS,

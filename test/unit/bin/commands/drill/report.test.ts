@@ -8,7 +8,7 @@ import {
   transactionProblemsOf,
   verdictText
 } from "../../../../../bin/commands/drill/report.ts"
-import { eventOf } from "../../../../../bin/commands/drill/temporary-playground.ts"
+import { eventOf } from "../../../../../bin/commands/drill/playground.ts"
 import { CLIENT, DELIVERY, REPORT, SHARE_GROUP, TRANSACTIONS } from "../../../../drill/sample-report.ts"
 
 const HEALED = { isWatched: true, hasHealed: true }

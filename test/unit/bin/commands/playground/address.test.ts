@@ -6,7 +6,7 @@ import { Result } from "effect"
 import { assert, describe, it } from "vitest"
 import { parseTopology } from "#regions/topology/topology.ts"
 import { playgroundAddress, topologyText } from "../../../../../bin/commands/playground/plan.ts"
-import { summaryText } from "../../../../../bin/commands/playground/summary.ts"
+import { summaryText } from "../../../../../bin/commands/playground/playground.ts"
 
 const MACHINE = "laptop"
 const topology = Result.getOrThrow(parseTopology(topologyText(), "/data/topology.yaml"))
