@@ -4,7 +4,7 @@
  * 1. The candidates are the brokers that serve the topic to the client's listener (client-view.ts).
  *    If a client needs a single leader, its unpinned topics follow one of its pinned topics.
  * 2. One candidate is selected, if possible in the client's zone (leader-choice.ts). A producer that is spread over
- *    several broker ids gets one of its aliases (aliased-brokers.ts).
+ *    several broker ids gets one of its aliases.
  * 3. The epoch is one that makes the client accept that leader (core/model/leader-epoch.ts).
  *
  * Invariant: every candidate serves every partition of the topic to the clients that may be sent to it. So agents remember
@@ -15,9 +15,10 @@ import { assignmentOf } from "#core/log/features/topics/declared-replicas.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { epochKindOf, HIGH_EPOCH, LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { NO_REPLICAS, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
+import { type Broker, NO_REPLICAS, type Replicas, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
-import { brokersWithAliases, withAliasedLeader } from "./aliased-brokers.ts"
+import { aliasOf, canHaveAliases } from "#core/model/broker-aliases.ts"
+import { seedOf } from "#core/model/rendezvous.ts"
 import { type ClientView, type Leaders } from "./client-view.ts"
 import { LeaderChoice } from "./leader-choice.ts"
 import { readerNear } from "./routing.ts"
@@ -93,3 +94,55 @@ const followedRegionOf = (view: ClientView, regions: ReadonlyArray<string | unde
   const led = [...view.pinned.keys()].filter((region) => regions.includes(region))
   return led.includes(view.clientsOf) ? view.clientsOf : led.toSorted()[0]
 }
+
+/**
+ * Returns the brokers, each followed by its aliases. Each list of the client's candidates shares `brokerIds` ids.
+ *
+ * The listed aliases do not depend on the topics of a request, because librdkafka closes the connection of every node id
+ * that a response omits. A broker that leads nothing for the client, such as one in another zone, has no aliases.
+ */
+const brokersWithAliases = (
+  brokers: ReadonlyArray<Broker>,
+  candidateLists: ReadonlyArray<ReadonlyArray<Broker>>,
+  brokerIds: number
+): ReadonlyArray<Broker> => {
+  const counts = new Map<number, number>()
+  for (const candidates of candidateLists) {
+    for (const { nodeId } of candidates)
+      counts.set(nodeId, Math.max(counts.get(nodeId) ?? 1, idCountOf(nodeId, candidates, brokerIds)))
+  }
+  return brokers.flatMap((broker) =>
+    Array.from({ length: counts.get(broker.nodeId) ?? 1 }, (_, index) => ({
+      ...broker,
+      nodeId: aliasOf(broker.nodeId, index)
+    }))
+  )
+}
+
+/**
+ * Replaces the leader, which is one of the client's `candidates`, with its alias for the partition.
+ * This spreads the partitions of each leader over its aliases (core/model/broker-aliases.ts).
+ *
+ * A partition keeps its agent, and only the node id changes. With two agents and four broker ids:
+ *
+ *     agent 1    leads 0, 3, 4, 7    as 1 (partitions 0, 4) and as 1_001_000_001 (partitions 3, 7)
+ *     agent 2    leads 1, 2, 5, 6    as 2 (partitions 2, 6) and as 1_001_000_002 (partitions 1, 5)
+ */
+const withAliasedLeader = (
+  replicas: Replicas,
+  candidates: ReadonlyArray<Broker>,
+  {
+    topicId,
+    partition,
+    brokerIds
+  }: { readonly topicId: string; readonly partition: number; readonly brokerIds: number }
+): Replicas => {
+  // Consecutive partitions take turns, which is more even than a hash. The seed separates topics with few partitions.
+  const index = (seedOf(topicId) + partition) % idCountOf(replicas.leader, candidates, brokerIds)
+  const leader = aliasOf(replicas.leader, index)
+  const renamed = (nodeIds: ReadonlyArray<number>) => nodeIds.map((id) => (id === replicas.leader ? leader : id))
+  return { leader, nodeIds: renamed(replicas.nodeIds), inSync: renamed(replicas.inSync), offline: replicas.offline }
+}
+
+const idCountOf = (nodeId: number, candidates: ReadonlyArray<Broker>, brokerIds: number): number =>
+  canHaveAliases(nodeId) ? Math.ceil(brokerIds / candidates.length) : 1

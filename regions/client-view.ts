@@ -25,7 +25,6 @@ import { regionLimits } from "./limits.ts"
 import { makeReplicasOf, type ReplicasOf, withoutOffline } from "./replicas.ts"
 import { heaviestOf } from "./routing.ts"
 import { makeZoneFinder } from "./subnets.ts"
-import { leadersByZone, type ZoneLeaders } from "./zone-leaders.ts"
 import { isProduction, preferring } from "#core/model/agent-profile.ts"
 
 /** The brokers that lead the partitions of some topics. */
@@ -171,3 +170,32 @@ const chosen = (brokers: ReadonlyArray<Broker>, clientsOf: string): ReadonlyArra
 
 const byNodeId = (brokers: ReadonlyArray<Broker>): ReadonlyArray<Broker> =>
   brokers.toSorted((left, right) => left.nodeId - right.nodeId)
+
+interface ZoneLeaders {
+  /** The zone's own brokers. The list is never empty. */
+  readonly own: ReadonlyArray<Broker>
+  readonly isOverloaded: boolean
+  /** If the zone is overloaded, this adds the brokers of other zones that are not. Otherwise it is `own`. */
+  readonly relieved: ReadonlyArray<Broker>
+}
+
+/**
+ * Returns the candidate leaders for the clients of each zone. A zone without brokers is absent.
+ *
+ * A zone is overloaded if more than half of its agents are. One busy agent, such as the sequencer's, is no reason to pay
+ * for traffic between zones.
+ */
+const leadersByZone = (
+  brokers: ReadonlyArray<Broker>,
+  isOverloaded: (broker: Broker) => boolean
+): ReadonlyMap<string, ZoneLeaders> =>
+  new Map(
+    Array.from(
+      Map.groupBy(brokers, ({ rack }) => rack),
+      ([zone, own]) => {
+        const needsRelief = own.filter(isOverloaded).length * 2 > own.length
+        const relieved = needsRelief ? brokers.filter((broker) => broker.rack === zone || !isOverloaded(broker)) : own
+        return [zone, { own, isOverloaded: needsRelief, relieved }]
+      }
+    )
+  )

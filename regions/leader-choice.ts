@@ -3,7 +3,7 @@
  * See docs/internals/decisions/0047-leaders-for-each-client.md.
  *
  * 1. The client's zone narrows the candidates, unless it is unknown or has none of them.
- * 2. The client's turn selects one of the rest (client-turns.ts). Without `leader.spread.enable`, rendezvous hashing of
+ * 2. The client's turn selects one of the rest (`leaderAtTurn`). Without `leader.spread.enable`, rendezvous hashing of
  *    the partition does (routing.ts).
  *
  * Invariant: the choice depends only on the client's host and id, and on the list of agents. A producer without
@@ -11,12 +11,12 @@
  * connection and at any load. Load moves only a client whose connection has shown that it keeps its order.
  */
 import { hostOfPeer } from "#core/model/host.ts"
-import { seedOf } from "#core/model/rendezvous.ts"
-import { zoneHintOf } from "#core/model/zone-hint.ts"
+import { seedOf, weightOf } from "#core/model/rendezvous.ts"
+import { withoutZoneHint, zoneHintOf } from "#core/model/zone-hint.ts"
 import { type Broker, type RoutedClient } from "#core/ports/cluster-view.ts"
-import { leaderAtTurn, turnOf } from "./client-turns.ts"
 import { type ClientView, type Leaders } from "./client-view.ts"
-import { heaviestOf, leaderAmong } from "./routing.ts"
+import { heaviestOf, leaderAmong, weightOfBroker } from "./routing.ts"
+import { regionLimits } from "./limits.ts"
 
 interface Partition {
   readonly topicId: string
@@ -72,4 +72,50 @@ export class LeaderChoice {
   #singleLeaderOf(near: ReadonlyArray<Broker>, seed: number): Broker {
     return this.#turn === undefined ? near[heaviestOf(near, seed)]! : leaderAtTurn(near, 0, this.#turn)
   }
+}
+
+const PLACES = 3
+
+export const turnOf = ({ host, clientId }: { readonly host: string; readonly clientId: string | null }): number =>
+  (numberOf(host) + numberOf(withoutZoneHint(clientId))) % (PLACES * regionLimits.leaderRankings)
+
+/**
+ * Spreads the clients of one partition over its candidate leaders.
+ *
+ * A client's *turn* is a number that depends only on its client id, and optionally on its host, so every agent computes
+ * the same turn. The instances of an application usually have numbered ids or consecutive addresses, and then have
+ * consecutive turns. Three consecutive turns share one rendezvous ranking of the agents, and take different places in it:
+ *
+ *     turn      0      1     2         3      4     5
+ *     ranking   b c a                  a b c
+ *     place     first  last  second    first  last  second
+ *     leader    b      a     c         a      c     b
+ *
+ * Thirty clients with consecutive turns give none of three agents more than 11, where a plain hash gives one agent 14 or
+ * more in a quarter of all cases. If both the address and the id count up, the turns advance by two, and the division
+ * can be less even.
+ *
+ * The first and the last place change only for the agent that joins or leaves. The second place also moves between the
+ * other agents. With the turn modulo the number of agents, nearly all clients would move.
+ *
+ * `seed` identifies the partition.
+ */
+export const leaderAtTurn = (brokers: ReadonlyArray<Broker>, seed: number, turn: number): Broker => {
+  const ranking = weightOf(seed, Math.floor(turn / PLACES))
+  let [first, second, last] = [brokers[0]!, brokers[0]!, brokers[0]!]
+  let [firstWeight, secondWeight, lastWeight] = [-1, -1, Infinity]
+  for (const broker of brokers) {
+    const weight = weightOfBroker(ranking, broker)
+    if (weight < lastWeight) [last, lastWeight] = [broker, weight]
+    if (weight > firstWeight) [second, secondWeight, first, firstWeight] = [first, firstWeight, broker, weight]
+    else if (weight > secondWeight) [second, secondWeight] = [broker, weight]
+  }
+  const place = turn % PLACES
+  return place === 0 ? first : place === 1 ? last : second
+}
+
+/** Adds the last number in a text to a hash of the rest, so that `app-7` and `app-8` differ by one. */
+const numberOf = (text: string): number => {
+  const { 0: digits = "", index = 0 } = /\d{1,9}(?=\D*$)/.exec(text) ?? {}
+  return seedOf(text.slice(0, index) + text.slice(index + digits.length)) + Number(digits)
 }

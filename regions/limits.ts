@@ -70,7 +70,7 @@ export const regionLimits = {
   /** How long an agent stays overloaded. It is several times the five minutes after which clients refresh their metadata. */
   overloadHoldMs: 1_800_000,
   /**
-   * The number of rankings of a partition's agents (client-turns.ts). More rankings spread a partition more evenly over a
+   * The number of rankings of a partition's agents (leader-choice.ts). More rankings spread a partition more evenly over a
    * large region, but fewer clients share a cached Metadata response.
    */
   leaderRankings: 32,

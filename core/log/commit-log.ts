@@ -43,7 +43,7 @@ export class CommitLog extends Context.Service<
      * `pack-runs` is an exception. It goes only to this agent's own sequencer, and does not wait for earlier commands,
      * because those may be waiting for the memory that the pack releases. Commands of the kind `commit-inline` have a
      * stream of their own, and keep their order only among themselves. A command that pins a topic may be delayed, and
-     * overtaken meanwhile (pin-delay.ts).
+     * overtaken meanwhile (state-lease.ts).
      */
     readonly submit: <C extends SubmittableCommand>(command: C) => Effect.Effect<ResultOf<C>, CommitLogError>
     /** The live, read-only log state. Values that are read from it are consistent until the next await. */

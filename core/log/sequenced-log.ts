@@ -24,7 +24,7 @@ import {
 import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
-import { WriteHold } from "#core/ports/write-hold.ts"
+import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import {
@@ -35,10 +35,8 @@ import {
   type ResultOf,
   type SubmittableCommand
 } from "./format/command.ts"
-import { withWriteHold } from "./held-writes.ts"
 import { logLimits } from "./limits.ts"
-import { withPinDelay } from "./pin-delay.ts"
-import { makeStateLease } from "./state-lease.ts"
+import { makeStateLease, withPinDelay } from "./state-lease.ts"
 import { CommandQueue, type Outcome, SegmentBackPressure } from "./sequencer/command-queue.ts"
 import { CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
 import { FollowedLog, guardedLoop } from "./tail/followed-log.ts"
@@ -239,7 +237,7 @@ const followResidentLimits = Effect.fnUntraced(function* (
   return () => current
 })
 
-/** The log without pin-delay.ts and held-writes.ts, which upkeep does not need. */
+/** The log without `withPinDelay` and `withWriteHold`, which upkeep does not need. */
 const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"]): CommitLog["Service"] => ({
   submit: (command) => submit(parts, command),
   state: parts.tail.state,
@@ -416,3 +414,18 @@ const whileActing = Effect.fnUntraced(function* ({ tail, sequencer }: Parts, wor
     yield* Effect.sleep(logLimits.failoverCheckMs)
   }
 })
+
+type Submit = CommitLog["Service"]["submit"]
+
+/**
+ * Refuses commands during a write hold (core/ports/write-hold.ts), so that no change is acknowledged.
+ *
+ * `set-archive` passes, because an operator can end the hold by turning the archive off.
+ */
+const withWriteHold =
+  (hold: WriteHold, submit: Submit): Submit =>
+  (command) =>
+    Effect.suspend(() => (hold.isActive() && command.kind !== "set-archive" ? refuse : submit(command)))
+
+/** The group coordinator expects a result only after its call has returned. */
+const refuse = Effect.flatMap(Effect.yieldNow, () => unavailable("definite", WRITES_ARE_HELD))

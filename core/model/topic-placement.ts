@@ -20,7 +20,7 @@
  *     core/fetch/cache/read-policy.ts                 the cache reads only the requested runs of a foreign set
  *     core/groups/shares/delivery.ts, start-offsets.ts       a share group repeats the check before each read
  *     core/produce/placement-gate.ts                  a write waits for a barrier if the log state may lack a pin
- *     core/log/pin-delay.ts                           a pin waits until no agent can know only a deleted namesake
+ *     core/log/state-lease.ts                         a pin waits until no agent can know only a deleted namesake
  *     core/produce/write-policy.ts                    a batch goes to its placement's set
  *     core/log/features/inline/inline-mode.ts         a pinned topic is never inline
  *     replication/rewrite/work-division.ts            the region's agents plan and execute rewrites

@@ -5,7 +5,7 @@
  * - An operator may create a topic, pin it, and then start its producers. An agent that knows any record of the topic
  *   has also applied every earlier change, so only empty topics need the barrier.
  * - An operator may delete a topic, and create a pinned one of the same name. That takes longer than the lease on the
- *   log state (core/log/pin-delay.ts), so only an agent without a lease needs the barrier.
+ *   log state (core/log/state-lease.ts), so only an agent without a lease needs the barrier.
  *
  * The batches wait here and not in the request's handler, because a client with acks=0 may disconnect meanwhile, which
  * cancels its handler. They count against the budget of their requests.

@@ -1,7 +1,7 @@
 /**
  * Runs failover. Every agent watches the sequencer, and takes over if the sequencer is dead or makes no progress. A
  * sequencer hands over if it is stopping, or if another agent ranks better (region-preference.ts). The rules are in
- * failover.ts and quiet-moment.ts. This file does the I/O: it pings other agents, waits, and starts
+ * failover.ts. This file does the I/O: it pings other agents, waits, and starts
  * epochs.
  *
  * Invariant: a sequencer that cannot append, for whatever reason, stops sending heartbeats and reports in its ping
@@ -25,6 +25,7 @@ import {
   preferredSuccessor,
   type Presence,
   presenceAfter,
+  QuietMoment,
   RecentTakeovers,
   retryLater,
   successorOnLeaving,
@@ -33,7 +34,6 @@ import {
   type Suspicion,
   takeoverRankOf
 } from "./failover.ts"
-import { QuietMoment } from "./quiet-moment.ts"
 import { agentRankOf, maySequence } from "./region-preference.ts"
 import { type Sequencer } from "./sequencer.ts"
 import { type Submitter } from "./submitter.ts"

@@ -22,8 +22,8 @@ import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { type ReservedSlot, type SlotWriter } from "#core/log/tail/slot-writer.ts"
 import { type LogRow, type MetadataError } from "#core/ports/metadata-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { TokenBucket } from "#core/model/token-bucket.ts"
 import { type AppendHealth } from "./append-health.ts"
-import { AppendPace } from "./append-pace.ts"
 import { type CommandQueue, type Outcome, type Submission } from "./command-queue.ts"
 import { entriesNeeded } from "./decide.ts"
 import { type DecidedEntry, Lookahead } from "./lookahead.ts"
@@ -244,3 +244,39 @@ const returnResults = ({ submissions, decided: { results, seq } }: Flight): void
   submissions.forEach((submission, index) => submission.end({ kind: "result", result: results[index]!, seq }))
 
 const BEHIND_FAILURE: Outcome = { kind: "refused", why: "overloaded" }
+
+/**
+ * Decides when another row may be sent while earlier rows are in flight.
+ *
+ * On a busy log, the rows are spread evenly over the time of one append, and are at least `logLimits.pipelineIntervalMs`
+ * apart. This bounds the rate of entries. Below that rate, a short burst of rows need not wait. A database that responds
+ * within the interval gets one row at a time.
+ */
+class AppendPace {
+  private readonly depth: number
+  /** A moving average of the time from a row's INSERT until it is applied. */
+  private latencyMs = 0
+  private readonly rate = new TokenBucket(1_000 / logLimits.pipelineIntervalMs, logLimits.pipelineBurstRows)
+
+  /** `depth` is the most rows in flight. */
+  constructor(depth: number) {
+    this.depth = depth
+  }
+
+  /** A row that is sent on an idle log has not waited for a token, so it takes only what is available. */
+  sent(nowMs: number): void {
+    this.rate.takeAvailable(1, nowMs)
+  }
+
+  /** An outage must not slow the pace for long, so the duration of one append counts only up to a limit. */
+  applied(tookMs: number): void {
+    this.latencyMs += (Math.min(tookMs, logLimits.pipelineLatencyMaxMs) - this.latencyMs) / 4
+    this.rate.perSecond = 1_000 / Math.max(logLimits.pipelineIntervalMs, this.latencyMs / this.depth)
+  }
+
+  /** Returns the time until the next row is due, or Infinity if one of the rows in flight must complete first. */
+  waitMs(nowMs: number, inFlightCount: number): number {
+    if (inFlightCount >= this.depth || this.latencyMs <= logLimits.pipelineIntervalMs) return Infinity
+    return this.rate.waitMs(1, nowMs)
+  }
+}

@@ -7,8 +7,7 @@ import { Clock, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { unavailable } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { withPinDelay } from "#core/log/pin-delay.ts"
-import { makeStateLease } from "#core/log/state-lease.ts"
+import { makeStateLease, withPinDelay } from "#core/log/state-lease.ts"
 import { applyEffects, createTopicOf, settle, stateWithTopic, TOPIC } from "./log-builders.ts"
 
 const { stateLeaseMs, stateLeaseFallbackMs } = logLimits

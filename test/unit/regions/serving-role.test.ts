@@ -6,7 +6,7 @@ import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
-import { RestartTurn } from "#regions/topology/restart-order.ts"
+import { RestartTurn } from "#regions/topology/restart-turns.ts"
 import { memberOf } from "../../samples/profiles.ts"
 import { listenerOf, startAgent } from "./started-agent.ts"
 

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { QuietMoment } from "#core/log/sequencer/quiet-moment.ts"
+import { QuietMoment } from "#core/log/sequencer/failover.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { createTopicOf } from "../log-builders.ts"
 import { agentOf, HOME, inTime, makeWorld, setClock } from "../log-harness.ts"

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "vitest"
 import { regionLimits } from "#regions/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
-import { RestartTurn } from "#regions/topology/restart-order.ts"
+import { RestartTurn } from "#regions/topology/restart-turns.ts"
 
 const SECOND = 1_000
 const { topologySettleMs, topologyTurnMs } = topologyLimits
