@@ -32,13 +32,12 @@ import { archiveLimits } from "./limits.ts"
 import { resumeArchive } from "./log-writer.ts"
 import { deleteObsolete } from "./maintenance.ts"
 import { archivedNoteOf } from "./notes.ts"
-import { Pace } from "./pace.ts"
+import { Pace, urgencyOf } from "./pace.ts"
 import { ArchiveProgress } from "./progress.ts"
 import { RecentRows } from "./recent-rows.ts"
 import { startRescue } from "./rescue.ts"
 import { newSecret } from "./sealing.ts"
 import { mayHaveSuccessor, timelineIn } from "./timelines.ts"
-import { urgencyOf } from "./urgency.ts"
 
 /**
  * - `disabled`: `archive.enable` is false.

@@ -10,7 +10,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { archiveLimits } from "./limits.ts"
 import { archivedNoteOf } from "./notes.ts"
-import { isChange, isFrequentChange } from "./urgency.ts"
+import { isChange, isFrequentChange } from "./pace.ts"
 
 interface ProgressParts {
   readonly store: Pick<MetadataStore["Service"], "progress">

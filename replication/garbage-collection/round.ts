@@ -9,15 +9,23 @@
  * All progress is in the database, and owners only divide the work. Any agent may take over any group or task at any
  * time, also while the previous owner is still working on it.
  */
-import { Effect, Result } from "effect"
+import { Array as Arr, Effect, Result, Schema } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
-import { type SegmentList } from "#core/ports/metadata-store.ts"
+import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { type DeleteError, type DeleterParts, deleteSegments } from "./delete-segments.ts"
+import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { limits } from "#core/model/limits.ts"
+import { ArchiveWaits } from "#core/ports/archive-waits.ts"
+import { portLimits } from "#core/ports/limits.ts"
+import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
+import { allBucketsOf, withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
+import { within } from "#replication/quorum/timeouts.ts"
+import { withRetries } from "#replication/copies/scrub/bucket-scrub.ts"
+import { laterLogText, readRestoreGuards } from "#replication/copies/scrub/restore-guard.ts"
 import { bytesOf, foundAtMsOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { type Marker, markRanges } from "./mark.ts"
@@ -260,3 +268,81 @@ export class Waits {
     return this.seen.get(timestampMs) ?? this.seenBefore.get(timestampMs)
   }
 }
+
+class DeletionHeld extends Schema.TaggedError<DeletionHeld>()("DeletionHeld", { message: Schema.String }) {}
+
+type DeleteError = MetadataError | ObjectStoreError | DeletionHeld
+
+interface DeleterParts {
+  readonly store: MetadataStore["Service"]
+  readonly buckets: ReadonlyArray<Bucket>
+  readonly bucketSets: BucketSets
+  readonly isOurs: (bucket: Bucket) => Effect.Effect<boolean>
+}
+
+/**
+ * Deletes segments from all buckets of their set.
+ *
+ * Immediately before each batch of deletions, the agent checks that all buckets belong to this cluster, and that no
+ * bucket's restore guard has recorded a later log than the database has. It also waits until the archive has the
+ * entries that made the segments garbage. Evacuated buckets are neither queried nor changed.
+ *
+ * Succeeds only when every bucket of the set has confirmed all deletions.
+ */
+export const deleteSegments = (
+  parts: DeleterParts,
+  set: TopologyBucketSet,
+  segments: ReadonlyArray<ListedSegment>
+): Effect.Effect<void, DeleteError> =>
+  Effect.forEach(
+    Arr.chunksOf(segments, gcLimits.gcDeletesInFlight * portLimits.deleteKeysMax),
+    (batch) => deleteBatch(parts, set, batch),
+    { discard: true }
+  )
+
+const deleteBatch = Effect.fnUntraced(function* (
+  parts: DeleterParts,
+  set: TopologyBucketSet,
+  segments: ReadonlyArray<ListedSegment>
+): Effect.fn.Return<void, DeleteError> {
+  const { store, isOurs } = parts
+  if (!(yield* (yield* ArchiveWaits).forEntries))
+    return yield* new DeletionHeld({ message: "the archive is behind the log, and may still refer to the segments" })
+  const sets = [...parts.bucketSets.values()]
+  const buckets = withoutEvacuated(parts).filter(({ name }) => sets.some((each) => allBucketsOf(each).includes(name)))
+  const { later } = yield* readRestoreGuards(store, buckets)
+  if (later !== undefined) return yield* new DeletionHeld({ message: laterLogText(later) })
+  const names = allBucketsOf(set)
+  const keys = segments.map((segment) => segmentKey({ ...segment, bucketSet: set.name }))
+  const deleteIn = Effect.fnUntraced(function* (name: string) {
+    const bucket = buckets.find((each) => each.name === name)
+    if (bucket === undefined || !(yield* isOurs(bucket))) {
+      return yield* new DeletionHeld({ message: `bucket ${name} does not have this cluster's identity` })
+    }
+    yield* Effect.forEach(
+      Arr.chunksOf(keys, portLimits.deleteKeysMax),
+      (some) => withRetries(within(bucket, some[0], "delete", gcLimits.gcCallMs, bucket.store.deleteMany(some))),
+      { concurrency: gcLimits.gcDeletesInFlight, discard: true }
+    )
+  })
+  // The rows of missing copies are deleted first, so that repair does not copy a segment that is being deleted.
+  yield* forgetMissingCopies(store, segments, names)
+  const inUse = names.filter((name) => set.evacuated?.includes(name) !== true)
+  yield* Effect.forEach(inUse, deleteIn, { concurrency: "unbounded", discard: true })
+})
+
+const forgetMissingCopies = Effect.fnUntraced(function* (
+  store: MetadataStore["Service"],
+  segments: ReadonlyArray<ListedSegment>,
+  buckets: ReadonlyArray<string>
+): Effect.fn.Return<void, MetadataError> {
+  // The table is usually empty, and one query then saves dozens of statements.
+  if ((yield* store.missingCopies({ limit: 1 })).length === 0) return
+  const rows = segments.flatMap(({ segmentId }) =>
+    buckets.map((bucket) => ({ segmentId, bucket, isDamaged: true as const }))
+  )
+  yield* Effect.forEach(Arr.chunksOf(rows, limits.missingCopiesPerBatch), (some) => store.forgetMissingCopies(some), {
+    concurrency: gcLimits.gcCallsInFlight,
+    discard: true
+  })
+})

@@ -5,12 +5,12 @@
  */
 import { Effect, type Scope } from "effect"
 import {
-  CommandRefused,
-  invalid,
-  unavailable,
   type ActionOf,
   type ArgumentsOf,
-  implement
+  CommandRefused,
+  implement,
+  invalid,
+  unavailable
 } from "#core/server/cluster-commands.ts"
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
@@ -38,7 +38,7 @@ import { releaseAcls } from "./sync/mirror-acls.ts"
 import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./document/mirror-document.ts"
 import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem } from "./document/mirror-placement.ts"
-import { type MirrorServices } from "./mirror-services.ts"
+import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { buildStatus } from "./status/mirror-status.ts"
 import { isSealed, sourceNameOf } from "./mirrored-topic.ts"
 import {
@@ -59,9 +59,13 @@ import { carryOver } from "./carry-over/carry-over.ts"
 import { findLatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
 import { renamedPinProblem } from "./ownership/awaited-pins.ts"
 import { checkSourceCopies, confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
-import { prepareForwarding } from "./ownership/forward-mark.ts"
-import { removesForward, withForwardRemoval } from "./ownership/forward-removal.ts"
-import { requireSource } from "./ownership/last-copy.ts"
+import {
+  checkSourceChange,
+  prepareForwarding,
+  removesForward,
+  storeDocument,
+  withForwardRemoval
+} from "./document/apply.ts"
 import { retiredNamesProblem, retireNames } from "./ownership/retired-names.ts"
 import { rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
@@ -71,10 +75,8 @@ import { changeConfigsWhile, isMirrorTopic, isStillPaused } from "./precondition
 import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
 import { isInProgress, promote } from "./promotion/promotion.ts"
-import { checkSourceChange } from "./document/source-change.ts"
 import { findAccessProblem, settingProblemsOf } from "./source/source-access.ts"
-import { brokersOfOneCluster } from "./source/source-identity.ts"
-import { storeDocument } from "./document/store-document.ts"
+import { brokersOfOneCluster, confirmSource } from "./source/source-identity.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topic-patterns.ts"
 import { surveyTopics, uncopiedOf } from "./sync/topic-sync.ts"
 import { type Forecaster, makeForecaster } from "./throughput/forecaster.ts"
@@ -508,3 +510,20 @@ const configure = (
   resource: ConfigResource,
   changed: (current: ReadonlyMap<string, string>) => ReadonlyMap<string, string>
 ): Effect.Effect<void, MirrorError> => Effect.flatMap(changeConfigs({ log }, resource, changed), requireDone)
+
+/**
+ * Guards the commands that delete topics so that the mirror copies them again. Such a topic may be the last copy.
+ *
+ * Fails unless the source responds and passes `check`.
+ */
+const requireSource = (
+  { open }: Pick<Mirrors["Service"], "open">,
+  { document }: Mirror,
+  check: (mirror: OpenMirror) => Effect.Effect<void, Failure> = () => Effect.void
+): Effect.Effect<void, CommandRefused, Scope.Scope> =>
+  open(document, "restart").pipe(Effect.tap(confirmSource), Effect.flatMap(check), Effect.mapError(refusalOf))
+
+const refusalOf = (error: Failure): CommandRefused =>
+  unavailable(
+    `this cluster may have the last copy of the topics (${failureText(error)}): to delete them anyway, add --without-source`
+  )

@@ -78,7 +78,7 @@ export const mirrorIn = memoized((configs: Configs): Mirror | undefined => {
  */
 export const pauseIn = (configs: Configs): string | undefined => configs.get(PAUSED)
 
-/** Returns whether the mirror has `forward`, has had it, or is about to get it (ownership/forward-mark.ts). */
+/** Returns whether the mirror has `forward`, has had it, or is about to get it (document/apply.ts). */
 export const mayHaveForwarded = (configs: Configs): boolean =>
   configs.has(FORWARDED) || mirrorIn(configs)?.document.forward === true
 

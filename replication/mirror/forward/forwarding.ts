@@ -4,7 +4,7 @@
  * Unlike copying, forwarding runs on every agent that clients can write to, and continues while the agent redirects its
  * clients before it stops. It therefore has its own layer, and its own client for each source.
  */
-import { Clock, Context, Effect, Exit, FiberSet, Layer, Scope } from "effect"
+import { Clock, Context, Effect, Exit, FiberSet, Latch, Layer, Scope } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -12,32 +12,38 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { mirrorNameOf, shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { type Connector } from "#core/ports/connector.ts"
-import { WriteForwarding } from "#core/produce/write-forwarding.ts"
+import { type ProbeSource, WriteForwarding } from "#core/produce/write-forwarding.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
-import { type BatchOutcome, ForwardError } from "#core/produce/produced-batch.ts"
+import { type BatchOutcome, ForwardError, keyOf, type ProducedBatch } from "#core/produce/produced-batch.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { type ProducerClaim } from "#core/log/state/producer-states.ts"
+import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { repeatOnChanges } from "../config-watch.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type ForwardReport } from "../status/mirror-report.ts"
 import { clientKeyOf, openSource, resolveCredentials, SourceSecurity } from "../source/mirror-source.ts"
-import { divergedOf, divergedText } from "../mirrored-topic.ts"
+import { divergedOf, divergedText, sourceNameOf } from "../mirrored-topic.ts"
 import { type Mirror, mirrorIn, mirrorResource, mirrorsOf, sourceClusterIdOf } from "../mirrors-in-log.ts"
 import { settingProblemsOf } from "../source/source-access.ts"
 import { brokersOfSource } from "../source/source-identity.ts"
 import { ForwardingLane } from "./lane.ts"
 import { Lease } from "./lease.ts"
 import { forwardLimits } from "./limits.ts"
-import { ProducerClaims } from "./producer-claims.ts"
 import { makeSharedIds } from "./shared-ids.ts"
 import { notSent } from "./source-errors.ts"
-import { makeProbeSource } from "./source-probe.ts"
 import { makeSourceRoutes, type Route, type SourceRoutes } from "./source-routes.ts"
 import { keepsId, switchedProducerOf } from "./switched-producers.ts"
 import { ForwardTally } from "./reports.ts"
+import { mirrorLimits } from "../limits.ts"
+import { MirrorError } from "../mirror-error.ts"
+import { untranslatedIdOf } from "../source/source-producer-ids.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
 
 export class Forwarding extends Context.Service<
   Forwarding,
@@ -203,3 +209,73 @@ const makeClientKeeper = Effect.fnUntraced(function* (
     }
   })
 })
+
+/**
+ * Reports the principals of forwarded producers to the log (core/log/features/ownership/feature.ts), in the background.
+ * A claim that is dropped or fails is repeated with the producer's next batch.
+ */
+export class ProducerClaims {
+  readonly #due = new BoundedMap<string, ProducerClaim>(forwardLimits.forwardClaimsMax)
+  readonly #notEmpty = Latch.makeUnsafe()
+
+  /** Call this for each batch that the source has acknowledged. */
+  add({ producers }: PartitionState, batch: ProducedBatch): void {
+    const { owner, producerId, producerEpoch } = batch.summary
+    if (owner === undefined || producers?.get(producerId)?.owner !== undefined) return
+    this.#due.set(keyOf(batch), {
+      topicId: batch.topicId,
+      partition: batch.partition,
+      producerId,
+      producerEpoch,
+      owner
+    })
+    this.#notEmpty.openUnsafe()
+  }
+
+  run(log: Pick<CommitLog["Service"], "submit">): Effect.Effect<never> {
+    const submit = Effect.suspend(() => {
+      const claims = [...this.#due.values()]
+      this.#due.clear()
+      this.#notEmpty.closeUnsafe()
+      return Effect.ignore(log.submit({ kind: "claim-producers", claims }))
+    })
+    return Effect.forever(Effect.andThen(this.#notEmpty.await, submit))
+  }
+}
+
+/**
+ * Checks that a mirror's source still has the original of a duplicate (core/produce/retries/retry-review.ts). The
+ * mirror's copy proves only that the source had it once, because the source may have recreated the topic.
+ */
+const makeProbeSource = (state: LogState, clientOf: (mirror: string) => Cluster | undefined): ProbeSource =>
+  Effect.fnUntraced(function* (
+    partition,
+    { baseOffset, nextOffset },
+    { producerId, producerEpoch, baseSequence, offsetCount }
+  ) {
+    const { topic } = partition
+    const source = clientOf(mirrorNameOf(topic) ?? "")
+    if (source === undefined) return yield* new MirrorError({ message: `writes to ${topic.name} are not forwarded` })
+    const isOriginal = (bytes: Buffer, at: number): boolean =>
+      untranslatedIdOf(state, batchHeader.producerId(bytes, at)) === producerId &&
+      batchHeader.producerEpoch(bytes, at) === producerEpoch &&
+      batchHeader.baseSequence(bytes, at) === baseSequence
+    // A broker returns the first batch whole, however small the limit is.
+    const isExact = nextOffset - baseOffset <= offsetCount
+    const partitionBytes = isExact ? batchHeader.BATCH_HEADER_BYTES : mirrorLimits.mirrorProbeBytes
+    const options = { partitionBytes, timeoutMs: mirrorLimits.mirrorQueryMs }
+    const [place, shift] = [{ topic: sourceNameOf(topic), partition: partition.partition }, shiftOf(partition)]
+    // A wider range ends at a later batch of the same producer, so the original is near its end.
+    let offset = Math.max(baseOffset, nextOffset - offsetCount - mirrorLimits.mirrorProbeOffsets) - shift
+    if (!isExact) {
+      const [earliest] = yield* listOffsetsAt(source, [place], "earliest", options.timeoutMs)
+      offset = Math.max(offset, earliest!.offset)
+    }
+    while (offset < nextOffset - shift) {
+      const fetched = (yield* fetchOnce(source, [{ ...place, offset }], options))[0]!
+      if (batchHeader.someBatch(fetched.batches, isOriginal)) return
+      if (isExact || fetched.batches.length === 0) break
+      offset = fetched.nextOffset
+    }
+    return yield* new MirrorError({ message: `the source of ${topic.name} lacks a retry's original` })
+  })

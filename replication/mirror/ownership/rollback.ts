@@ -28,7 +28,7 @@ import { offsetForecastOf } from "../offsets/forecast.ts"
 import { awaitFedOffsets, feedGroups, findUnfedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
 import { isRunning } from "../precondition.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
-import { feedShareGroups, unfedShareWarningsOf } from "../shares/rollback-sync.ts"
+import { feedShareGroups, unfedShareWarningsOf } from "../shares/share-sync.ts"
 import { type EventOf } from "./topic-changes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { awaitCondition, withHold } from "./holds.ts"
@@ -148,7 +148,7 @@ const awaitFed = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<
 
 /** Returns whether the feed is so close behind that it can drain while writes are held. */
 const awaitBacklog = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<boolean> => {
-  // Even a feed without a backlog waits for the pack of the last markers (reverse/marker-gate.ts).
+  // Even a feed without a backlog waits for the pack of the last markers (reverse/fed-partition.ts).
   const awaitsPack = fed.some(({ topic }) =>
     topic.partitions.some((each) => lastUnpackedMarkerSeqOf(each, state.unpacked.firstSeq) !== undefined)
   )

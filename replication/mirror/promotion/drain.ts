@@ -15,13 +15,12 @@ import { abandonedCopyText, findRecoverable, LACKS_ABANDONED } from "../ownershi
 import { mirrorLimits } from "../limits.ts"
 import { syncAcls } from "../sync/mirror-acls.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
-import { groupWarningsOf, syncGroups } from "../sync/mirror-groups.ts"
+import { groupWarningsOf, type SyncedGroups, syncGroups } from "../sync/mirror-groups.ts"
 import { type GroupSync } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { divergedOf, divergedText, isSealed, sourceNameOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { isUnverified, missedTombstonesText } from "../copy/missed-tombstones.ts"
-import { syncLastOffsets } from "./last-offsets.ts"
 import {
   hasOpenTransactions,
   openTransactionText,
@@ -304,4 +303,37 @@ const watchSource = Effect.fnUntraced(function* (
     ...directLines(direct).map((line) => `${line}: move its producers to this cluster, or add --allow-active-clients`)
   ]
   return { watch, activity }
+})
+
+interface LastSync {
+  /** The offsets with which the promotion has checked the source. */
+  readonly checked: SourceGroups
+  readonly readGroups: Effect.Effect<SourceGroups, Failure>
+  readonly allowsActiveClients: boolean
+}
+
+/**
+ * Copies the source's committed offsets for the last time before a promotion.
+ *
+ * The controller copies them too. If it has read the source later, the sequencer keeps its offsets, and this agent cannot
+ * know that they are current. That is common while a group commits at the source. The agent then reads the offsets again,
+ * because the command's next request would have to wait for another quiet period.
+ */
+export const syncLastOffsets = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  topics: ReadonlyArray<TopicState>,
+  { checked, readGroups, allowsActiveClients }: LastSync
+): Effect.fn.Return<SyncedGroups, Failure> {
+  let synced = yield* syncGroups(mirror, topics, checked)
+  // If groups must be quiet, the command's next request has to see the new commit, and refuse the promotion.
+  if (!allowsActiveClients && mirror.document.reverse !== true) return synced
+  for (let syncs = 1; !synced.isComplete && syncs < mirrorLimits.mirrorLastSyncsMax; syncs += 1) {
+    // The source deletes a topic's offsets with the topic, so another sync would succeed and hide the recreation.
+    if (synced.hasRecreated) break
+    const source = yield* readGroups
+    // The command's next request reports the open transaction.
+    if (source.pending.length > 0) break
+    synced = yield* syncGroups(mirror, topics, source)
+  }
+  return synced
 })

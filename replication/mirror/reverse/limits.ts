@@ -32,7 +32,7 @@ export const feedLimits = {
   /** A partition is not read further while this many of its jumps have not been stored. One read adds a limited number. */
   unstoredJumpsMax: 3_072,
   jumpsPerRead: 1_024,
-  /** The samples of one partition that wait for a pack (marker-gate.ts). A further sample replaces the newest one. */
+  /** The samples of one partition that wait for a pack (fed-partition.ts). A further sample replaces the newest one. */
   markerSamplesMax: 256,
   /** A command that stores progress takes no further partition once it has this size. */
   commandBytes: 1 * MiB,

@@ -4,8 +4,8 @@ import { RESTORE_MUTATIONS } from "./restore-mutations.ts"
 
 const FOLDER = "replication/garbage-collection"
 const MARK = `${FOLDER}/mark.ts`
+const ROUND = `${FOLDER}/round.ts`
 const SUMMARY = `${FOLDER}/summary.ts`
-const DELETE = `${FOLDER}/delete-segments.ts`
 const SWEEP = `${FOLDER}/sweep.ts`
 
 const LOSES_SEGMENTS = ["referred-kept", "freed", "listed", "healed"]
@@ -42,7 +42,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "freed-in-some-buckets",
     doc: "garbage is forgotten although a bucket did not delete it",
     edits: [
-      { file: DELETE, find: "Effect.forEach(inUse, deleteIn,", replace: "Effect.forEach(inUse.slice(1), deleteIn," }
+      { file: ROUND, find: "Effect.forEach(inUse, deleteIn,", replace: "Effect.forEach(inUse.slice(1), deleteIn," }
     ],
     scenario: "storage",
     caughtBy: ["freed"]
@@ -50,7 +50,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "freed-by-an-older-log",
     doc: "garbage is deleted although a bucket was used with a later log",
-    edits: [{ file: DELETE, find: "if (later !== undefined) return", replace: "if (later === null) return" }],
+    edits: [{ file: ROUND, find: "if (later !== undefined) return", replace: "if (later === null) return" }],
     scenario: "storage",
     caughtBy: ["referred-kept"]
   },

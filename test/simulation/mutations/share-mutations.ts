@@ -43,7 +43,7 @@ export const SHARE_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "true ? Infinity"
       },
       // The first fetch's wait for the archive is a second guard.
-      { file: "replication/archive/urgency.ts", find: '"shares-reset"', replace: "" }
+      { file: "replication/archive/pace.ts", find: '"shares-reset"', replace: "" }
     ],
     scenario: "swarm",
     features: ["share-groups", "database-loss"],

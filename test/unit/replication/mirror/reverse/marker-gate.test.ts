@@ -1,7 +1,7 @@
 /** Goal: only transactional batches wait, and only for their markers. Method: entries and packs in scripted order. */
 import { assert, describe, it } from "vitest"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { MarkerGate } from "#replication/mirror/reverse/marker-gate.ts"
+import { MarkerGate } from "#replication/mirror/reverse/fed-partition.ts"
 import {
   addMarkers,
   addRecords,

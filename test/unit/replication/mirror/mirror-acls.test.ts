@@ -2,7 +2,7 @@
 import { assert, describe, it } from "vitest"
 import { CLUSTER } from "#core/security/rules/acl.ts"
 import { aclKey } from "#core/security/rules/acl-codes.ts"
-import { aclChanges, translateAcl, withNamedTopics } from "#replication/mirror/sync/followed-acls.ts"
+import { aclChanges, translateAcl, withNamedTopics } from "#replication/mirror/sync/mirror-acls.ts"
 
 const acl = (fields = {}) => ({
   resourceType: "Topic",
