@@ -43,7 +43,7 @@ import { IndexPages } from "#core/fetch/index-pages.ts"
 import { PartitionWatches } from "#core/fetch/partition-watches.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
 import { ProducerSpreading, type SpreadingOptions } from "#core/produce/producer-spreading.ts"
-import { ProducerWindows } from "#core/produce/producer-window.ts"
+import { ProducerWindows } from "#core/server/producer-window.ts"
 import { makeProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { LoginBudget } from "#core/server/login-budget.ts"
 import { RefusalLog } from "#core/server/refusal-log.ts"
@@ -57,8 +57,13 @@ import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/security/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { type InlineCheck, isAutoInlineRecommended } from "#core/produce/inline/inline-conditions.ts"
-import { type BlockedLoad, forecastInline, type InlineForecast } from "#core/produce/inline/inline-forecast.ts"
+import {
+  type BlockedLoad,
+  forecastInline,
+  type InlineCheck,
+  type InlineForecast,
+  isAutoInlineRecommended
+} from "#core/produce/inline/inline-conditions.ts"
 import { type AgentServices } from "./handler.ts"
 import { observeShares } from "./shares/share-metrics.ts"
 import { makeShareSessions } from "#core/groups/shares/share-sessions.ts"

@@ -29,7 +29,7 @@ export const ConnectedProducer = Schema.Struct({
   latencyMs: Schema.NullOr(Schema.Finite),
   /** The most requests that the producer has had in flight. */
   requestsInFlightMax: Schema.Finite,
-  /** Whether the producer is blocked on its window now (core/produce/producer-window.ts). */
+  /** Whether the producer is blocked on its window now (core/server/producer-window.ts). */
   isBlocked: Schema.Boolean
 })
 export type ConnectedProducer = typeof ConnectedProducer.Type

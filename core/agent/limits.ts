@@ -85,8 +85,6 @@ export const agentLimits = {
   /** How an agent repeats a command that the sequencer is too busy for, if the client would not. */
   busyRetryMs: 100,
   busyRetriesMax: 50,
-  /** The concurrent reads with which an agent checks that the records of a commit or a retry still exist. */
-  copyProbesAtOnce: 16,
   /** How long DeleteRecords waits for records that a mirror has yet to feed back to its source. */
   feedWaitMs: 3_000
 } as const

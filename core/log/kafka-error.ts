@@ -1,54 +1,8 @@
-/** Maps internal errors to Kafka's error codes [pure]. This is the only place where this mapping is done. */
+/** Maps the errors of commands to Kafka's error codes [pure]. core/produce/outcome-rules.ts maps those of batches. */
 import { type CommitLogError } from "./commit-log.ts"
 import { type TransactionResult } from "./features/transactions/format.ts"
-import { type BatchResult } from "./format/batch-result.ts"
-import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-
-const BY_BATCH_RESULT: Readonly<Record<BatchResult, number>> = {
-  accepted: errorCodes.NONE,
-  // Kafka 4 reports a duplicate as a success with the original offset.
-  duplicate: errorCodes.NONE,
-  // Clients treat this as a success without an offset (docs/internals/decisions/0015).
-  duplicateWithoutOffset: errorCodes.DUPLICATE_SEQUENCE_NUMBER,
-  outOfOrderSequence: errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER,
-  invalidProducerEpoch: errorCodes.INVALID_PRODUCER_EPOCH,
-  unknownTopic: errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-  unknownPartition: errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-  // Nothing was appended, and a retry goes into a new segment.
-  tooLate: errorCodes.NOT_ENOUGH_REPLICAS,
-  // Nothing has been appended yet, but another delivery of the same command may still append it.
-  clockAhead: errorCodes.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-  mirrored: errorCodes.POLICY_VIOLATION,
-  // Only a mirror gets this result.
-  notNext: errorCodes.OFFSET_OUT_OF_RANGE,
-  notInTransaction: errorCodes.INVALID_TXN_STATE,
-  unknownTransactionalProducer: errorCodes.INVALID_PRODUCER_ID_MAPPING,
-  // Nothing was appended. If the client still wants the batch, it retries.
-  staleTransaction: errorCodes.NOT_ENOUGH_REPLICAS,
-  snapshotPending: errorCodes.NOT_ENOUGH_REPLICAS,
-  held: errorCodes.NOT_ENOUGH_REPLICAS,
-  // The original was appended, and may or may not survive.
-  originalAtRisk: errorCodes.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-  // After OUT_OF_ORDER_SEQUENCE_NUMBER, the Java client would send the records again with a new epoch.
-  unverifiable: errorCodes.POLICY_VIOLATION,
-  transactionTooLarge: errorCodes.POLICY_VIOLATION,
-  // No client gets this result, because the agent writes a declined batch to a segment.
-  declined: errorCodes.NOT_ENOUGH_REPLICAS
-}
-
-export const errorOfBatchResult = (result: BatchResult): number => BY_BATCH_RESULT[result]
-
-/**
- * Returns the error for a batch whose segment was not committed. The code is retriable, and shows whether the batch may
- * have been appended.
- */
-export const errorOfBatchFailure = (error: QuorumNotReached | CommitLogError): number => {
-  if (error._tag === "QuorumNotReached") return errorCodes.NOT_ENOUGH_REPLICAS
-  if (error.reason === "LogStopped") return errorCodes.KAFKA_STORAGE_ERROR
-  return error.outcome === "definite" ? errorCodes.NOT_ENOUGH_REPLICAS : errorCodes.NOT_ENOUGH_REPLICAS_AFTER_APPEND
-}
 
 /**
  * The error code that the agent returns if it cannot give a linearizable response at the moment. It is retriable, and

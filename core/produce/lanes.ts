@@ -3,7 +3,8 @@
  *
  * A lane is one way to make batches durable and commit them, such as segments in one bucket set. Each lane commits its
  * own batches in order, and knows nothing of the others, so a slow or failed lane delays no other lane. The router keeps
- * what all lanes need: the order of each producer, the references to pooled buffers, and the lost batches.
+ * what all lanes need: the order of each producer, the references to pooled buffers, and the lost batches. It executes
+ * the column `later` of outcome-rules.ts.
  *
  * Invariant: all unresolved batches of one producer for one partition that have entered a lane are in the same lane. A
  * batch for another lane is held until those batches are resolved, and every later one is held behind it. Held batches
@@ -20,11 +21,11 @@
  * that it is never reordered without its producer's knowledge.
  */
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
-import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { ruleOf } from "./outcome-rules.ts"
 import {
   type BatchOutcome,
   behindLost,
@@ -33,8 +34,7 @@ import {
   type ProducedBatch,
   senderOf
 } from "./produced-batch.ts"
-import { LostBatches } from "./retries/lost-batches.ts"
-import { SequenceGaps } from "./retries/sequence-gaps.ts"
+import { LostBatches, SequenceGaps } from "./retries/lost-batches.ts"
 
 export interface Lane {
   /** Adds the batches, in order and synchronously. The lane must resolve each of them once. */
@@ -192,18 +192,18 @@ export class LaneRouter {
   /** Returns whether the lane's outcome is final. Otherwise the batch is held again. */
   #noteOutcome(routed: Routed): boolean {
     const { flight, arrival, outcome } = routed
-    const result = "result" in outcome ? outcome.result : undefined
+    const { kind, later } = ruleOf(outcome)
     // Any other temporary refusal must reach the producer, because the batch would return to the same lane at once.
-    routed.isDeferred = isHeldByRouter(routed, result)
-    if (routed.isDeferred || result === "declined" || (result === "outOfOrderSequence" && isBehindDeferred(routed))) {
+    routed.isDeferred = later === "defer" && routed.lane.defersHeld === true
+    if (routed.isDeferred || later === "reroute" || (later === "share-gap" && isBehindDeferred(routed))) {
       this.#holdAgain(routed)
       return false
     }
-    if (result === "outOfOrderSequence" && this.#gaps.excuses(routed.batch, this.#shared.state)) {
+    if (later === "share-gap" && this.#gaps.excuses(routed.batch, this.#shared.state)) {
       this.#shared.lost.impliedAcks.noteFailure(routed.batch)
       routed.outcome = behindLost()
     }
-    if (result === "accepted" && producerOf(routed) < 0)
+    if (kind === "appended" && producerOf(routed) < 0)
       flight.acceptedArrival = Math.max(flight.acceptedArrival, arrival)
     return true
   }
@@ -277,24 +277,39 @@ class Routed implements PendingBatch {
     laneAppend.onResolved()
   }
 
-  /**
-   * A batch that the sequencer has refused for the moment counts as lost, because its producer will retry it. Batches
-   * that were already submitted behind it get a retriable error instead of "out of order".
-   */
   resolveDecided(decided: BatchCommitResult): void {
     const { lost, state, nowMs } = this.#router
     const outcome = lost.impliedAcks.screen(this.batch, decided, state)
-    const { result } = outcome
-    // `isBehindLost` misses a loss whose retry has arrived before this result.
-    const followsLoss = producerOf(this) >= 0 && this.arrival < this.flight.arrivalsAtLoss
-    if (result === "declined" && followsLoss) {
-      lost.add(this.batch, nowMs())
-      return this.resolve(behindLost())
+    switch (ruleOf(outcome).later) {
+      case "await-retry":
+        this.markLost()
+        break
+      case "defer":
+        // The router itself retries a deferred batch, so the batches that are waiting behind it need not fail.
+        if (this.lane.defersHeld === true) lost.add(this.batch, nowMs())
+        else this.markLost()
+        break
+      case "reroute":
+        // In its next lane, the batch would precede the retry of the lost one.
+        if (!this.#followsLoss()) break
+        lost.add(this.batch, nowMs())
+        return this.resolve(behindLost())
+      case "share-gap":
+        // A transactional batch that was already submitted behind a lost one gets a retriable error instead.
+        if (this.batch.summary.transaction === undefined) break
+        if (this.isBehindLost(nowMs()) || this.#followsLoss()) return this.resolve(behindLost())
+        break
+      // `screen` has noted a batch with `withhold`, and the lane has marked one with `fail` as lost.
+      case "withhold":
+      case "fail":
+      case "proceed":
     }
-    if (isHeldByRouter(this, result)) lost.add(this.batch, nowMs())
-    else if (isDeferred(result)) this.markLost()
-    const mayFollowRefusal = result === "outOfOrderSequence" && this.batch.summary.transaction !== undefined
-    this.resolve(mayFollowRefusal && (this.isBehindLost(nowMs()) || followsLoss) ? behindLost() : outcome)
+    this.resolve(outcome)
+  }
+
+  /** Unlike `isBehindLost`, this also detects a loss whose retry has arrived before this batch's result. */
+  #followsLoss(): boolean {
+    return producerOf(this) >= 0 && this.arrival < this.flight.arrivalsAtLoss
   }
 
   onAllResolved(listener: () => void): void {
@@ -318,9 +333,6 @@ class Routed implements PendingBatch {
 
 const outcomeOf = ({ outcome }: Routed): BatchOutcome => outcome
 const producerOf = ({ batch }: Routed): number => batch.summary.producerId
-
-const isHeldByRouter = ({ lane }: Routed, result: BatchResult | undefined): boolean =>
-  result === "held" && lane.defersHeld === true
 
 const isBehindDeferred = (routed: Routed): boolean =>
   routed.flight.held.some(

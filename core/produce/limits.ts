@@ -29,17 +29,10 @@ export const produceLimits = {
   validationJobsAtOnce: 4,
   /** How many batches of one request are read back at once, if their producer id may be shared. */
   confirmationsAtOnce: 16,
-  /** A producer counts as blocked for this long after the last evidence (producer-window.ts). */
-  blockedRememberedMs: 5_000,
-  /** A new connection is presumed to wait for its responses for this long after its first batches. */
-  waitingPresumedMs: 3_000,
-  /** A producer that was blocked keeps its lane until no two requests have been this close together for this long. */
-  busyRequestGapMs: 1_000,
-  waitingRememberedMs: 60_000,
-  /** The maximum number of clients with a common window, and of producers with a share of the inline budget or with aliases. */
+  /** The concurrent reads with which an agent checks that the records of a commit or a retry still exist. */
+  copyProbesAtOnce: 16,
+  /** The maximum number of producers with a share of the inline budget or with aliases. */
   producersRemembered: 10_000,
-  /** Clients whose ids differ only after this many characters have a common window. */
-  clientIdLengthCompared: 128,
   /**
    * A producer is busy enough for broker aliases if, within `spreadWithinMs`, it fills its window this often or changes
    * between its connections this often (producer-spreading.ts). A lower rate would leave its connections idle.

@@ -1,14 +1,13 @@
 /** Builds the response to a Produce request from the refusals and from the outcomes of its batches. */
-import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
-import { errorOfBatchFailure, errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type BatchRefused } from "#core/records/validate-batch.ts"
 import { NO_RESPONSE, type Reply } from "#core/server/reply.ts"
+import { type Metrics } from "#core/telemetry/metrics.ts"
+import { ruleOf } from "./outcome-rules.ts"
 import { type BatchOutcome, type ClientBatch, ForwardError } from "./produced-batch.ts"
-import { type AgentServices } from "#core/agent/handler.ts"
 
 type Response = ResponseInput<typeof Produce>
 export type TopicResponses = Response["responses"]
@@ -49,58 +48,25 @@ export const allRefused = ({ topicData }: RequestOf<typeof Produce>, errorCode: 
     partitionResponses: partitionData.map(({ index }) => refused(index, errorCode))
   }))
 
-/** The results that Kafka gets from its transaction coordinator. Their responses have no log start offset. */
-const REFUSED_BY_TRANSACTION: ReadonlySet<BatchResult> = new Set([
-  "notInTransaction",
-  "unknownTransactionalProducer",
-  "invalidProducerEpoch"
-])
-
-const UNVERIFIABLE =
-  "this producer id may also be in use at a mirror's source, and it is unknown whether the batch is already stored: restart the producer, so that it gets a new id"
-
-/** Also counts the outcome in the metrics. */
 export const toPartitionResponse = (
-  services: AgentServices,
-  accepted: Accepted,
+  { state: { logStartOffset }, partition, summary }: Accepted,
   outcome: BatchOutcome,
   apiVersion: number
 ): PartitionResponse => {
-  const { counters } = services.metrics
-  const { state, partition } = accepted
   // Clients need the log start offset to recover from the source's UNKNOWN_PRODUCER_ID.
-  if (outcome instanceof ForwardError) {
-    return { ...refused(partition, outcome.errorCode, outcome.message), logStartOffset: state.logStartOffset }
+  if (outcome instanceof ForwardError)
+    return { ...refused(partition, outcome.errorCode, outcome.message), logStartOffset }
+  const { error, abortableError = error, isFromCoordinator, message } = ruleOf(outcome)
+  const errorCode = errorCodes[error]
+  if ("_tag" in outcome) return refused(partition, errorCode, outcome.message)
+  if (errorCode === errorCodes.NONE) {
+    const { baseOffset, appendTimeMs: logAppendTimeMs } = outcome
+    return { index: partition, errorCode, baseOffset, logAppendTimeMs, logStartOffset, errorMessage: null }
   }
-  if ("_tag" in outcome) return refused(partition, errorOfBatchFailure(outcome), outcome.message)
-  if (outcome.result === "accepted") {
-    counters.produceBatches++
-    counters.produceRecords += accepted.summary.offsetCount
-    counters.produceBytes += accepted.batch.length
-    const topic = services.traffic.of(state.topic.name)
-    topic.produceRecords += accepted.summary.offsetCount
-    topic.produceBytes += accepted.batch.length
-  } else if (isDuplicate(outcome.result)) {
-    counters.produceDuplicates++
+  if (isFromCoordinator === true && summary.transaction !== undefined) {
+    return refused(partition, apiVersion >= ABORTABLE_SINCE ? errorCodes[abortableError] : errorCode)
   }
-  const errorCode = errorOfBatchResult(outcome.result)
-  if (errorCode !== errorCodes.NONE) {
-    const { transaction } = accepted.summary
-    if (transaction === undefined || !REFUSED_BY_TRANSACTION.has(outcome.result)) {
-      const message = outcome.result === "unverifiable" ? UNVERIFIABLE : null
-      return { ...refused(partition, errorCode, message), logStartOffset: state.logStartOffset }
-    }
-    const isAbortable = outcome.result === "notInTransaction" && apiVersion >= ABORTABLE_SINCE
-    return refused(partition, isAbortable ? errorCodes.TRANSACTION_ABORTABLE : errorCode)
-  }
-  return {
-    index: partition,
-    errorCode,
-    baseOffset: outcome.baseOffset,
-    logAppendTimeMs: outcome.appendTimeMs,
-    logStartOffset: state.logStartOffset,
-    errorMessage: null
-  }
+  return { ...refused(partition, errorCode, message), logStartOffset }
 }
 
 /**
@@ -111,12 +77,12 @@ const IS_APPENDED: ReadonlySet<number> = new Set([errorCodes.NONE, errorCodes.DU
 
 export const isAppended = ({ errorCode }: PartitionResponse): boolean => IS_APPENDED.has(errorCode)
 
-export const respond = (services: AgentServices, acks: number, responses: TopicResponses): Reply<Response> => {
+export const respond = ({ counters }: Metrics["Service"], acks: number, responses: TopicResponses): Reply<Response> => {
   let failed: PartitionResponse | undefined
   for (const { partitionResponses } of responses) {
     for (const each of partitionResponses) {
       if (isAppended(each)) continue
-      services.metrics.counters.produceRejected++
+      counters.produceRejected++
       failed = each
     }
   }

@@ -2,11 +2,10 @@
 import { Schema } from "effect"
 import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
 import { type Client } from "#core/model/client-libraries.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type ProducerWindow } from "./producer-window.ts"
+import { type ProducerWindow } from "#core/server/producer-window.ts"
 
 export interface ClientBatch extends SegmentBatch {
   /** The window of the connection that brought the batch. It is undefined if the client does not await a response. */
@@ -27,13 +26,6 @@ export type ProducedBatch = Pick<SegmentBatch, "topicId" | "partition" | "summar
 /** Returns the key for a producer in a partition. */
 export const keyOf = ({ topicId, partition, summary }: ProducedBatch): string =>
   `${summary.producerId}/${topicId}/${partition}`
-
-/** Returns the next sequence of the batch's producer, or undefined if the log has no batch of it in that epoch. */
-export const expectedSequenceOf = (
-  { topicId, partition, summary }: ProducedBatch,
-  state: LogState
-): number | undefined =>
-  state.topicById(topicId)?.partitions[partition]?.expectedSequence(summary.producerId, summary.producerEpoch)
 
 /** A result of the sequencer or of a mirror's source, or a failure to get one. */
 export type BatchOutcome = BatchCommitResult | BatchFailure

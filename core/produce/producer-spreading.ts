@@ -18,8 +18,9 @@ import { pauseAfter } from "#core/model/backoff.ts"
 import { brokerIdsFor } from "#core/model/client-libraries.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type ClusterView, type RoutedClient } from "#core/ports/cluster-view.ts"
+import { SpreadProducer } from "#core/server/connection-history.ts"
+import { type ProducerWindow } from "#core/server/producer-window.ts"
 import { produceLimits } from "./limits.ts"
-import { type ProducerWindow } from "./producer-window.ts"
 
 /** librdkafka's window for each broker id. It is known, so a full window needs no guess from the timing of requests. */
 const WINDOW = 5
@@ -43,30 +44,6 @@ export interface SpreadingOptions {
   readonly hasRoom: (request: SpreadRequest, connections: number) => boolean
   readonly counters: { producersSpread: number }
   readonly nowMs: () => number
-}
-
-/** What an agent has seen of one producer id, on all of its connections. */
-export class SpreadProducer {
-  readonly producerId: number
-  busyUntilMs = Number.NEGATIVE_INFINITY
-  /** The connection and the partition of the last batch. */
-  peer = ""
-  topicId = ""
-  partition = 0
-  /** The evidence since `countedFromMs` that the producer is busy. At 1 it is sufficient. */
-  evidence = 0
-  countedFromMs = Number.NEGATIVE_INFINITY
-  /** The partitions that it has written to since `countedFromMs`, up to `produceLimits.spreadPartitions`. */
-  readonly partitions = new Set<string>()
-  fullAtMs = Number.NEGATIVE_INFINITY
-  checksFromMs = Number.NEGATIVE_INFINITY
-  /** The checks in a row that have found the producer without its aliases, and the time of the last one. */
-  unspreadChecks = 0
-  unspreadAtMs = Number.NEGATIVE_INFINITY
-
-  constructor(producerId: number) {
-    this.producerId = producerId
-  }
 }
 
 export class ProducerSpreading {

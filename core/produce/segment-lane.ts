@@ -14,7 +14,6 @@
  */
 import { Deferred, Effect, type Exit, Fiber, Latch } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { assert } from "#core/model/assert.ts"
 import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -23,11 +22,11 @@ import { type BatchFailure, behindLost, type ClientBatch, keyOf, notCommitted } 
 import { produceLimits } from "./limits.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
+import { ruleOf } from "./outcome-rules.ts"
 import { COMMIT_STEP } from "./write-times.ts"
 import { EarlyFlushBudget, type FlushRates, GroupFlush, PutBudget } from "./flush-policy.ts"
 import { type SealedSegment, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type EventName } from "#core/telemetry/log-events.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export interface SegmentLaneOptions extends FlushRates {
@@ -269,11 +268,12 @@ const flush = Effect.fnUntraced(function* (lane: SegmentLane, segment: OpenSegme
     "meridian.batches": segment.waiting.length
   })
   const result = yield* lane.services.tracing.span({ name: "flush segment", attributes }, flushing)
-  const refusal = REFUSALS[result.runs[0]![0]!.result]
-  if (refusal !== undefined) {
+  // If the sequencer refuses a whole segment, all of its batches have the same result.
+  const { later, event } = ruleOf(result.runs[0]![0]!)
+  if (later === "fail") {
     lane.services.metrics.counters.segmentsRefused++
     failFollowers(lane, segment)
-    yield* lane.logFailure(refusal, { segmentId, createdAtMs, batches: segment.waiting.length })
+    if (event !== undefined) yield* lane.logFailure(event, { segmentId, createdAtMs, batches: segment.waiting.length })
   }
   for (const [ticket, pending] of segment.waiting.entries()) {
     const slot = sealed.slotOf(ticket)
@@ -347,15 +347,6 @@ const failed = Effect.fnUntraced(function* (lane: SegmentLane, segment: OpenSegm
   yield* lane.logFailure("produce.segment_not_committed", { error: error.message, batches: segment.waiting.length })
   for (const pending of segment.waiting) pending.resolve(error)
 })
-
-/**
- * The results with which the log refuses a whole segment, and the log event for each. They mean that this agent was
- * paused, or that the database's clock was changed. An operator must act.
- */
-const REFUSALS: Partial<Record<BatchResult, EventName>> = {
-  clockAhead: "produce.segment_from_future",
-  tooLate: "produce.segment_too_old"
-}
 
 /**
  * Fails all later segments that contain batches from the producers of the `lost` segment. This is transitive: the

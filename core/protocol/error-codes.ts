@@ -1,8 +1,7 @@
 /**
  * Kafka's error codes by name, and the outcomes with which responses report them [pure].
  *
- * Only this file and core/log/kafka-error.ts define error codes. The numbers are part of the protocol and must never
- * change.
+ * Only this file defines error codes. The numbers are part of the protocol and must never change.
  */
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
@@ -149,7 +148,7 @@ export const errorCodes = {
   CONTROLLER_ID_NOT_REGISTERED: 136
 } as const
 
-type ErrorName = keyof typeof errorCodes
+export type ErrorName = keyof typeof errorCodes
 
 const CODE_FIRST = -1
 const names = Object.keys(errorCodes) as Array<ErrorName>

@@ -9,11 +9,13 @@
  *
  * An ordinary response proves nothing, because clients send requests without waiting for earlier responses.
  * core/agent/late-requests uses this knowledge.
+ *
+ * The history also holds the state that the produce path keeps for each connection, so that both end together.
  */
+import { type Effect } from "effect"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { type SpreadProducer } from "#core/produce/producer-spreading.ts"
-import { type ProducerWindow } from "#core/produce/producer-window.ts"
 import { serverLimits } from "./limits.ts"
+import { type ProducerWindow } from "./producer-window.ts"
 
 /** A time without requests that was long enough for the client to give up on the connection. */
 export interface Silence {
@@ -29,6 +31,38 @@ export interface TransactionProgress {
   readonly seq: number
   /** Whether the last request left a transaction open. */
   readonly isOpen: boolean
+}
+
+/** What an agent has seen of one producer id, on all of its connections (core/produce/producer-spreading.ts). */
+export class SpreadProducer {
+  readonly producerId: number
+  busyUntilMs = Number.NEGATIVE_INFINITY
+  /** The connection and the partition of the last batch. */
+  peer = ""
+  topicId = ""
+  partition = 0
+  /** The evidence since `countedFromMs` that the producer is busy. At 1 it is sufficient. */
+  evidence = 0
+  countedFromMs = Number.NEGATIVE_INFINITY
+  /** The partitions that it has written to since `countedFromMs`, up to `produceLimits.spreadPartitions`. */
+  readonly partitions = new Set<string>()
+  fullAtMs = Number.NEGATIVE_INFINITY
+  checksFromMs = Number.NEGATIVE_INFINITY
+  /** The checks in a row that have found the producer without its aliases, and the time of the last one. */
+  unspreadChecks = 0
+  unspreadAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(producerId: number) {
+    this.producerId = producerId
+  }
+}
+
+/** What the responses to a connection's transactional batches have been (core/produce/retries/implied-acks.ts). */
+export interface TransactionalAcks {
+  /** The keys of the batches that would directly follow a failed one. */
+  readonly behindFailed: BoundedMap<string, true>
+  /** Completes once the responses to all requests so far have been checked. */
+  lastScreened: Effect.Effect<void>
 }
 
 interface Refusal {
@@ -55,6 +89,8 @@ export class ConnectionHistory {
   producerWindow: ProducerWindow | undefined
   /** The producer of the last idempotent batch, if its library accepts broker aliases. */
   spreadProducer: SpreadProducer | undefined
+  /** Set by the first request whose acknowledgements are checked. */
+  transactionalAcks: TransactionalAcks | undefined
   #sentAfterSeq: number
   #requestCount = 0
   #lastArrivalMs: number

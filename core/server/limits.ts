@@ -103,6 +103,17 @@ export const serverLimits = {
   refusalKeptMs: 2_000,
   /** The number of transactional ids whose progress a connection remembers. Most clients use one. */
   transactionalIdsRemembered: 16,
+  /** A producer counts as blocked for this long after the last evidence (producer-window.ts). */
+  blockedRememberedMs: 5_000,
+  /** A new connection is presumed to wait for its responses for this long after its first batches. */
+  waitingPresumedMs: 3_000,
+  /** A producer that was blocked keeps its lane until no two requests have been this close together for this long. */
+  busyRequestGapMs: 1_000,
+  waitingRememberedMs: 60_000,
+  /** The maximum number of clients whose connections have a common window. */
+  clientWindowsRemembered: 10_000,
+  /** Clients whose ids differ only after this many characters have a common window. */
+  clientIdLengthCompared: 128,
   /** A client that reads nothing of its response for this long is disconnected. */
   socketStalledMs: 60_000
 } as const

@@ -2,6 +2,7 @@
  * Produce (key 0), served v3-13, advertised 0-13.
  *
  * `write` has the steps of a request, and core/produce/write-policy.ts decides how each batch is written.
+ * core/produce/outcome-rules.ts has the response to each outcome, and core/produce/README.md follows the whole path.
  *
  * Errors are per partition. acks=1 means the same as acks=all, because no weaker guarantee would be cheaper. With
  * acks=0 there is no response, and any error closes the connection, as in Kafka.
@@ -35,7 +36,7 @@ import {
   PROTOCOL_2_SINCE,
   referencesOf,
   transactionalProducerIdsOf
-} from "#core/produce/admission/produce-admission.ts"
+} from "../produce-admission.ts"
 import { prepareConfirmation } from "#core/produce/retries/produce-confirmation.ts"
 import {
   type Accepted,
@@ -44,11 +45,12 @@ import {
   toPartitionResponse,
   type TopicResponses
 } from "#core/produce/produce-response.ts"
+import { OUTCOME_RULES, ruleOf } from "#core/produce/outcome-rules.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
-import { type WindowRequest } from "#core/produce/producer-window.ts"
+import { type WindowRequest } from "#core/server/producer-window.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
-import { type Screen, transactionalAcksOf } from "#core/produce/retries/transactional-acks.ts"
+import { enterTransactional, type Screen } from "#core/produce/retries/implied-acks.ts"
 import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
 
 export const produce = defineHandler(
@@ -122,7 +124,7 @@ const write = Effect.fnUntraced(function* (
   const outcomes = yield* acks === 0 ? Effect.interruptible(appended) : appended
   if (responses.some(isOverProducerLimit)) yield* refusals.tooManyProducers(context)
   if (isTransactional) yield* logTransactionRefusal(pending, outcomes)
-  return respond(services, acks, screen === undefined ? responses : yield* screen(responses))
+  return respond(services.metrics, acks, screen === undefined ? responses : yield* screen(responses))
 })
 
 /** A transactional request relies on being cancelled with its connection (late-requests/transactions.ts). */
@@ -156,12 +158,12 @@ const writeUnacknowledged: typeof write = (services, request, context, access) =
 const screenOf = ({ request, context: { apiVersion, client, history } }: PendingProduce): Screen | undefined =>
   request.acks === 0 || apiVersion >= PROTOCOL_2_SINCE || client.traits.has("repartitionsRetries")
     ? undefined
-    : transactionalAcksOf(history).enter(request)
+    : enterTransactional(history, request)
 
 const hangUp = ({ message }: Failure) => Effect.succeed({ hangup: `its batches could not be validated: ${message}` })
 
 const denyTransactionalId = (services: AgentServices, request: Request) =>
-  respond(services, request.acks, allRefused(request, errorCodes.TRANSACTIONAL_ID_AUTHORIZATION_FAILED))
+  respond(services.metrics, request.acks, allRefused(request, errorCodes.TRANSACTIONAL_ID_AUTHORIZATION_FAILED))
 
 type Outcomes = ReadonlyArray<BatchOutcome>
 
@@ -195,7 +197,8 @@ const append = (pending: PendingProduce, accepted: ReadonlyArray<Accepted>): Eff
   const finish = (outcomes: Outcomes): Outcomes => {
     for (let at = 0; at < accepted.length; at++) {
       const batch = accepted[at]!
-      batch.partitionResponses[batch.slot] = toPartitionResponse(services, batch, outcomes[at]!, context.apiVersion)
+      countOutcome(services, batch, outcomes[at]!)
+      batch.partitionResponses[batch.slot] = toPartitionResponse(batch, outcomes[at]!, context.apiVersion)
     }
     return outcomes
   }
@@ -213,6 +216,22 @@ const append = (pending: PendingProduce, accepted: ReadonlyArray<Accepted>): Eff
   })
   context.park()
   return Deferred.await(resolved)
+}
+
+const countOutcome = (
+  { metrics: { counters }, traffic }: AgentServices,
+  { state, summary, batch }: Accepted,
+  outcome: BatchOutcome
+): void => {
+  const { kind } = ruleOf(outcome)
+  if (kind === "duplicate") counters.produceDuplicates++
+  if (kind !== "appended") return
+  counters.produceBatches++
+  counters.produceRecords += summary.offsetCount
+  counters.produceBytes += batch.length
+  const topic = traffic.of(state.topic.name)
+  topic.produceRecords += summary.offsetCount
+  topic.produceBytes += batch.length
 }
 
 /** Reports the request to its producer's window. Returns the function that reports the response, if there will be one. */
@@ -240,6 +259,6 @@ const logTransactionRefusal = (
   outcomes: Outcomes
 ): Effect.Effect<void> => {
   const transactionalId = request.transactionalId!
-  const isTooLarge = outcomes.some((outcome) => "result" in outcome && outcome.result === "transactionTooLarge")
+  const isTooLarge = outcomes.some((outcome) => ruleOf(outcome) === OUTCOME_RULES.transactionTooLarge)
   return isTooLarge ? refusals.transactionTooLarge(context, transactionalId) : Effect.void
 }

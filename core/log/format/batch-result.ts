@@ -1,6 +1,6 @@
 /**
- * The sequencer's decision about one batch [pure]. The numbers are stored in log entries and must never be reused. The
- * agent maps them to Kafka's error codes (core/log/kafka-error.ts).
+ * The sequencer's decision about one batch [pure]. The numbers are stored in log entries and must never be reused.
+ * core/produce/outcome-rules.ts shows what the client gets for each, and what happens to its producer's later batches.
  */
 export const BATCH_RESULTS = {
   accepted: 0,

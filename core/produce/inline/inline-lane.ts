@@ -28,9 +28,10 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "../lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "../lanes.ts"
 import { produceLimits } from "../limits.ts"
+import { ruleOf } from "../outcome-rules.ts"
 import { behindLost, type ClientBatch, DECLINED } from "../produced-batch.ts"
 import { COMMIT_STEP } from "../write-times.ts"
-import { type BatchCommitResult, type CommitSegmentResult, isRefusedWhole } from "#core/log/features/segments/format.ts"
+import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { type Admission, InlineBudget } from "./inline-budget.ts"
 import { type InlineOptions, inlineProblemOf } from "./inline-conditions.ts"
 
@@ -191,15 +192,14 @@ export class InlineLane implements Lane {
   #resolve({ waiting, slotOf, result, submittedAtMs }: Commit): void {
     const { log, clock } = this.#services
     // Other results may have needed no INSERT, and would set a false baseline.
-    if (!(result instanceof CommitLogError) && result!.runs[0]![0]!.result === "accepted") {
+    if (!(result instanceof CommitLogError) && ruleOf(result!.runs[0]![0]!).kind === "appended") {
       const nowMs = monotonicMsOf(clock)
       this.#budget.capacity.noteCommit({ latencyMs: nowMs - submittedAtMs, epoch: log.state.epoch }, nowMs)
     }
-    const isLost = result instanceof CommitLogError || isRefusedWhole(result!)
     for (const [ticket, pending] of this.#leave(waiting).entries()) {
       const slot = slotOf(ticket)
       const outcome = result instanceof CommitLogError ? result : result!.runs[slot.run]![slot.batch]!
-      if (isLost || outcome instanceof CommitLogError) refuse([pending], outcome)
+      if (outcome instanceof CommitLogError || ruleOf(outcome).later === "fail") refuse([pending], outcome)
       else this.#resolveBatch(pending, outcome)
     }
   }
@@ -212,8 +212,9 @@ export class InlineLane implements Lane {
 
   #resolveBatch(pending: PendingBatch, outcome: BatchCommitResult): void {
     const { clock, metrics } = this.#services
-    if (outcome.result === "accepted") metrics.counters.inlineBytes += pending.batch.batch.length
-    if (outcome.result === "declined") {
+    const { kind, later } = ruleOf(outcome)
+    if (kind === "appended") metrics.counters.inlineBytes += pending.batch.batch.length
+    if (later === "reroute") {
       this.#isDeclining = true
       this.#budget.noteDeclined(pending.batch, monotonicMsOf(clock))
     }

@@ -10,15 +10,20 @@ import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { soleRegionOf } from "#core/log/features/risks/sole-copies.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import { type AgentServices } from "#core/agent/handler.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { type SearchServices } from "#core/fetch/timestamp-search.ts"
+import { type SegmentStore } from "#core/ports/segment-store.ts"
 import { type PartitionRange } from "#core/log/format/partition.ts"
+import { produceLimits } from "../limits.ts"
+
+export interface ProbeServices extends SearchServices {
+  readonly segments: Pick<SegmentStore["Service"], "read">
+}
 
 const HEADER = { offset: 0, length: SEGMENT_HEADER_BYTES }
 
 /** Fails if a read fails. It skips abandoned segments, which the sequencer knows about. */
 export const probeSoleCopies = Effect.fnUntraced(function* (
-  { log: { state }, pages, segments }: AgentServices,
+  { log: { state }, pages, segments }: ProbeServices,
   ranges: ReadonlyArray<PartitionRange>
 ) {
   const probed = new Map<string, SegmentRef>()
@@ -33,7 +38,7 @@ export const probeSoleCopies = Effect.fnUntraced(function* (
   }
   const probe = (segment: SegmentRef) =>
     segments.read(segment, HEADER, () => true).pipe(Effect.map((bytes) => bufferPool.release(bytes)))
-  const options = { concurrency: agentLimits.copyProbesAtOnce, discard: true }
+  const options = { concurrency: produceLimits.copyProbesAtOnce, discard: true }
   yield* Effect.forEach(ranges, search, options)
   yield* Effect.forEach(probed.values(), probe, options)
 })

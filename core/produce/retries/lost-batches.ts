@@ -11,14 +11,18 @@
  *   that a batch with an unknown outcome was appended (librdkafka before 2.3).
  *
  * A producer that gives up on the lost batch either continues with a new epoch, or gets "out of order" once
- * `produceLimits.lostBatchHeldMs` has passed.
+ * `produceLimits.lostBatchHeldMs` has passed. `SequenceGaps` covers a batch that was lost on another agent.
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import { ImpliedAcks } from "./implied-acks.ts"
 import { produceLimits } from "../limits.ts"
-import { expectedSequenceOf, keyOf, type ProducedBatch } from "../produced-batch.ts"
+import { type ClientBatch, keyOf, type ProducedBatch } from "../produced-batch.ts"
+
+/** Returns the next sequence of the batch's producer, or undefined if the log has no batch of it in that epoch. */
+const expectedSequenceOf = ({ topicId, partition, summary }: ProducedBatch, state: LogState): number | undefined =>
+  state.topicById(topicId)?.partitions[partition]?.expectedSequence(summary.producerId, summary.producerEpoch)
 
 interface Lost {
   readonly producerEpoch: number
@@ -72,5 +76,48 @@ export class LostBatches {
     if (isCurrent && isSequenceAfter(lost.baseSequence, baseSequence)) return false
     this.#lost.delete(key)
     return false
+  }
+}
+
+interface Gap {
+  readonly producerEpoch: number
+  /** The first missing sequence. */
+  readonly expected: number
+  /** The base sequence of the last batch that was excused. */
+  readonly baseSequence: number
+}
+
+/** Returns the sequence for which the partition waits while it has no batch of the producer's epoch. */
+const awaitedSequenceOf = ({ topicId, partition, summary }: ClientBatch, state: LogState): number | undefined => {
+  const producer = state.topicById(topicId)?.partitions[partition]?.producers?.get(summary.producerId)
+  return producer?.epoch === summary.producerEpoch ? producer.firstSequence : undefined
+}
+
+/**
+ * Gives a producer one retry before a gap in its sequences becomes fatal.
+ *
+ * When a partition's leader changes, librdkafka can send batch 8 to the new leader before it has put the failed batch 7
+ * back into its queue. The new leader has never seen batch 7, so it does not know that it was lost.
+ * A client with the trait `stopsAtSequenceGap` would stop at "out of order". After a retriable error, it starts again
+ * with batch 7.
+ *
+ * Invariant: a batch is excused only once for each gap. A producer whose earlier records are really gone therefore gets
+ * "out of order" with its next attempt.
+ */
+export class SequenceGaps {
+  readonly #gaps = new BoundedMap<string, Gap>(produceLimits.lostBatchesRemembered)
+
+  /** Returns whether a batch that the sequencer has found out of order gets a retriable error instead. */
+  excuses(batch: ClientBatch, state: LogState): boolean {
+    if (batch.client?.traits.has("stopsAtSequenceGap") !== true) return false
+    const { producerEpoch, baseSequence } = batch.summary
+    const expected = expectedSequenceOf(batch, state) ?? awaitedSequenceOf(batch, state)
+    if (expected === undefined || !isSequenceAfter(baseSequence, expected)) return false
+    const key = keyOf(batch)
+    const known = this.#gaps.get(key)
+    const isSameGap = known?.producerEpoch === producerEpoch && known.expected === expected
+    if (isSameGap && !isSequenceAfter(baseSequence, known.baseSequence)) return false
+    this.#gaps.set(key, { producerEpoch, expected, baseSequence })
+    return true
   }
 }

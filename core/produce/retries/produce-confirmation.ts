@@ -18,8 +18,8 @@ import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import { type Client } from "#core/model/client-libraries.ts"
 import { produceLimits } from "../limits.ts"
-import { isPassed, mayBePassed } from "../write-forwarding.ts"
-import { type AgentServices } from "#core/agent/handler.ts"
+import { isPassed, mayBePassed, type SharedIds } from "../write-forwarding.ts"
+import { type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { type Accepted } from "../produce-response.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 
@@ -36,7 +36,7 @@ const REUSED: BatchCommitResult = { result: "outOfOrderSequence", baseOffset: -1
 
 /** Returns undefined if no batch can need the check. Otherwise it retains the batches, so call it before `park`. */
 export const prepareConfirmation = (
-  services: AgentServices,
+  services: SearchServices & { readonly buffer: { readonly sharedIds: SharedIds | undefined } },
   { traits }: Client,
   accepted: ReadonlyArray<Accepted>
 ): Confirmation | undefined => {
@@ -66,7 +66,7 @@ export const prepareConfirmation = (
 }
 
 const refuseIfReused = Effect.fnUntraced(function* (
-  services: AgentServices,
+  services: SearchServices,
   accepted: Accepted,
   duplicate: BatchCommitResult
 ) {

@@ -18,7 +18,7 @@
  */
 import { Effect } from "effect"
 import { loadRunAt, visitRuns } from "#core/fetch/run-lookup.ts"
-import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
+import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { sequenceExclusion } from "#core/log/features/segments/segment-rules.ts"
 import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
@@ -35,30 +35,37 @@ import { bucketSetOfTopic, localSetOf, placementOf } from "#core/model/topic-pla
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
-import { impliedRangesOf, isWithheld, ORIGINAL_AT_RISK } from "./implied-acks.ts"
-import { probeSoleCopies } from "./copy-probe.ts"
-import { type AgentServices } from "#core/agent/handler.ts"
+import { impliedRangesOf, ORIGINAL_AT_RISK } from "./implied-acks.ts"
+import { probeSoleCopies, type ProbeServices } from "./copy-probe.ts"
+import { type ClusterView } from "#core/ports/cluster-view.ts"
+import { type ProbeSource } from "../write-forwarding.ts"
 import { type IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
+import { ruleOf } from "../outcome-rules.ts"
 import { type Accepted } from "../produce-response.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
 
-const REFUSALS: ReadonlySet<BatchResult> = new Set(["outOfOrderSequence", "originalAtRisk", "snapshotPending"])
+interface ReviewServices extends ProbeServices {
+  readonly cluster: Pick<ClusterView["Service"], "region">
+  readonly buffer: { readonly probeSource: ProbeSource | undefined }
+}
 
 const ABANDONED = Effect.fail({ message: "a retry's original may just have been abandoned" })
 
-export const needsReview = (outcome: BatchOutcome): outcome is BatchCommitResult =>
-  "result" in outcome && (isDuplicate(outcome.result) || (REFUSALS.has(outcome.result) && !isWithheld(outcome)))
+export const needsReview = (outcome: BatchOutcome): outcome is BatchCommitResult => {
+  const { kind } = ruleOf(outcome)
+  return kind === "duplicate" || kind === "doubted"
+}
 
 /**
  * Returns the outcome for the producer. It does not use the batch's bytes, which may have been released.
  * `abandonedBefore` is what the log state listed when the batch was appended.
  */
 export const reviewRetry = Effect.fnUntraced(function* (
-  services: AgentServices,
+  services: ReviewServices,
   retry: Accepted,
   outcome: BatchOutcome,
   abandonedBefore: Abandoned
@@ -78,7 +85,7 @@ export const reviewRetry = Effect.fnUntraced(function* (
 })
 
 const reviewRefusal = Effect.fnUntraced(
-  function* (services: AgentServices, retry: Accepted, refusal: BatchCommitResult) {
+  function* (services: ReviewServices, retry: Accepted, refusal: BatchCommitResult) {
     const { state: partition, summary } = retry
     const mayBeAbandoned = refusal.result === "outOfOrderSequence"
     // A transaction that may have lost records is aborted as a whole, so nothing is written twice.
@@ -103,7 +110,7 @@ const reviewRefusal = Effect.fnUntraced(
 
 /** Fails if only one region had the original, and its buckets do not return it. */
 const probeOriginal = Effect.fnUntraced(function* (
-  services: AgentServices,
+  services: ReviewServices,
   retry: Accepted,
   duplicate: BatchCommitResult
 ) {
@@ -117,7 +124,7 @@ const probeOriginal = Effect.fnUntraced(function* (
 
 /** Fails if the mirror's copy of a duplicate is unreachable or abandoned, and the source lacks the original. */
 const probeMirrored = Effect.fnUntraced(function* (
-  services: AgentServices,
+  services: ReviewServices,
   retry: Accepted,
   outcome: BatchCommitResult
 ): Effect.fn.Return<void, { readonly message: string }> {
@@ -134,12 +141,12 @@ const probeMirrored = Effect.fnUntraced(function* (
 })
 
 /** Returns whether some of the offsets are abandoned, and have not expired since. */
-const isAbandoned = ({ log }: AgentServices, { state }: Accepted, range: OffsetRange): boolean =>
+const isAbandoned = ({ log }: ReviewServices, { state }: Accepted, range: OffsetRange): boolean =>
   range.nextOffset > state.logStartOffset && log.state.abandoned.lastRangeIn(inPartition(state, range)) !== undefined
 
 /** Works like `enclosingRangeOf`, but searches the stored batches if the duplicate has no offset. */
 const narrowRangeOf = (
-  services: AgentServices,
+  services: ReviewServices,
   retry: Accepted,
   duplicate: BatchCommitResult
 ): Effect.Effect<OffsetRange, SegmentUnreadable | IndexPageUnreadable> => {
@@ -169,7 +176,7 @@ const inPartition = ({ topic, partition }: PartitionState, range: OffsetRange): 
 })
 
 const readDurability = Effect.fnUntraced(function* (
-  services: AgentServices,
+  services: ReviewServices,
   partition: PartitionState,
   range: OffsetRange
 ) {
@@ -183,7 +190,7 @@ const readDurability = Effect.fnUntraced(function* (
 })
 
 /** Returns whether the segment has a quorum of regions, or is in this region and the topic is pinned to it. */
-const isDurable = ({ log, cluster }: AgentServices, { topic }: PartitionState, segment: SegmentRef): boolean =>
+const isDurable = ({ log, cluster }: ReviewServices, { topic }: PartitionState, segment: SegmentRef): boolean =>
   soleRegionOf(log.state, segment) === undefined ||
   (segment.bucketSet === localSetOf(cluster.region) && segment.bucketSet === bucketSetOfTopic(topic.configs))
 
@@ -205,7 +212,7 @@ type StoredBatch = OffsetRange & Pick<BatchSummary, "baseSequence" | "offsetCoun
  *     sequence    6    ?    ?    8    9        sequence 7 is within [11, 13)
  */
 const locateOriginal = Effect.fnUntraced(function* (
-  services: AgentServices,
+  services: ReviewServices,
   { state: partition, summary: retry }: Accepted,
   within: OffsetRange
 ): Effect.fn.Return<Location | undefined, SegmentUnreadable | IndexPageUnreadable> {

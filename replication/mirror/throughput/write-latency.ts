@@ -7,7 +7,7 @@
  * used, so that the user can judge it.
  */
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"
-import { type BlockedLoad, type InlineForecast } from "#core/produce/inline/inline-forecast.ts"
+import { type BlockedLoad, type InlineForecast } from "#core/produce/inline/inline-conditions.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { COMMIT_STEP, RENEWAL_STEP, type TimeRange } from "#core/produce/write-times.ts"
 import { type ProduceLoad } from "#core/telemetry/produce-load.ts"

@@ -134,9 +134,9 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a producer is told that its records surely were not appended, where nobody knows",
     edits: [
       {
-        file: "core/log/kafka-error.ts",
-        find: "errorCodes.NOT_ENOUGH_REPLICAS : errorCodes.NOT_ENOUGH_REPLICAS_AFTER_APPEND",
-        replace: "errorCodes.NOT_ENOUGH_REPLICAS : errorCodes.NOT_ENOUGH_REPLICAS"
+        file: "core/produce/outcome-rules.ts",
+        find: 'maybeCommitted: { kind: "failed", error: RETRY_AFTER_APPEND,',
+        replace: 'maybeCommitted: { kind: "failed", error: RETRY,'
       }
     ],
     scenario: "database",

@@ -5,7 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { clientOfSoftware } from "#core/model/client-libraries.ts"
 import { ProducerSpreading } from "#core/produce/producer-spreading.ts"
-import { ProducerWindow } from "#core/produce/producer-window.ts"
+import { ProducerWindow } from "#core/server/producer-window.ts"
 
 const setUp = ({ producerBrokerIds = 16, software = ["librdkafka", "2.10.0"], hasRoom = true } = {}) => {
   const clock = { nowMs: 0 }

@@ -12,7 +12,7 @@ import { type Configured } from "../configs/format.ts"
 
 type Configs = ReadonlyMap<string, string>
 
-/** With `auto`, only the producers that wait for their responses write inline (core/produce/producer-window.ts). */
+/** With `auto`, only the producers that wait for their responses write inline (core/server/producer-window.ts). */
 export type InlineMode = "always" | "auto" | "never"
 
 export interface ClusterConfigs {

@@ -7,8 +7,7 @@ import { INLINE_CEILING_CONFIG } from "#core/config/inline-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
-import { DatabaseCapacity } from "#core/produce/inline/database-capacity.ts"
-import { type BudgetMode, InlineBudget } from "#core/produce/inline/inline-budget.ts"
+import { type BudgetMode, DatabaseCapacity, InlineBudget } from "#core/produce/inline/inline-budget.ts"
 import { type ClientBatch } from "#core/produce/produced-batch.ts"
 
 const OPTIONS = { inlineBytesPerSecond: 32 * MiB, inlineBatchesPerSecond: 20_000, checkInline: () => undefined }

@@ -1,6 +1,6 @@
 /** Goal: the forecast gives a verdict only if the evidence decides, and names the setting in the library's own words. */
 import { assert, describe, it } from "vitest"
-import { type InlineForecast } from "#core/produce/inline/inline-forecast.ts"
+import { type InlineForecast } from "#core/produce/inline/inline-conditions.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { type ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { type ForwardedConnection } from "#replication/mirror/throughput/agent-observations.ts"

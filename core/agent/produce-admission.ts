@@ -12,8 +12,8 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { type RequestValidator } from "./request-validator.ts"
-import { type UncheckedBatch } from "./validation-job.ts"
+import { type RequestValidator } from "#core/produce/admission/request-validator.ts"
+import { type UncheckedBatch } from "#core/produce/admission/validation-job.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -26,20 +26,20 @@ import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, findPartition, findTopic, type TopicReference } from "#core/server/topic-lookup.ts"
 import { allowsTopic, authorizeTopic } from "#core/security/requests/access-checks.ts"
-import { type AgentServices } from "#core/agent/handler.ts"
-import { refuseIfLate } from "#core/agent/late-requests/transactions.ts"
+import { type AgentServices } from "./handler.ts"
+import { refuseIfLate } from "./late-requests/transactions.ts"
 import {
   type Accepted,
   type PartitionResponse,
   refused,
   refusedAsInvalid,
   type TopicResponses
-} from "../produce-response.ts"
-import { type ProducerWindow } from "../producer-window.ts"
-import { clientWriterOf, type Refusal, writePolicyOf, writeRefusalOf } from "../write-policy.ts"
-import { admitFollowingTopics, ServedTopics } from "#core/agent/topics/replicas.ts"
-import { dynamicConfigsOf } from "#core/agent/topics/resource-configs.ts"
-import { transactionalIdProblem } from "#core/agent/transactions/transaction-handler.ts"
+} from "#core/produce/produce-response.ts"
+import { type ProducerWindow } from "#core/server/producer-window.ts"
+import { clientWriterOf, type Refusal, writePolicyOf, writeRefusalOf } from "#core/produce/write-policy.ts"
+import { admitFollowingTopics, ServedTopics } from "./topics/replicas.ts"
+import { dynamicConfigsOf } from "./topics/resource-configs.ts"
+import { transactionalIdProblem } from "./transactions/transaction-handler.ts"
 import { type BatchSummary, type TransactionRole } from "#core/log/format/run.ts"
 
 type TopicData = RequestOf<typeof Produce>["topicData"][number]

@@ -3,7 +3,7 @@
  * Method: modelled producers send to a lane with a fixed or a flush-bound latency, in steps of one millisecond.
  */
 import { assert, describe, it } from "vitest"
-import { ProducerWindow, ProducerWindows, type WindowRequest } from "#core/produce/producer-window.ts"
+import { ProducerWindow, ProducerWindows, type WindowRequest } from "#core/server/producer-window.ts"
 
 /** Each lane returns the time of a request's response. */
 const SEGMENTS = (nowMs: number): number => Math.ceil(nowMs / 250) * 250 + 165

@@ -16,7 +16,7 @@
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { hostOfPeer } from "#core/model/host.ts"
-import { produceLimits } from "./limits.ts"
+import { serverLimits } from "./limits.ts"
 
 export interface WindowRequest {
   readonly arrivedAtMs: number
@@ -80,11 +80,11 @@ export class ProducerWindow {
 
   requestArrived(request: WindowRequest): void {
     const { arrivedAtMs: nowMs, bytes, isTransactional } = request
-    this.#presumedUntilMs ??= nowMs + produceLimits.waitingPresumedMs
+    this.#presumedUntilMs ??= nowMs + serverLimits.waitingPresumedMs
     if (this.#respondedAtMs !== undefined) this.#weighReaction(this.#respondedAtMs, nowMs)
-    const staysBusy = nowMs < this.#waitingUntilMs && nowMs - this.arrivedAtMs < produceLimits.busyRequestGapMs
+    const staysBusy = nowMs < this.#waitingUntilMs && nowMs - this.arrivedAtMs < serverLimits.busyRequestGapMs
     if (isTransactional || staysBusy || this.isBlocked(nowMs)) {
-      this.#waitingUntilMs = nowMs + produceLimits.waitingRememberedMs
+      this.#waitingUntilMs = nowMs + serverLimits.waitingRememberedMs
     }
     this.#respondedAtMs = undefined
     this.arrivedAtMs = nowMs
@@ -115,7 +115,7 @@ export class ProducerWindow {
     }
     this.width = this.#inFlightAtArrival
     this.#evidence = Math.min(EVIDENCE_MAX, this.#evidence + 1)
-    if (this.#evidence >= EVIDENCE_NEEDED) this.#blockedUntilMs = nowMs + produceLimits.blockedRememberedMs
+    if (this.#evidence >= EVIDENCE_NEEDED) this.#blockedUntilMs = nowMs + serverLimits.blockedRememberedMs
   }
 }
 
@@ -124,7 +124,7 @@ export class ProducerWindow {
  * one can release a request on another. Connections with the same origin therefore also report to a common window.
  */
 export class ProducerWindows {
-  readonly #clients = new BoundedMap<string, ProducerWindow>(produceLimits.producersRemembered)
+  readonly #clients = new BoundedMap<string, ProducerWindow>(serverLimits.clientWindowsRemembered)
 
   open(origin: {
     readonly principal: string
@@ -132,7 +132,7 @@ export class ProducerWindows {
     readonly peer: string
   }): ProducerWindow {
     const { principal, clientId, peer } = origin
-    const key = `${hostOfPeer(peer)} ${principal} ${clientId?.slice(0, produceLimits.clientIdLengthCompared)}`
+    const key = `${hostOfPeer(peer)} ${principal} ${clientId?.slice(0, serverLimits.clientIdLengthCompared)}`
     const client = this.#clients.get(key) ?? new ProducerWindow()
     this.#clients.set(key, client)
     return new ProducerWindow(client)
