@@ -11,7 +11,7 @@ import { keptEqual } from "../../support/generated-docs.ts"
 const rowOf = (setting: Setting): string => {
   const byDefault = setting.type === "integer" ? defaultText(setting) : defaultText(setting).replace(/.+/, "`$&`")
   const meaning = setting.isShared ? `${setting.doc} *Shared.*` : setting.doc
-  return `| ${[`\`${setting.name}\``, setting.type, byDefault, boundsText(setting), meaning].join(" | ")} |\n`
+  return `| ${[`\`${setting.name}\``, byDefault, boundsText(setting), meaning].join(" | ")} |\n`
 }
 
 it("every setting is in one section", () => {
@@ -28,7 +28,7 @@ it("docs/reference/settings.md has the table of each section", () => {
     page.replaceAll(/(<!-- settings: (.+) -->\n)[^]*?(?=<!-- \/settings -->)/g, (_, marker: string, title: string) => {
       titles.add(title)
       const rows = Object.values(SETTING_SECTIONS[title] ?? {}).map(rowOf)
-      return `${marker}| setting | type | default | allowed values | description |\n|---|---|---|---|---|\n${rows.join("")}`
+      return `${marker}| setting | default | allowed values | description |\n|---|---|---|---|\n${rows.join("")}`
     })
   )
   assert.deepStrictEqual([...titles], Object.keys(SETTING_SECTIONS))

@@ -12,9 +12,9 @@ const page = readFileSync(new URL("../../../docs/reference/kafka-compatibility.m
 
 const namesIn = (table: string): ReadonlyArray<string> => {
   const text = page.split(`<!-- ${table} -->\n`)[1]?.split("\n\n")[0] ?? ""
-  const rows = text.split("\n").slice(2)
-  for (const row of rows) assert.match(row, /^\| `[^`]+` \| [^|]{10,} \|$/)
-  return rows.map((row) => row.split("`")[1]!)
+  const rows = text.trimEnd().split("\n").slice(2)
+  for (const row of rows) assert.match(row, /^\| `[^`]+`(, `[^`]+`)* \| [^|]{10,} \|$/)
+  return rows.flatMap((row) => row.split("|")[1]!.trim().replaceAll("`", "").split(", "))
 }
 
 const withoutEffect = (configs: ReadonlyArray<{ readonly name: string; readonly isWithoutEffect?: true }>) =>
@@ -22,16 +22,16 @@ const withoutEffect = (configs: ReadonlyArray<{ readonly name: string; readonly 
 
 describe("configs without effect", () => {
   it("are explained: those of topics", () => {
-    assert.deepStrictEqual(namesIn("topic configs"), withoutEffect(TOPIC_CONFIGS))
+    assert.sameMembers(namesIn("topic configs"), withoutEffect(TOPIC_CONFIGS))
   })
 
   it("are explained: those of brokers that are no topic's default", () => {
     const defaults = new Set(TOPIC_CONFIGS.map(({ brokerName }) => brokerName))
     const own = withoutEffect(DYNAMIC_CONFIGS).filter((name) => !defaults.has(name))
-    assert.deepStrictEqual(namesIn("broker configs"), own)
+    assert.sameMembers(namesIn("broker configs"), own)
   })
 
   it("are explained: those of groups", () => {
-    assert.deepStrictEqual(namesIn("group configs"), withoutEffect(GROUP_CONFIGS))
+    assert.sameMembers(namesIn("group configs"), withoutEffect(GROUP_CONFIGS))
   })
 })

@@ -23,13 +23,32 @@ const SECTIONS = {
   "Buckets, segments and mirrors": STORAGE_EVENTS
 }
 
+/** Errors and warnings get their text, because operators choose their alerts from them. The other events are listed by name. */
 const reference = (): string =>
   Object.entries(SECTIONS)
-    .map(([title, events]) => {
-      const rows = Object.entries(events).map(
-        ([name, { level, text }]) => `| \`${name}\` | ${level.toLowerCase()} | ${text} |`
-      )
-      return [`## ${title}\n`, "| `eventName` | `level` | `event` |", "|---|---|---|", ...rows].join("\n")
+    .map(([title, table]) => {
+      const events = Object.entries(table).map(([name, { level, text }]) => ({
+        name,
+        text,
+        kind: name.endsWith("internal_error") ? "Bug" : level
+      }))
+      const ofKind = (kind: string) => events.filter((event) => event.kind === kind)
+      const described = (heading: string, kind: string) => {
+        const rows = ofKind(kind).map(({ name, text }) => `| \`${name}\` | ${text} |`)
+        return rows.length === 0 ? [] : [[`| ${heading} | \`event\` |`, "|---|---|", ...rows].join("\n")]
+      }
+      const named = (heading: string, kind: string) => {
+        const names = ofKind(kind).map(({ name }) => `\`${name}\``)
+        return names.length === 0 ? [] : [`${heading}: ${names.join(", ")}.`]
+      }
+      return [
+        `## ${title}`,
+        ...described("error", "Error"),
+        ...described("warning", "Warn"),
+        ...named("Errors that indicate a bug", "Bug"),
+        ...named("Level `info`", "Info"),
+        ...named("Level `debug`", "Debug")
+      ].join("\n\n")
     })
     .join("\n\n")
 
@@ -76,6 +95,7 @@ describe("log events", () => {
 
   it("are all listed in docs/reference/log-events.md", () => {
     const file = join(repository, "docs/reference/log-events.md")
+    for (const name of Object.keys(LOG_EVENTS)) assert.include(reference(), `\`${name}\``)
     const [before, listed, after] = readFileSync(file, "utf8").split(/<!-- \/?events -->\n/)
     if (process.env["MERIDIAN_WRITE_DOCS"] !== undefined) {
       writeFileSync(file, `${before}<!-- events -->\n${reference()}\n<!-- /events -->\n${after}`)

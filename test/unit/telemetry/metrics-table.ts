@@ -6,11 +6,13 @@ export const metricsTable = (): string => {
   const rows = [
     ...Object.values(COUNTERS).map((metric) => row({ ...metric, kind: "counter", attributes: [] })),
     ...Object.values(OBSERVED).map(row),
-    ...Object.values(HISTOGRAMS)
-      .flatMap(shownAs)
-      .map((metric) => row({ ...metric, kind: "histogram", attributes: [] }))
+    ...Object.values(HISTOGRAMS).map((histogram) => {
+      const [metric, inMilliseconds] = shownAs(histogram)
+      const also = inMilliseconds === undefined ? "" : ` Also exported as \`${inMilliseconds.name}\`.`
+      return row({ ...metric!, doc: `*Histogram.* ${metric!.doc}${also}`, kind: "histogram", attributes: [] })
+    })
   ]
-  return ["| metric | kind | unit | labels | description |", "|---|---|---|---|---|", ...rows.sort()].join("\n")
+  return ["| metric | description |", "|---|---|", ...rows.sort()].join("\n")
 }
 
 /** The metric's name in /metrics. */
@@ -25,5 +27,8 @@ const row = (metric: {
   readonly unit: string
   readonly doc: string
   readonly attributes: ReadonlyArray<string>
-}): string =>
-  `| \`${prometheusName(metric)}\` | ${metric.kind} | ${metric.unit} | ${metric.attributes.join(", ")} | ${metric.doc} |`
+}): string => {
+  const labels = metric.attributes.length === 0 ? "" : `{${metric.attributes.join(",")}}`
+  const unit = metric.unit === "s" && !metric.name.includes("seconds") ? " The unit is seconds." : ""
+  return `| \`${prometheusName(metric)}${labels}\` | ${metric.doc}${unit} |`
+}
