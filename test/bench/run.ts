@@ -16,7 +16,6 @@ import { kafkaMissing } from "../peers/apache-kafka/installation.ts"
 import { killAll, run } from "../peers/child-process.ts"
 import { agentGroups } from "./reads/agent-groups.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures } from "./benchmark.ts"
-import { archiveCost } from "./log/archive-cost.ts"
 import { compaction } from "./storage/compaction.ts"
 import { idleConnections } from "./agent/idle-connections.ts"
 import { latency } from "./latency/latency.ts"
@@ -40,7 +39,6 @@ import { tls } from "./agent/tls.ts"
 import { transactions } from "./transactions/transactions.ts"
 import { bill } from "./untuned/bill.ts"
 import { untuned } from "./untuned/untuned.ts"
-import { abortedReads } from "./transactions/aborted-reads.ts"
 
 const suffix = ".bench.ts"
 const microDeadlineMs = 300_000
@@ -53,11 +51,9 @@ const benchmarks: readonly Benchmark[] = [
   latency,
   untuned,
   bill,
-  archiveCost,
   lightLoad,
   produceConsume,
   transactions,
-  abortedReads,
   tls,
   mirror,
   mirrorForward,
@@ -91,7 +87,7 @@ async function main(): Promise<number> {
     "  --seconds N  each measurement of `untuned` or `bill` takes N seconds (default: 20 and 60). `untuned` also accepts --setting",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
-    `  names        ${known.join(", ")} (default: all except archive-cost, bill and soak)\n`,
+    `  names        ${known.join(", ")} (default: all except bill and soak)\n`,
     THROUGHPUT_USAGE
   ].join("\n")
   const given = readArguments()

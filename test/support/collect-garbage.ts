@@ -20,10 +20,3 @@ export async function usedBytes(): Promise<number> {
   }
   return last
 }
-
-/** Returns the memory of the heap and of buffers at once, for a measurement that releases no large buffers. */
-export const usedBytesNow = (): number => {
-  for (let times = 0; times < 3; times += 1) collectGarbage()
-  const { heapUsed, external } = process.memoryUsage()
-  return heapUsed + external
-}

@@ -25,7 +25,7 @@ export const benchmarkSmoke: SystemTest = {
     }
     assert.equal(await running.exited, 0, "the exit code of the benchmarks")
     const figures = JSON.parse(last) as Record<string, unknown>
-    for (const each of ["produce-consume", "partitions", "latency", "takeover", "buckets"]) {
+    for (const each of ["produce-consume", "partitions", "latency", "takeover"]) {
       assert(each in figures, `no figures of ${each} in ${last}`)
     }
   }

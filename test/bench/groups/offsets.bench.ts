@@ -10,6 +10,8 @@
  */
 import { randomBytes } from "node:crypto"
 import { Effect } from "effect"
+import { encodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
+import { Groups } from "#core/groups/rules/groups.ts"
 import { checkpointSlices, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
@@ -28,7 +30,7 @@ import {
   rounded
 } from "../benchmark.ts"
 import { usedBytes } from "../../support/collect-garbage.ts"
-import { load } from "./groups.bench.ts"
+import { defaultGroupSettings } from "../../unit/groups/rules/default-settings.ts"
 import { type CommitOffsets } from "#core/log/features/groups/feature.ts"
 
 const startMs = 1_790_000_000_000
@@ -102,13 +104,22 @@ function commitAll(state: MutableLogState, groups: number, offsets: number, roun
   return timed
 }
 
+/** Loads groups without members into a coordinator's state. */
+function loadEmptyGroups(count: number): Groups {
+  const groups = new Groups(defaultGroupSettings)
+  const snapshot = { protocolType: "consumer", generation: 3, protocol: null, leader: null, members: [] }
+  const records = new Map([["classic", encodeGroupSnapshot(snapshot)]])
+  for (let index = 0; index < count; index += 1) groups.load(`group-${index}`, records, 0)
+  return groups
+}
+
 async function memoryOf(groups: number, offsets: number): Promise<Figures> {
   commitAll(stateWithTopics(), 1_000, offsets, 0)
   const state = stateWithTopics()
   const before = await usedBytes()
   for (let round = 0; round < 3; round += 1) commitAll(state, groups, offsets, round)
   const bytes = (await usedBytes()) - before
-  const coordinated = load(groups, 0)
+  const coordinated = loadEmptyGroups(groups)
   const bytesAtCoordinator = (await usedBytes()) - before
   if (state.groupLogs.offsetCount !== groups * offsets) throw new Error("offsets are missing")
   if (coordinated.get("group-0") === undefined) throw new Error("groups are missing")

@@ -81,7 +81,7 @@ interface Priced {
   readonly buckets: ReadonlyArray<{ readonly perSecond: { readonly puts: number } }>
 }
 
-export async function readCost({ dir, regions }: PricedCluster, seconds: number): Promise<Priced> {
+async function readCost({ dir, regions }: PricedCluster, seconds: number): Promise<Priced> {
   const from = DISTANT_REGIONS.map((region) => regions.agents[region].httpAddress).join(",")
   const flags = ["--from", from, "--for", `${seconds}s`, "--price-as", "s3", "--retention", "24h", "--json"]
   const command = [sources, "cost", "--config", join(dir, "topology.yaml"), ...flags]

@@ -27,7 +27,6 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * <pre>
  * fill BOOTSTRAP                       writes the topic "input"
  * STEP BOOTSTRAP CLIENTS MILLISECONDS  repeats a step of Client with that many concurrent clients
- * read BOOTSTRAP TOPIC ISOLATION       reads partition 0 to its end
  * </pre>
  */
 public final class TransactionLoad {
@@ -46,7 +45,6 @@ public final class TransactionLoad {
         String[] words = line.split(" ");
         List<Double> durations = switch (words[0]) {
           case "fill" -> List.of(timed(() -> fill(words[1])));
-          case "read" -> List.of(read(words[1], words[2], words[3]));
           default -> repeat(words[0], words[1], Integer.parseInt(words[2]), Long.parseLong(words[3]));
         };
         System.out.println(durations.stream().map(String::valueOf).collect(Collectors.joining(",", "[", "]")));
@@ -88,18 +86,6 @@ public final class TransactionLoad {
     List<Double> all = new ArrayList<>();
     for (Future<List<Double>> result : THREADS.invokeAll(tasks)) all.addAll(result.get());
     return all;
-  }
-
-  private static double read(String bootstrap, String topic, String isolation) {
-    try (var consumer = consumerOf(bootstrap, Map.of("isolation.level", isolation))) {
-      var partition = new TopicPartition(topic, 0);
-      consumer.assign(List.of(partition));
-      long end = consumer.endOffsets(List.of(partition)).get(partition);
-      consumer.seek(partition, 0);
-      return timed(() -> {
-        while (consumer.position(partition) < end) consumer.poll(Duration.ofMillis(100));
-      });
-    }
   }
 
   private static KafkaProducer<byte[], byte[]> producerOf(String bootstrap, Map<String, Object> more) {
