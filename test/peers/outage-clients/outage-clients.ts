@@ -75,6 +75,7 @@ export const CLIENT_LIBRARIES: readonly ClientLibrary[] = [
   go("sarama", "1.63.0"),
   { ...go("kafka-go", "0.4.51"), isExactlyOnce: false },
   library("kafkajs 2.2.4", async () => ({ program: process.execPath, args: [here("with-kafkajs.ts")] })),
+  python("kafka-python", "2.3.3"),
   python("kafka-python", "3.0.13"),
   python("aiokafka", "0.15.0")
 ]

@@ -1,4 +1,4 @@
-"""kafka-python as a program of outage-clients.ts."""
+"""kafka-python 2 or 3 as a program of outage-clients.ts."""
 
 import logging
 import socket
@@ -8,20 +8,25 @@ from contextlib import closing
 import kafka
 from commands import report, serve
 from kafka.errors import KafkaConnectionError, KafkaTimeoutError
-from kafka.net.manager import KafkaConnectionManager
 from kafka.structs import OffsetAndMetadata, TopicPartition
 
 FAILOVER = {
-    "request_timeout_ms": 4_000,
-    "reconnect_backoff_ms": 1_000,
     "reconnect_backoff_max_ms": 1_000,
-    "bootstrap_timeout_ms": 1_000,
     "socket_options": [(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1), (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 2_000)],
 }
 TRANSACTION_CALL_SECONDS = 4
 
-# The constructors of the producer and the consumer do not accept these settings.
-KafkaConnectionManager.DEFAULT_CONFIG.update(socket_connection_setup_timeout_ms=2_000, socket_connection_setup_timeout_max_ms=2_000)
+if kafka.__version__.startswith("2."):
+    FAILOVER |= {"request_timeout_ms": 6_500}
+    # Version 2 requires a session timeout below the request timeout.
+    CONSUMER_FAILOVER = FAILOVER | {"session_timeout_ms": 6_000}
+else:
+    from kafka.net.manager import KafkaConnectionManager
+
+    FAILOVER |= {"request_timeout_ms": 4_000, "reconnect_backoff_ms": 1_000, "bootstrap_timeout_ms": 1_000}
+    CONSUMER_FAILOVER = FAILOVER
+    # The constructors of the producer and the consumer do not accept these settings.
+    KafkaConnectionManager.DEFAULT_CONFIG.update(socket_connection_setup_timeout_ms=2_000, socket_connection_setup_timeout_max_ms=2_000)
 
 
 def with_deadline(call, *arguments):
@@ -73,7 +78,7 @@ class Actor:
         with_deadline(self.producer.abort_transaction)
 
     def consume(self, bootstrap, group, topics):
-        settings = {"group_id": group, "auto_offset_reset": "earliest", "isolation_level": "read_committed"} | FAILOVER
+        settings = {"group_id": group, "auto_offset_reset": "earliest", "isolation_level": "read_committed"} | CONSUMER_FAILOVER
         with closing(kafka.KafkaConsumer(*topics.split(","), bootstrap_servers=bootstrap.split(","), **settings)) as consumer:
             while True:
                 try:
