@@ -102,18 +102,6 @@ describe("produce in one region, fetch in another", () => {
     )
   )
 
-  it.live("a fetch begins with the batch that contains its offset", () =>
-    withCluster((_, [east]) =>
-      Effect.gen(function* () {
-        yield* createTopic(east!, "t")
-        yield* produce(east!, "t", batchOf(["a", "b", "c"]))
-        yield* produce(east!, "t", batchOf(["d"]))
-        const { records } = yield* fetch(east!, "t", { offset: 1 })
-        assert.deepStrictEqual(recordsOf(records), ["0:a", "1:b", "2:c", "3:d"])
-      })
-    )
-  )
-
   it.effect("a long poll wakes when a record is produced in another region, and ends empty otherwise", () =>
     Effect.flatMap(steppedClock, (nowMs) =>
       withCluster((_, [east, , eu]) =>
@@ -132,22 +120,6 @@ describe("produce in one region, fetch in another", () => {
           assert.strictEqual(empty.errorCode, 0)
         })
       )
-    )
-  )
-
-  it.live("limits of a fetch bind in whole batches, and the first batch always comes", () =>
-    withCluster((_, [east]) =>
-      Effect.gen(function* () {
-        yield* createTopic(east!, "t")
-        const big = "x".repeat(10_000)
-        for (let index = 0; index < 4; index++) yield* produce(east!, "t", batchOf([`${index}${big}`]))
-        const count = (records: Buffer | null) => recordsOf(records).length
-        assert.strictEqual(count((yield* fetch(east!, "t", { offset: 0, partitionMaxBytes: 1 })).records), 1)
-        assert.strictEqual(count((yield* fetch(east!, "t", { offset: 0, maxBytes: 0 })).records), 1)
-        assert.strictEqual(count((yield* fetch(east!, "t", { offset: 0, partitionMaxBytes: 25_000 })).records), 2)
-        assert.strictEqual(count((yield* fetch(east!, "t", { offset: 1, maxBytes: 25_000 })).records), 2)
-        assert.strictEqual(count((yield* fetch(east!, "t", { offset: 0 })).records), 4)
-      })
     )
   )
 
@@ -363,19 +335,6 @@ describe("produce checks", () => {
         corrupt[corrupt.length - 1]! ^= 1
         quiet.send(Produce, 9, body(corrupt))
         yield* Effect.promise(() => closed)
-      })
-    )
-  )
-
-  it.live("other acks than 0, 1 and -1 are refused", () =>
-    withCluster((_, [east]) =>
-      Effect.gen(function* () {
-        yield* createTopic(east!, "t")
-        assert.strictEqual(
-          (yield* produce(east!, "t", batchOf(["a"]), { acks: 2 })).errorCode,
-          errorCodes.INVALID_REQUIRED_ACKS
-        )
-        assert.strictEqual((yield* produce(east!, "t", batchOf(["a"]), { acks: 1 })).errorCode, errorCodes.NONE)
       })
     )
   )

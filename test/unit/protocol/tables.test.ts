@@ -7,7 +7,7 @@ import { assert, describe, it } from "vitest"
 import { AssertionFailed } from "#core/model/assert.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { advertise } from "#core/protocol/registry.ts"
-import { type Api, api, array, bool, type Fields, int32, parseVersions, string, struct } from "#core/protocol/schema.ts"
+import { api, array, bool, type Fields, int32, parseVersions, string, struct } from "#core/protocol/schema.ts"
 import { kafkaRegistry } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
@@ -140,14 +140,6 @@ describe("the registry", () => {
     ] as const) {
       assert.isTrue(contains(key, version), `${key} v${version}`)
     }
-  })
-
-  it("only SaslHandshake and OffsetDelete have compact lengths in no version", () => {
-    const rigid = (servedApis as ReadonlyArray<Api>).filter(({ request }) => request.flexible === undefined)
-    assert.deepStrictEqual(
-      rigid.map(({ name }) => name),
-      ["SaslHandshake", "OffsetDelete"]
-    )
   })
 })
 

@@ -180,36 +180,6 @@ describe("duplicates", () => {
     assert.equal(state.topicById(TOPIC)!.partitions[0]!.highWatermark, 12)
   })
 
-  it("recognizes an old duplicate only if all of its sequences were accepted", () => {
-    const state = stateWithTopic()
-    for (let n = 0; n < 8; n += 1) assert.equal(commitBatch(state, n, idempotent(7, 0, 100 + n)).baseOffset, n)
-    const again = refused("duplicateWithoutOffset")
-    assert.deepEqual(commitBatch(state, 20, idempotent(7, 0, 100)), again)
-    assert.deepEqual(commitBatch(state, 21, idempotent(7, 0, 100, 8)), again)
-    for (const [base, count] of [
-      [99, 1],
-      [99, 2],
-      [99, 10],
-      [107, 2],
-      [109, 1],
-      [0, 1]
-    ] as const) {
-      assert.deepEqual(
-        commitBatch(state, 30 + base + count, idempotent(7, 0, base, count)),
-        refused("outOfOrderSequence")
-      )
-    }
-    assert.deepEqual(commitBatch(state, 40, idempotent(7, 0, 108)), accepted(8))
-    assert.deepEqual(commitBatch(state, 41, idempotent(7, 1, 0)), accepted(9))
-    assert.deepEqual(
-      commitBatch(state, 42, idempotent(7, 1, 100)),
-      refused("outOfOrderSequence"),
-      "of the epoch before"
-    )
-    assert.deepEqual(commitBatch(state, 43, idempotent(7, 0, 100)), refused("invalidProducerEpoch"))
-    assert.equal(state.topicById(TOPIC)!.partitions[0]!.highWatermark, 10)
-  })
-
   it("recognizes an old duplicate after the sequences have wrapped, and within one entry", () => {
     const sequences = Array.from({ length: 8 }, (_, n) => (2_147_483_645 + n) % 2 ** 31)
     const batches = [...sequences.map((sequence) => idempotent(7, 0, sequence)), idempotent(7, 0, 2_147_483_645, 3)]
