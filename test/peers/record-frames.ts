@@ -1,11 +1,9 @@
 /**
- * A binary-safe framing for the records that tests exchange with external client programs.
+ * A binary-safe framing for the records that tests get from external client programs.
  *
- * A consuming peer writes one frame per record to its standard output. A producing peer that gets its records from the
- * test reads one frame per record from its standard input:
+ * A consuming peer writes one frame per record to its standard output:
  *
- *   out: partition SP offset SP key-bytes SP value-bytes LF key value LF      (kcat: -f '%p %o %K %S\n%k%s\n')
- *   in:  key-bytes SP value-bytes LF key value LF
+ *   partition SP offset SP key-bytes SP value-bytes LF key value LF      (kcat: -f '%p %o %K %S\n%k%s\n')
  *
  * The lengths come first, so keys and values may contain any byte. A length of -1 (null) is read as an empty buffer.
  */
@@ -29,13 +27,6 @@ export interface TopicTask {
 
 const lineFeed = 0x0a
 const headerBytesMax = 100
-
-export function encodeFrames(records: readonly InputRecord[]): Buffer {
-  const parts: Buffer[] = []
-  const end = Buffer.from("\n")
-  for (const { key, value } of records) parts.push(Buffer.from(`${key.length} ${value.length}\n`), key, value, end)
-  return Buffer.concat(parts)
-}
 
 /** Parses a consuming peer's output. Fails at the first malformed frame, and reports its position. */
 export function decodeFrames(bytes: Buffer): ConsumedRecord[] {

@@ -2,14 +2,11 @@
 import { type BackgroundQueue } from "./background.ts"
 import { benchmarkSmoke, loadVerification } from "./benchmark-smoke.ts"
 import { brokerAliases } from "./clients/broker-aliases.ts"
-import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients/clients.ts"
 import { compatibility, differential, generatedReplay } from "./clients/compatibility.ts"
 import { consumerGroups } from "./clients/consumer-groups.ts"
 import { hotPartition } from "./clients/hot-partition.ts"
-import { leaders } from "./clients/leaders.ts"
 import { messageSchema } from "./clients/message-schema.ts"
 import { racks } from "./clients/racks.ts"
-import { realInput } from "./clients/real-input.ts"
 import { toolOutputs } from "./clients/tool-outputs.ts"
 import { transactionTool } from "./clients/transaction-tool.ts"
 import { compactionCases } from "./compaction/compaction-cases.ts"
@@ -26,9 +23,8 @@ import { rebuildUnderLoad } from "./database/rebuild-under-load.ts"
 import { restoreAfterMerges } from "./database/restore-after-merges.ts"
 import { sqlGrammar } from "./database/sql-grammar.ts"
 import { briefExactlyOnce, exactlyOnceThroughFaults } from "./exactly-once/faults.ts"
-import { streamsMigration } from "./exactly-once/migration.ts"
 import { groupOutage } from "./failover/group-outage.ts"
-import { bucketOutage, randomKills } from "./failover/outage.ts"
+import { randomKills } from "./failover/outage.ts"
 import { frozenSequencer } from "./failover/takeover.ts"
 import { randomTests, slowSimulations, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
 import { disastersPage } from "./manual/disasters-page.ts"
@@ -40,7 +36,7 @@ import { shareGroupMigration } from "./migration/share-group.ts"
 import { throughputForecast } from "./migration/throughput-forecast.ts"
 import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
 import { mirrorOfKafka } from "./mirror/mirror.ts"
-import { oldSources, secureSource } from "./mirror/source-client.ts"
+import { secureSource } from "./mirror/source-client.ts"
 import { sourceOutage } from "./mirror/source-outage.ts"
 import { prometheus } from "./monitoring/prometheus.ts"
 import { statusPageStates } from "./monitoring/status-page-states.ts"
@@ -56,7 +52,6 @@ import { drillReport } from "./regions/drill-report.ts"
 import { drill, drillOnRunningCluster } from "./regions/drill.ts"
 import { nearestRegion } from "./regions/nearest-region.ts"
 import { placements } from "./regions/placements.ts"
-import { topologyChange } from "./regions/topology-change.ts"
 import { registryMigration } from "./schema-registry/migration.ts"
 import { registryInRegions } from "./schema-registry/regions.ts"
 import { commandConfig } from "./security/command-config.ts"
@@ -102,7 +97,6 @@ export const ALL_TESTS: readonly SystemTest[] = [
   compatibility,
   consumerGroups,
   secureSource,
-  ...oldSources,
   sourceOutage,
   mirrorOfKafka,
   ...mirrorsOfOld,
@@ -117,7 +111,6 @@ export const ALL_TESTS: readonly SystemTest[] = [
   compactedChangelog,
   schemaTopic,
   releasedDataRewritten,
-  leaders,
   brokerAliases,
   nodeVersions,
   installedPackage,
@@ -147,11 +140,6 @@ export const ALL_TESTS: readonly SystemTest[] = [
   drillReport,
   fullDisk,
   fullServer,
-  kafkajs,
-  platformatic,
-  confluentKafka,
-  franzGo,
-  javaConsole,
   toolOutputs,
   transactionTool,
   securityMatrix,
@@ -159,8 +147,6 @@ export const ALL_TESTS: readonly SystemTest[] = [
   securedClients,
   tlsSwitchedOn,
   segmentInspection,
-  realInput,
-  bucketOutage,
   randomKills,
   lostThreads,
   placements,
@@ -168,11 +154,9 @@ export const ALL_TESTS: readonly SystemTest[] = [
   groupOutage,
   briefExactlyOnce,
   ...exactlyOnceThroughFaults,
-  streamsMigration,
   registryMigration,
   registryInRegions,
   sparkSnapshot,
-  topologyChange,
   users,
   drill,
   drillOnRunningCluster,

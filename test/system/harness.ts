@@ -32,11 +32,9 @@ export interface ClusterOptions {
   readonly agentsPerRegion?: number
   /** Whether the playground restarts a killed agent. */
   readonly restart?: "always" | "never"
-  /** "npm" uses `npm start`, as a user does. "program" runs the bundle directly, so that a kill stops it at once. */
-  readonly by?: "npm" | "program"
   /** The bundle of another version, which runs instead of the working tree's. */
   readonly program?: string
-  /** The working directory of the cluster's processes, unless npm starts them. */
+  /** The working directory of the cluster's processes. */
   readonly cwd?: string
   /** Settings for the topology file. They add to or override the playground's own settings. */
   readonly settings?: Readonly<Record<string, string>>
@@ -68,8 +66,6 @@ export interface Cluster {
   readonly agents: readonly Agent[]
   /** The time from the start until the cluster prints "ready". */
   readonly readyMs: number
-  /** Returns the index of the region of a broker's address ("host:port"). */
-  readonly regionOf: (address: string) => number
   readonly pidsOf: (region: number) => readonly number[]
   /** Kills all agents of a region at once, as a power failure would. */
   readonly killRegion: (region: number) => Promise<void>
@@ -151,7 +147,6 @@ export async function startPlayground(dir: string, options: ClusterOptions = {})
     get readyMs() {
       return playground.readyMs
     },
-    regionOf: (address) => Math.floor((Number(address.split(":").at(-1)) - port) / portStride),
     pidsOf: (region) => agentPids(dir, region),
     killRegion: async (region) => {
       const pids = agentPids(dir, region)
@@ -228,12 +223,10 @@ async function launch(
     }
   }
   const program = options.program ?? (options.limits === undefined ? bundle : sources)
-  if (options.by !== "npm" && program === bundle) await build()
+  if (program === bundle) await build()
   const startedAtMs = performance.now()
-  const running =
-    options.by === "npm"
-      ? start("npm", ["start", "--", ...flags], { ...settings, cwd: repository })
-      : start(process.execPath, [program, "playground", ...flags], { ...settings, cwd: options.cwd ?? process.cwd() })
+  const cwd = options.cwd ?? process.cwd()
+  const running = start(process.execPath, [program, "playground", ...flags], { ...settings, cwd })
   await until("the playground says that it is ready", readyDeadlineMs, () => {
     if (!running.isRunning()) throw new Error(`the playground ended:\n${tailOf(settings.logFile)}`)
     return /ready in [\d.]+ s/.test(heard)
@@ -325,7 +318,6 @@ async function startStandIn(dir: string, { settings = {} }: ClusterOptions): Pro
     httpPort: 0,
     agents: [],
     readyMs,
-    regionOf: (address) => Number(address.split(":").at(-1)) - port,
     pidsOf: (region) => kafka.pids.slice(region, region + 1),
     killRegion: async (region) => {
       kafka.kill(region, "SIGKILL")

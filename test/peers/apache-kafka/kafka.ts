@@ -52,14 +52,12 @@ export interface KafkaCluster {
 const startDeadlineMs = 60_000
 const tools: Readonly<Record<string, string>> = {
   acls: "org.apache.kafka.tools.AclCommand",
-  "api-versions": "org.apache.kafka.tools.BrokerApiVersionsCommand",
   cluster: "org.apache.kafka.tools.ClusterTool",
   configs: "kafka.admin.ConfigCommand",
   "console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
   "console-producer": "org.apache.kafka.tools.ConsoleProducer",
   "console-share-consumer": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
   "consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-  "consumer-perf": "org.apache.kafka.tools.ConsumerPerformance",
   "delete-records": "org.apache.kafka.tools.DeleteRecordsCommand",
   features: "org.apache.kafka.tools.FeatureCommand",
   "get-offsets": "org.apache.kafka.tools.GetOffsetShell",

@@ -1,15 +1,9 @@
 /** Runs franz-go through the Go program in this folder, which is built once into the peer cache. */
 import { run } from "../child-process.ts"
 import { buildGoProgram, goMissing } from "../go.ts"
-import { type ConsumedRecord, decodeFrames, encodeFrames, type InputRecord, type TopicTask } from "../record-frames.ts"
+import { type ConsumedRecord, decodeFrames, type TopicTask } from "../record-frames.ts"
 
 export const franzGoMissing = goMissing
-
-export async function franzGoProduce(options: TopicTask & { readonly records: readonly InputRecord[] }): Promise<void> {
-  const input = encodeFrames(options.records)
-  const program = await installFranzGo()
-  await run(program, ["produce", options.bootstrap, options.topic], { deadlineMs: options.deadlineMs, input })
-}
 
 export async function franzGoConsume(options: TopicTask): Promise<ConsumedRecord[]> {
   const args = ["consume", options.bootstrap, options.topic]

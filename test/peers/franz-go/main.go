@@ -1,6 +1,5 @@
-// franz-go as a peer of the system tests: produces and consumes by partition, without a group.
+// franz-go as a peer of the system tests.
 //
-//	franz-go produce BOOTSTRAP TOPIC               records as frames on standard input, all acknowledged
 //	franz-go consume BOOTSTRAP TOPIC               every record up to the present end, as frames on standard output
 //	franz-go scenario NAME PREFIX BOOTSTRAP...     one of scenarios.go; says nothing when all is well, but for compaction.go
 //	franz-go secured CA_FILE USER                  see secured.go
@@ -14,7 +13,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -27,7 +25,7 @@ const deadline = 2 * time.Minute
 
 func main() {
 	if len(os.Args) < 4 {
-		fail(fmt.Errorf("usage: franz-go produce|consume BOOTSTRAP TOPIC | scenario NAME PREFIX BOOTSTRAP... | secured CA_FILE USER | copy-loop BOOTSTRAP INPUT OUTPUT ID | write|read BOOTSTRAP TOPIC PARTITIONS|GROUP default"))
+		fail(fmt.Errorf("usage: franz-go consume BOOTSTRAP TOPIC | scenario NAME PREFIX BOOTSTRAP... | secured CA_FILE USER | copy-loop BOOTSTRAP INPUT OUTPUT ID | write|read BOOTSTRAP TOPIC PARTITIONS|GROUP default"))
 	}
 	if os.Args[1] == "secured" {
 		secured(os.Args[2], os.Args[3])
@@ -56,42 +54,11 @@ func main() {
 	}
 	seeds, topic := strings.Split(os.Args[2], ","), os.Args[3]
 	switch os.Args[1] {
-	case "produce":
-		fail(produce(ctx, seeds, topic))
 	case "consume":
 		fail(consume(ctx, seeds, topic))
 	default:
 		fail(fmt.Errorf("no command %q", os.Args[1]))
 	}
-}
-
-func produce(ctx context.Context, seeds []string, topic string) error {
-	// Idempotence and acks=all are what this client does by itself.
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	var failed kgo.FirstErrPromise
-	in := bufio.NewReaderSize(os.Stdin, 1<<20)
-	for {
-		var keyBytes, valueBytes int
-		if _, err := fmt.Fscanf(in, "%d %d\n", &keyBytes, &valueBytes); err == io.EOF {
-			break
-		} else if err != nil {
-			return fmt.Errorf("frame header: %w", err)
-		}
-		frame := make([]byte, keyBytes+valueBytes+1)
-		if _, err := io.ReadFull(in, frame); err != nil {
-			return fmt.Errorf("frame body: %w", err)
-		}
-		record := &kgo.Record{Key: frame[:keyBytes], Value: frame[keyBytes : keyBytes+valueBytes]}
-		client.Produce(ctx, record, failed.Promise())
-	}
-	if err := client.Flush(ctx); err != nil {
-		return err
-	}
-	return failed.Err()
 }
 
 func consume(ctx context.Context, seeds []string, topic string) error {

@@ -18,7 +18,7 @@ import { beginTransaction, endTransaction, produce } from "../../integration/req
 import { streams } from "../../peers/exactly-once/applications.ts"
 import { type PostgresServerProcess, sql, startPostgres } from "../../peers/postgres/postgres.ts"
 import { until } from "../../support/until.ts"
-import { startSource } from "../exactly-once/migration.ts"
+import { startSource } from "../mirror/single-broker.ts"
 import { PARTITIONS } from "../exactly-once/output-check.ts"
 import { endInput, INPUT, Pipeline, requireNoAgentErrors, startInput, untilProgress } from "../exactly-once/pipeline.ts"
 import { bucketDirectory, type ClientCluster, type Cluster, createTopic, killPids } from "../harness.ts"

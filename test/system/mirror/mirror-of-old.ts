@@ -8,13 +8,16 @@ import { join } from "node:path"
 import { Effect } from "effect"
 import { type Admin } from "kafkajs"
 import { type Cluster } from "#core/client/cluster.ts"
+import { fetchGroupOffsets, listGroups } from "#core/client/admin/groups.ts"
 import { deleteTopic } from "#core/client/admin/topics.ts"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
+import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type OldVersion, oldVersions, startOldKafka } from "../../peers/apache-kafka/old-kafka.ts"
 import { until } from "../../support/until.ts"
 import { type Cluster as Playground, freePorts } from "../harness.ts"
 import { applyMirror, askMirror, SOON_READY, untilStatus } from "./mirror-commands.ts"
 import { adminOf } from "./mirror-source.ts"
-import { checkGroups, topicsOf } from "./source-client.ts"
 import { checkRecords, clusterAt, codecsOf, readBatches, run, stepDeadlineMs, writeBatches } from "./source-reader.ts"
 import { type SystemTest } from "../system-test.ts"
 
@@ -29,6 +32,43 @@ const ACL = {
   permissionType: 3
 }
 const topicResource = 2
+const NONE_TO_LZ4 = [0, 1, 2, 3]
+const ZSTD = 4
+
+/** Maps a topic to each message format that the version can write. Kafka 3 ignores `message.format.version`. */
+const formatsOf = (version: OldVersion): Readonly<Record<string, string | undefined>> =>
+  version.startsWith("3.")
+    ? { "format-2": undefined }
+    : { "format-0": "0.9.0.1", "format-1": "0.10.2", "format-2": undefined }
+
+const topicsOf = (version: OldVersion) =>
+  Object.entries(formatsOf(version)).map(([name, format]) => ({
+    name,
+    configs: format === undefined ? {} : { "message.format.version": format },
+    codecs: format === undefined && !version.startsWith("0.") ? [...NONE_TO_LZ4, ZSTD] : NONE_TO_LZ4
+  }))
+
+/** Commits offsets for a group without members, as Flink does, and checks that the client can read them. */
+const checkGroups = Effect.fnUntraced(function* (cluster: Cluster, topic: string) {
+  const groupId = "readers"
+  const partitions = [{ partitionIndex: 0, committedOffset: 42, committedMetadata: "half" }]
+  for (let errorCode: number | undefined; errorCode !== errorCodes.NONE; yield* Effect.sleep(100)) {
+    const { from } = cluster.view()!
+    const found = yield* cluster.request(from, { api: FindCoordinator, versionMax: 3, body: { key: groupId } })
+    if (found.errorCode !== errorCodes.NONE) continue
+    const body = { groupId, topics: [{ name: topic, partitions }] }
+    const answer = yield* cluster.request(found, { api: OffsetCommit, versionMax: 8, body })
+    errorCode = answer.topics[0]!.partitions[0]!.errorCode
+  }
+  const groups = yield* listGroups(cluster, stepDeadlineMs)
+  assert.deepEqual(
+    groups.map((group) => group.groupId),
+    [groupId]
+  )
+  const offsets = yield* fetchGroupOffsets(cluster, [...groups, { ...groups[0]!, groupId: "nobody" }])
+  assert.deepEqual(offsets.get(groupId), [{ topic, partition: 0, offset: 42, metadata: "half" }])
+  assert.deepEqual(offsets.get("nobody"), [])
+})
 
 const propertiesOf = (version: OldVersion) => ({
   "log.retention.ms": "-1",

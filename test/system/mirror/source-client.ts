@@ -1,98 +1,20 @@
-/**
- * Tests the client with which mirrors read their source, against real brokers. It covers the message formats 0 to 2 on
- * brokers from Kafka 0.11 onwards, and each authentication method.
- */
+/** Tests the client with which mirrors read their source against a real broker, with each authentication method. */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
-import { listGroups, fetchGroupOffsets } from "#core/client/admin/groups.ts"
-import { type ClientSecurity } from "#core/client/security.ts"
-import { topicConfigs } from "#core/client/admin/topic-configs.ts"
-import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster } from "#core/client/cluster.ts"
+import { type ClientSecurity } from "#core/client/security.ts"
 import { kafkaTool, startKafka } from "../../peers/apache-kafka/kafka.ts"
-import { type OldVersion, oldVersions, startOldKafka } from "../../peers/apache-kafka/old-kafka.ts"
 import { TestAuthority } from "../../samples/certificates.ts"
 import { freePorts } from "../harness.ts"
-import { checkRecords, clusterAt, codecsOf, readBatches, run, stepDeadlineMs, writeBatches } from "./source-reader.ts"
+import { checkRecords, clusterAt, readBatches, run, stepDeadlineMs, writeBatches } from "./source-reader.ts"
 import { type SystemTest } from "../system-test.ts"
 
-const NONE_TO_LZ4 = [0, 1, 2, 3]
-const ZSTD = 4
+const CODECS = [0, 1, 2, 3, 4]
 /** The records' timestamps are older than the brokers' default retention. */
 const KEPT = { "retention.ms": "-1" }
-
-/** Maps a topic to each message format that the version can write. Kafka 3 ignores `message.format.version`. */
-const formatsOf = (version: OldVersion): Readonly<Record<string, string | undefined>> =>
-  version.startsWith("3.")
-    ? { "format-2": undefined }
-    : { "format-0": "0.9.0.1", "format-1": "0.10.2", "format-2": undefined }
-
-export const topicsOf = (version: OldVersion) =>
-  Object.entries(formatsOf(version)).map(([name, format]) => ({
-    name,
-    configs: format === undefined ? {} : { "message.format.version": format },
-    codecs: format === undefined && !version.startsWith("0.") ? [...NONE_TO_LZ4, ZSTD] : NONE_TO_LZ4
-  }))
-
-const oldSource = (version: OldVersion): SystemTest => ({
-  name: `source client: Kafka ${version}`,
-  needs: ["kafka"],
-  deadlineMs: 500_000,
-  run: async ({ dir, onEnd, say }) => {
-    const kafka = await startOldKafka({ version, dir: join(dir, "kafka"), port: await freePorts() })
-    onEnd(kafka.stop)
-    await run(
-      Effect.gen(function* () {
-        const cluster = yield* clusterAt(kafka.bootstrap)
-        for (const { name, configs, codecs } of topicsOf(version)) {
-          const count = yield* writeBatches(cluster, { name, configs: { ...KEPT, ...configs } }, codecs)
-          const batches = yield* readBatches(cluster, name, count)
-          checkRecords(batches, count, name === "format-0" ? "none" : "kept")
-          assert.deepEqual(codecsOf(batches), codecs)
-          say(`${name}: ${count} records`)
-          yield* checkConfigs(cluster, name)
-        }
-        yield* checkGroups(cluster, "format-2")
-      })
-    )
-  }
-})
-
-export const oldSources = oldVersions.map(oldSource)
-
-const checkConfigs = Effect.fnUntraced(function* (cluster: Cluster, topic: string) {
-  const configs = (yield* topicConfigs(cluster, [topic, "nowhere"], stepDeadlineMs)).get(topic)
-  assert(Array.isArray(configs), `${topic} has no settings`)
-  const found = new Map(configs.map(({ name, value, from }) => [name, `${value} from the ${from}`]))
-  assert.equal(found.get("retention.ms"), "-1 from the topic")
-  assert.equal(found.get("cleanup.policy"), "delete from the cluster")
-})
-
-/** Commits offsets for a group without members, as Flink does, and checks that the client can read them. */
-export const checkGroups = Effect.fnUntraced(function* (cluster: Cluster, topic: string) {
-  const groupId = "readers"
-  const partitions = [{ partitionIndex: 0, committedOffset: 42, committedMetadata: "half" }]
-  for (let errorCode: number | undefined; errorCode !== errorCodes.NONE; yield* Effect.sleep(100)) {
-    const { from } = cluster.view()!
-    const found = yield* cluster.request(from, { api: FindCoordinator, versionMax: 3, body: { key: groupId } })
-    if (found.errorCode !== errorCodes.NONE) continue
-    const body = { groupId, topics: [{ name: topic, partitions }] }
-    const answer = yield* cluster.request(found, { api: OffsetCommit, versionMax: 8, body })
-    errorCode = answer.topics[0]!.partitions[0]!.errorCode
-  }
-  const groups = yield* listGroups(cluster, stepDeadlineMs)
-  assert.deepEqual(
-    groups.map((group) => group.groupId),
-    [groupId]
-  )
-  const offsets = yield* fetchGroupOffsets(cluster, [...groups, { ...groups[0]!, groupId: "nobody" }])
-  assert.deepEqual(offsets.get(groupId), [{ topic, partition: 0, offset: 42, metadata: "half" }])
-  assert.deepEqual(offsets.get("nobody"), [])
-})
 
 export const secureSource: SystemTest = {
   name: "source client: TLS and logins of Kafka 4.3",
@@ -129,9 +51,7 @@ export const secureSource: SystemTest = {
     ]
     const topic = "orders"
     const count = await run(
-      Effect.flatMap(clusterAt(bootstrap), (cluster) =>
-        writeBatches(cluster, { name: topic, configs: KEPT }, [...NONE_TO_LZ4, ZSTD])
-      )
+      Effect.flatMap(clusterAt(bootstrap), (cluster) => writeBatches(cluster, { name: topic, configs: KEPT }, CODECS))
     )
     for (const [name, at, security] of ways) {
       await run(

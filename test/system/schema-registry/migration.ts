@@ -1,7 +1,7 @@
 /** Apicurio Registry moves from Apache Kafka to Meridian with a mirror. Its schemas keep their ids, and new ids follow. */
 import { stop } from "../../peers/child-process.ts"
 import { until } from "../../support/until.ts"
-import { startSource } from "../exactly-once/migration.ts"
+import { startSource } from "../mirror/single-broker.ts"
 import { applyMirror, SOON_READY } from "../mirror/mirror-commands.ts"
 import { adminOf } from "../mirror/mirror-source.ts"
 import { type SystemTest } from "../system-test.ts"

@@ -1,7 +1,7 @@
 /**
- * Writes the real input (real-input.ts) to clusters on real object stores, while one store is killed and restarted.
+ * Writes Debian's package list to clusters on real object stores, while one store is killed and restarted.
  *
- * The package list is written five times, each with another codec: before the kill, across it, while the store is down,
+ * The list is written five times, each with another codec: before the kill, across it, while the store is down,
  * across its restart, and afterwards. Numbered producers and a consumer run throughout. All records are read back
  * through the killed store's region, and must equal the input. The cluster must then repair itself: reading the buckets
  * must show a valid copy of every committed segment in every bucket.

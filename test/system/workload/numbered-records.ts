@@ -62,7 +62,7 @@ export class NumberedProducer {
     if (options.lingerMs !== undefined) args.push(`linger.ms=${options.lingerMs}`)
     const logFile = join(options.dir, `producer-${options.kind}-${topic}-${first}.log`)
     if (options.kind === "confluent-kafka") {
-      return new NumberedProducer({ program: systemPython, args: [confluentClient, "numbered", ...args] }, logFile)
+      return new NumberedProducer({ program: systemPython, args: [confluentClient, ...args] }, logFile)
     }
     const java = [...javaArguments(await installProgram("NumberedProducer"), 256), "NumberedProducer", ...args]
     return new NumberedProducer({ program: "java", args: java }, logFile)

@@ -3,13 +3,7 @@
  * Method: a right reading of a few records, then one fault at a time; and frames cut and bent at every byte.
  */
 import { assert, describe, it } from "vitest"
-import {
-  type ConsumedRecord,
-  type InputRecord,
-  decodeFrames,
-  difference,
-  encodeFrames
-} from "../../peers/record-frames.ts"
+import { type ConsumedRecord, type InputRecord, decodeFrames, difference } from "../../peers/record-frames.ts"
 
 const record = (key: string, value: string): InputRecord => ({ key: Buffer.from(key), value: Buffer.from(value) })
 const sent = [record("a", "1"), record("b", "2"), record("a", "3"), record("c", "4\n\n5"), record("b", "")]
@@ -106,9 +100,5 @@ describe("frames", () => {
     assert.throws(() => decodeFrames(Buffer.from("0 0 1 1\nkvv\n")), /does not end where its lengths say/)
     assert.throws(() => decodeFrames(Buffer.from("0 0 1\nkv\n")), /has 3 fields/)
     assert.throws(() => decodeFrames(Buffer.from("x".repeat(200))), /no header of a record at byte 0/)
-  })
-
-  it("are written with lengths before bytes", () => {
-    assert.equal(encodeFrames([record("k", "a\nb")]).toString(), "1 3\nka\nb\n")
   })
 })
