@@ -32,15 +32,19 @@ const rejectedLines = (probes: ReadonlyMap<string, ReadonlyArray<string>>): Read
 
 const isInside = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`)
 
-describe("the table Parts", () => {
+describe("the tables of Parts", () => {
   const codeIn = (cell: string) => Array.from(cell.matchAll(/`([^`]+)`/g), ([, name]) => name!)
   const section = read("docs/internals/architecture.md").split("\n## Parts\n")[1]!.split("\n## ")[0]!
-  /** For each folder, the folders that it may import. */
-  const allowed = new Map(
-    Array.from(section.matchAll(/^\| (`[^|]+) \| [^|]+ \| ([^|]+) \|$/gm)).flatMap(([, first, last]) =>
-      codeIn(first!).map((folder) => [folder, last === "each other" ? codeIn(first!) : codeIn(last!)] as const)
-    )
+  const layers = Array.from(section.matchAll(/^\| (\d) \| ([^|]+) \|/gm)).flatMap(([, layer, names]) =>
+    codeIn(names!).map((folder) => ({ folder, layer: Number(layer) }))
   )
+  const upTo = (highest: number) => layers.flatMap(({ folder, layer }) => (layer <= highest ? folder : []))
+  const topLevelRows = Array.from(section.matchAll(/^\| `(\w+)` \| [^|]+ \| ([^|]+) \|$/gm))
+  /** For each folder, the folders that it may import. */
+  const allowed = new Map([
+    ...layers.map(({ folder, layer }) => [folder, upTo(layer)] as const),
+    ...topLevelRows.flatMap(([, folder, last]) => (folder === "core" ? [] : [[folder!, codeIn(last!)] as const]))
+  ])
   const folders = [...allowed.keys()]
 
   it("lists every folder of the product", () => {
