@@ -27,7 +27,7 @@ export const ConsumerProtocolSubscription = data({
       "1+",
       { ignorable: true },
       {
-        topic: string({ entity: "topicName" }),
+        topic: string(),
         partitions: array(int32())
       }
     ),
@@ -42,7 +42,7 @@ export const ConsumerProtocolAssignment = data({
   flexible: "none",
   fields: {
     assignedPartitions: array({
-      topic: string({ entity: "topicName" }),
+      topic: string(),
       partitions: array(int32())
     }),
     userData: bytes({ nullable: true, default: null })

@@ -28,12 +28,6 @@ type ScalarKind =
   | "records"
 export type FieldKind = ScalarKind | "array" | "struct"
 
-/**
- * What a value identifies. Code that walks through messages uses it to find such values, for authorization and for
- * renaming in mirrors.
- */
-export type EntityType = "topicName" | "groupId" | "transactionalId" | "producerId" | "brokerId"
-
 /** An inclusive range of versions. A `max` of `VERSION_MAX` means that the range has no upper limit. */
 export interface VersionRange {
   readonly min: number
@@ -53,7 +47,6 @@ export interface Options<T> {
   readonly default?: T | null
   /** If set, encoding in a version that lacks the field silently drops a non-default value instead of failing. */
   readonly ignorable?: true
-  readonly entity?: EntityType
   /** The field is written as a tagged field with this number, and only if it differs from its default. */
   readonly tag?: number
 }
@@ -72,7 +65,6 @@ export interface Field<Decoded = unknown, Input = Decoded, P extends Presence = 
    * ignorable.
    */
   readonly optional: boolean
-  readonly entity: EntityType | undefined
   readonly tag: number | undefined
   /** Set by `exactInt64`. */
   readonly isExact?: true
@@ -154,7 +146,6 @@ export const makeField = (
       options.default !== undefined ||
       options.tag !== undefined ||
       options.ignorable === true,
-    entity: options.entity,
     tag: options.tag,
     element: parts.element,
     fields: parts.fields

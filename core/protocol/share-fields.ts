@@ -3,11 +3,11 @@ import { array, int16, int32, int64, int8, string, struct, uuid } from "./schema
 
 export const outcomeFields = { errorCode: int16(), errorMessage: string({ nullable: true, default: null }) }
 
-export const namedTopicFields = { topicName: string({ entity: "topicName" }), topicId: uuid() }
+export const namedTopicFields = { topicName: string(), topicId: uuid() }
 
 /** The epoch 0 opens a share session, and -1 closes it. */
 export const sessionFields = {
-  groupId: string({ nullable: true, default: null, entity: "groupId" }),
+  groupId: string({ nullable: true, default: null }),
   memberId: string({ nullable: true }),
   shareSessionEpoch: int32()
 }
@@ -24,7 +24,7 @@ export const acknowledgedTopics = array({
 export const currentLeader = struct({ leaderId: int32(), leaderEpoch: int32() })
 
 export const nodeEndpoints = array({
-  nodeId: int32({ entity: "brokerId" }),
+  nodeId: int32(),
   host: string(),
   port: int32(),
   rack: string({ nullable: true, default: null })

@@ -20,7 +20,7 @@ export const PeerEntries = api({
     shard: int32(),
     epoch: int64(),
     tailSeq: int64(),
-    relayTo: array(int32({ entity: "brokerId" })),
+    relayTo: array(int32()),
     rows: array({
       seq: int64(),
       epoch: int64(),

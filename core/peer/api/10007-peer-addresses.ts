@@ -25,13 +25,13 @@ export const PeerAddresses = api({
   response: {
     addresses: array({
       clientsOf: string(),
-      nodeId: int32({ entity: "brokerId" }),
+      nodeId: int32(),
       host: string(),
       port: int32()
     }),
     secured: array(
       { tag: 0 },
-      { clientsOf: string(), protocol: string(), nodeId: int32({ entity: "brokerId" }), host: string(), port: int32() }
+      { clientsOf: string(), protocol: string(), nodeId: int32(), host: string(), port: int32() }
     ),
     risingEpoch: int32({ tag: 1, default: -1 }),
     keepsZones: bool({ tag: 2 }),

@@ -19,11 +19,11 @@ export const Produce = api({
   versions: "3-13",
   flexible: "9+",
   request: {
-    transactionalId: string({ nullable: true, default: null, entity: "transactionalId" }),
+    transactionalId: string({ nullable: true, default: null }),
     acks: int16(),
     timeoutMs: int32(),
     topicData: array({
-      name: string("0-12", { entity: "topicName", ignorable: true }),
+      name: string("0-12", { ignorable: true }),
       topicId: uuid("13+", { ignorable: true }),
       partitionData: array({
         index: int32(),
@@ -33,7 +33,7 @@ export const Produce = api({
   },
   response: {
     responses: array({
-      name: string("0-12", { entity: "topicName", ignorable: true }),
+      name: string("0-12", { ignorable: true }),
       topicId: uuid("13+", { ignorable: true }),
       partitionResponses: array({
         index: int32(),
@@ -54,7 +54,7 @@ export const Produce = api({
           "10+",
           { tag: 0 },
           {
-            leaderId: int32({ default: -1, entity: "brokerId" }),
+            leaderId: int32({ default: -1 }),
             leaderEpoch: int32({ default: -1 })
           }
         )
@@ -65,7 +65,7 @@ export const Produce = api({
       "10+",
       { tag: 0 },
       {
-        nodeId: int32({ entity: "brokerId" }),
+        nodeId: int32(),
         host: string(),
         port: int32(),
         rack: string({ nullable: true, default: null })

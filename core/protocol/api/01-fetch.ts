@@ -27,12 +27,12 @@ export const Fetch = api({
   flexible: "12+",
   request: {
     clusterId: string("12+", { nullable: true, default: null, tag: 0, ignorable: true }),
-    replicaId: int32("0-14", { default: -1, entity: "brokerId" }),
+    replicaId: int32("0-14", { default: -1 }),
     replicaState: struct(
       "15+",
       { tag: 1 },
       {
-        replicaId: int32({ default: -1, entity: "brokerId" }),
+        replicaId: int32({ default: -1 }),
         replicaEpoch: int64({ default: -1 })
       }
     ),
@@ -43,7 +43,7 @@ export const Fetch = api({
     sessionId: int32("7+", { default: 0, ignorable: true }),
     sessionEpoch: int32("7+", { default: -1, ignorable: true }),
     topics: array({
-      topic: string("0-12", { entity: "topicName", ignorable: true }),
+      topic: string("0-12", { ignorable: true }),
       topicId: uuid("13+", { ignorable: true }),
       partitions: array({
         partition: int32(),
@@ -57,7 +57,7 @@ export const Fetch = api({
       })
     }),
     forgottenTopicsData: array("7+", {
-      topic: string("7-12", { entity: "topicName", ignorable: true }),
+      topic: string("7-12", { ignorable: true }),
       topicId: uuid("13+", { ignorable: true }),
       partitions: array(int32())
     }),
@@ -68,7 +68,7 @@ export const Fetch = api({
     errorCode: int16("7+", { ignorable: true }),
     sessionId: int32("7+", { default: 0 }),
     responses: array({
-      topic: string("0-12", { ignorable: true, entity: "topicName" }),
+      topic: string("0-12", { ignorable: true }),
       topicId: uuid("13+", { ignorable: true }),
       partitions: array({
         partitionIndex: int32(),
@@ -88,7 +88,7 @@ export const Fetch = api({
           "12+",
           { tag: 1 },
           {
-            leaderId: int32({ default: -1, entity: "brokerId" }),
+            leaderId: int32({ default: -1 }),
             leaderEpoch: int32({ default: -1 })
           }
         ),
@@ -103,11 +103,11 @@ export const Fetch = api({
         abortedTransactions: array(
           { nullable: true, ignorable: true },
           {
-            producerId: int64({ entity: "producerId" }),
+            producerId: int64(),
             firstOffset: int64()
           }
         ),
-        preferredReadReplica: int32("11+", { default: -1, entity: "brokerId" }),
+        preferredReadReplica: int32("11+", { default: -1 }),
         records: records({ nullable: true })
       })
     }),
@@ -115,7 +115,7 @@ export const Fetch = api({
       "16+",
       { tag: 0 },
       {
-        nodeId: int32({ entity: "brokerId" }),
+        nodeId: int32(),
         host: string(),
         port: int32(),
         rack: string({ nullable: true, default: null })

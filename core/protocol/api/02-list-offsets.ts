@@ -19,10 +19,10 @@ export const ListOffsets = api({
   versions: "1-11",
   flexible: "6+",
   request: {
-    replicaId: int32({ entity: "brokerId" }),
+    replicaId: int32(),
     isolationLevel: int8("2+"),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         currentLeaderEpoch: int32("4+", { default: -1, ignorable: true }),
@@ -34,7 +34,7 @@ export const ListOffsets = api({
   response: {
     throttleTimeMs: int32("2+", { ignorable: true }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16(),

@@ -29,7 +29,7 @@ export const Metadata = api({
       { nullable: "1+" },
       {
         topicId: uuid("10+", { ignorable: true }),
-        name: string({ nullable: "10+", entity: "topicName" })
+        name: string({ nullable: "10+" })
       }
     ),
     allowAutoTopicCreation: bool("4+", { default: true }),
@@ -39,26 +39,26 @@ export const Metadata = api({
   response: {
     throttleTimeMs: int32("3+", { ignorable: true }),
     brokers: array({
-      nodeId: int32({ entity: "brokerId" }),
+      nodeId: int32(),
       host: string(),
       port: int32(),
       rack: string("1+", { nullable: true, default: null, ignorable: true })
     }),
     clusterId: string("2+", { nullable: true, default: null, ignorable: true }),
-    controllerId: int32("1+", { default: -1, ignorable: true, entity: "brokerId" }),
+    controllerId: int32("1+", { default: -1, ignorable: true }),
     topics: array({
       errorCode: int16(),
-      name: string({ nullable: "12+", entity: "topicName" }),
+      name: string({ nullable: "12+" }),
       topicId: uuid("10+", { ignorable: true }),
       isInternal: bool("1+", { default: false, ignorable: true }),
       partitions: array({
         errorCode: int16(),
         partitionIndex: int32(),
-        leaderId: int32({ entity: "brokerId" }),
+        leaderId: int32(),
         leaderEpoch: int32("7+", { default: -1, ignorable: true }),
-        replicaNodes: array({ entity: "brokerId" }, int32()),
-        isrNodes: array({ entity: "brokerId" }, int32()),
-        offlineReplicas: array("5+", { ignorable: true, entity: "brokerId" }, int32())
+        replicaNodes: array(int32()),
+        isrNodes: array(int32()),
+        offlineReplicas: array("5+", { ignorable: true }, int32())
       }),
       topicAuthorizedOperations: int32("8+", { default: OPERATIONS_UNKNOWN })
     }),

@@ -20,13 +20,13 @@ export const OffsetCommit = api({
   versions: "2-10",
   flexible: "8+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     generationIdOrMemberEpoch: int32({ default: -1, ignorable: true }),
     memberId: string({ ignorable: true }),
     groupInstanceId: string("7+", { nullable: true, default: null }),
     retentionTimeMs: int64("2-4", { default: -1, ignorable: true }),
     topics: array({
-      name: string("0-9", { ignorable: true, entity: "topicName" }),
+      name: string("0-9", { ignorable: true }),
       topicId: uuid("10+", { ignorable: true }),
       partitions: array({
         partitionIndex: int32(),
@@ -39,7 +39,7 @@ export const OffsetCommit = api({
   response: {
     throttleTimeMs: int32("3+", { ignorable: true }),
     topics: array({
-      name: string("0-9", { ignorable: true, entity: "topicName" }),
+      name: string("0-9", { ignorable: true }),
       topicId: uuid("10+", { ignorable: true }),
       partitions: array({
         partitionIndex: int32(),

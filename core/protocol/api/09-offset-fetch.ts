@@ -22,23 +22,23 @@ export const OffsetFetch = api({
   versions: "1-10",
   flexible: "6+",
   request: {
-    groupId: string("0-7", { entity: "groupId" }),
+    groupId: string("0-7"),
     topics: array(
       "0-7",
       { nullable: "2-7" },
       {
-        name: string({ entity: "topicName" }),
+        name: string(),
         partitionIndexes: array(int32())
       }
     ),
     groups: array("8+", {
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       memberId: string("9+", { nullable: true, default: null, ignorable: true }),
       memberEpoch: int32("9+", { default: -1, ignorable: true }),
       topics: array(
         { nullable: true },
         {
-          name: string("8-9", { ignorable: true, entity: "topicName" }),
+          name: string("8-9", { ignorable: true }),
           topicId: uuid("10+", { ignorable: true }),
           partitionIndexes: array(int32())
         }
@@ -49,7 +49,7 @@ export const OffsetFetch = api({
   response: {
     throttleTimeMs: int32("3+", { ignorable: true }),
     topics: array("0-7", {
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         committedOffset: int64(),
@@ -60,9 +60,9 @@ export const OffsetFetch = api({
     }),
     errorCode: int16("2-7", { default: 0, ignorable: true }),
     groups: array("8+", {
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       topics: array({
-        name: string("8-9", { ignorable: true, entity: "topicName" }),
+        name: string("8-9", { ignorable: true }),
         topicId: uuid("10+", { ignorable: true }),
         partitions: array({
           partitionIndex: int32(),

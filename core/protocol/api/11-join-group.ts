@@ -20,7 +20,7 @@ export const JoinGroup = api({
   versions: "0-9",
   flexible: "6+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     sessionTimeoutMs: int32(),
     rebalanceTimeoutMs: int32("1+", { default: -1, ignorable: true }),
     memberId: string(),

@@ -12,7 +12,7 @@ export const Heartbeat = api({
   versions: "0-4",
   flexible: "4+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     generationId: int32(),
     memberId: string(),
     groupInstanceId: string("3+", { nullable: true, default: null })

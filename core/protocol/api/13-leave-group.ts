@@ -16,7 +16,7 @@ export const LeaveGroup = api({
   versions: "0-5",
   flexible: "4+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     memberId: string("0-2"),
     members: array("3+", {
       memberId: string(),

@@ -17,7 +17,7 @@ export const SyncGroup = api({
   versions: "0-5",
   flexible: "4+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     generationId: int32(),
     memberId: string(),
     groupInstanceId: string("3+", { nullable: true, default: null }),

@@ -21,7 +21,7 @@ export const DescribeGroups = api({
   versions: "0-6",
   flexible: "5+",
   request: {
-    groups: array({ entity: "groupId" }, string()),
+    groups: array(string()),
     includeAuthorizedOperations: bool("3+")
   },
   response: {
@@ -29,7 +29,7 @@ export const DescribeGroups = api({
     groups: array({
       errorCode: int16(),
       errorMessage: string("6+", { nullable: true, default: null }),
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       groupState: string(),
       protocolType: string(),
       protocolData: string(),

@@ -22,7 +22,7 @@ export const ListGroups = api({
     throttleTimeMs: int32("1+", { ignorable: true }),
     errorCode: int16(),
     groups: array({
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       protocolType: string(),
       groupState: string("4+", { ignorable: true }),
       groupType: string("5+", { ignorable: true })

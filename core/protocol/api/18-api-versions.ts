@@ -23,7 +23,7 @@ export const ApiVersions = api({
     clientSoftwareName: string("3+", { ignorable: true }),
     clientSoftwareVersion: string("3+", { ignorable: true }),
     clusterId: string("5+", { nullable: true, default: null, ignorable: true }),
-    nodeId: int32("5+", { entity: "brokerId", default: -1, ignorable: true })
+    nodeId: int32("5+", { default: -1, ignorable: true })
   },
   response: {
     errorCode: int16(),

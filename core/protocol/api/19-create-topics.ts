@@ -21,12 +21,12 @@ export const CreateTopics = api({
   flexible: "5+",
   request: {
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       numPartitions: int32(),
       replicationFactor: int16(),
       assignments: array({
         partitionIndex: int32(),
-        brokerIds: array({ entity: "brokerId" }, int32())
+        brokerIds: array(int32())
       }),
       configs: array({
         name: string(),
@@ -39,7 +39,7 @@ export const CreateTopics = api({
   response: {
     throttleTimeMs: int32({ ignorable: true }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       topicId: uuid("7+", { ignorable: true }),
       errorCode: int16(),
       errorMessage: string({ nullable: true, ignorable: true }),

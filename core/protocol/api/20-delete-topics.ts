@@ -15,16 +15,16 @@ export const DeleteTopics = api({
   flexible: "4+",
   request: {
     topics: array("6+", {
-      name: string({ nullable: true, default: null, entity: "topicName" }),
+      name: string({ nullable: true, default: null }),
       topicId: uuid("6+")
     }),
-    topicNames: array("0-5", { entity: "topicName", ignorable: true }, string()),
+    topicNames: array("0-5", { ignorable: true }, string()),
     timeoutMs: int32()
   },
   response: {
     throttleTimeMs: int32({ ignorable: true }),
     responses: array({
-      name: string({ nullable: "6+", entity: "topicName" }),
+      name: string({ nullable: "6+" }),
       topicId: uuid("6+", { ignorable: true }),
       errorCode: int16(),
       errorMessage: string("5+", { nullable: true, default: null, ignorable: true })

@@ -17,7 +17,7 @@ export const DeleteRecords = api({
   flexible: "2+",
   request: {
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         offset: int64()
@@ -28,7 +28,7 @@ export const DeleteRecords = api({
   response: {
     throttleTimeMs: int32({ default: 0 }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         lowWatermark: int64(),

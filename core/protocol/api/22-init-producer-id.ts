@@ -17,9 +17,9 @@ export const InitProducerId = api({
   flexible: "2+",
   latestVersionUnstable: true,
   request: {
-    transactionalId: string({ nullable: true, entity: "transactionalId" }),
+    transactionalId: string({ nullable: true }),
     transactionTimeoutMs: int32(),
-    producerId: int64("3+", { default: -1, entity: "producerId" }),
+    producerId: int64("3+", { default: -1 }),
     producerEpoch: int16("3+", { default: -1 }),
     enable2Pc: bool("6+", { default: false }),
     keepPreparedTxn: bool("6+", { default: false })
@@ -27,9 +27,9 @@ export const InitProducerId = api({
   response: {
     throttleTimeMs: int32({ ignorable: true }),
     errorCode: int16(),
-    producerId: int64({ default: -1, entity: "producerId" }),
+    producerId: int64({ default: -1 }),
     producerEpoch: int16(),
-    ongoingTxnProducerId: int64("6+", { default: -1, entity: "producerId" }),
+    ongoingTxnProducerId: int64("6+", { default: -1 }),
     ongoingTxnProducerEpoch: int16("6+", { default: -1 })
   }
 })

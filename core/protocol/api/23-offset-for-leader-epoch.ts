@@ -18,9 +18,9 @@ export const OffsetForLeaderEpoch = api({
   versions: "2-4",
   flexible: "4+",
   request: {
-    replicaId: int32("3+", { default: -2, ignorable: true, entity: "brokerId" }),
+    replicaId: int32("3+", { default: -2, ignorable: true }),
     topics: array({
-      topic: string({ entity: "topicName" }),
+      topic: string(),
       partitions: array({
         partition: int32(),
         currentLeaderEpoch: int32({ default: -1, ignorable: true }),
@@ -31,7 +31,7 @@ export const OffsetForLeaderEpoch = api({
   response: {
     throttleTimeMs: int32({ ignorable: true }),
     topics: array({
-      topic: string({ entity: "topicName" }),
+      topic: string(),
       partitions: array({
         errorCode: int16(),
         partition: int32(),

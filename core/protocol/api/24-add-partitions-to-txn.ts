@@ -16,12 +16,12 @@
 import { api, array, bool, int16, int32, int64, string } from "../schema.ts"
 
 const topic = {
-  name: string({ entity: "topicName" }),
+  name: string(),
   partitions: array(int32())
 }
 
 const topicResult = {
-  name: string({ entity: "topicName" }),
+  name: string(),
   resultsByPartition: array({
     partitionIndex: int32(),
     partitionErrorCode: int16()
@@ -35,14 +35,14 @@ export const AddPartitionsToTxn = api({
   flexible: "3+",
   request: {
     transactions: array("4+", {
-      transactionalId: string({ entity: "transactionalId" }),
-      producerId: int64({ entity: "producerId" }),
+      transactionalId: string(),
+      producerId: int64(),
       producerEpoch: int16(),
       verifyOnly: bool({ default: false }),
       topics: array(topic)
     }),
-    v3AndBelowTransactionalId: string("0-3", { entity: "transactionalId" }),
-    v3AndBelowProducerId: int64("0-3", { entity: "producerId" }),
+    v3AndBelowTransactionalId: string("0-3"),
+    v3AndBelowProducerId: int64("0-3"),
     v3AndBelowProducerEpoch: int16("0-3"),
     v3AndBelowTopics: array("0-3", topic)
   },
@@ -50,7 +50,7 @@ export const AddPartitionsToTxn = api({
     throttleTimeMs: int32({ default: 0 }),
     errorCode: int16("4+", { ignorable: true }),
     resultsByTransaction: array("4+", {
-      transactionalId: string({ entity: "transactionalId" }),
+      transactionalId: string(),
       topicResults: array(topicResult)
     }),
     resultsByTopicV3AndBelow: array("0-3", topicResult)

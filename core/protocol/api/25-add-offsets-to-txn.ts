@@ -15,10 +15,10 @@ export const AddOffsetsToTxn = api({
   versions: "0-4",
   flexible: "3+",
   request: {
-    transactionalId: string({ entity: "transactionalId" }),
-    producerId: int64({ entity: "producerId" }),
+    transactionalId: string(),
+    producerId: int64(),
     producerEpoch: int16(),
-    groupId: string({ entity: "groupId" })
+    groupId: string()
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

@@ -16,15 +16,15 @@ export const EndTxn = api({
   versions: "0-5",
   flexible: "3+",
   request: {
-    transactionalId: string({ entity: "transactionalId" }),
-    producerId: int64({ entity: "producerId" }),
+    transactionalId: string(),
+    producerId: int64(),
     producerEpoch: int16(),
     committed: bool()
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     errorCode: int16(),
-    producerId: int64("5+", { default: -1, ignorable: true, entity: "producerId" }),
+    producerId: int64("5+", { default: -1, ignorable: true }),
     producerEpoch: int16("5+", { default: -1, ignorable: true })
   }
 })

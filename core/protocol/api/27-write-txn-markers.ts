@@ -21,11 +21,11 @@ export const WriteTxnMarkers = api({
   flexible: "1+",
   request: {
     markers: array({
-      producerId: int64({ entity: "producerId" }),
+      producerId: int64(),
       producerEpoch: int16(),
       transactionResult: bool(),
       topics: array({
-        name: string({ entity: "topicName" }),
+        name: string(),
         partitionIndexes: array(int32())
       }),
       coordinatorEpoch: int32(),
@@ -34,9 +34,9 @@ export const WriteTxnMarkers = api({
   },
   response: {
     markers: array({
-      producerId: int64({ entity: "producerId" }),
+      producerId: int64(),
       topics: array({
-        name: string({ entity: "topicName" }),
+        name: string(),
         partitions: array({
           partitionIndex: int32(),
           errorCode: int16()

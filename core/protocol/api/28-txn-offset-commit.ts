@@ -21,15 +21,15 @@ export const TxnOffsetCommit = api({
   versions: "0-5",
   flexible: "3+",
   request: {
-    transactionalId: string({ entity: "transactionalId" }),
-    groupId: string({ entity: "groupId" }),
-    producerId: int64({ entity: "producerId" }),
+    transactionalId: string(),
+    groupId: string(),
+    producerId: int64(),
     producerEpoch: int16(),
     generationId: int32("3+", { default: -1 }),
     memberId: string("3+", { default: "" }),
     groupInstanceId: string("3+", { nullable: true, default: null }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         committedOffset: int64(),
@@ -41,7 +41,7 @@ export const TxnOffsetCommit = api({
   response: {
     throttleTimeMs: int32({ default: 0 }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16()

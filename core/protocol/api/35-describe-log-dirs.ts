@@ -19,7 +19,7 @@ export const DescribeLogDirs = api({
     topics: array(
       { nullable: true },
       {
-        topic: string({ entity: "topicName" }),
+        topic: string(),
         partitions: array(int32())
       }
     )
@@ -31,7 +31,7 @@ export const DescribeLogDirs = api({
       errorCode: int16(),
       logDir: string(),
       topics: array({
-        name: string({ entity: "topicName" }),
+        name: string(),
         partitions: array({
           partitionIndex: int32(),
           partitionSize: int64(),

@@ -16,12 +16,12 @@ export const CreatePartitions = api({
   flexible: "2+",
   request: {
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       count: int32(),
       assignments: array(
         { nullable: true },
         {
-          brokerIds: array({ entity: "brokerId" }, int32())
+          brokerIds: array(int32())
         }
       )
     }),
@@ -31,7 +31,7 @@ export const CreatePartitions = api({
   response: {
     throttleTimeMs: int32({ default: 0 }),
     results: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       errorCode: int16(),
       errorMessage: string({ nullable: true, default: null })
     })

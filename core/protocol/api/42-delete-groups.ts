@@ -13,12 +13,12 @@ export const DeleteGroups = api({
   versions: "0-2",
   flexible: "2+",
   request: {
-    groupsNames: array({ entity: "groupId" }, string())
+    groupsNames: array(string())
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     results: array({
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       errorCode: int16()
     })
   }

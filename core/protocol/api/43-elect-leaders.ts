@@ -22,7 +22,7 @@ export const ElectLeaders = api({
     topicPartitions: array(
       { nullable: true },
       {
-        topic: string({ entity: "topicName" }),
+        topic: string(),
         partitions: array(int32())
       }
     ),
@@ -32,7 +32,7 @@ export const ElectLeaders = api({
     throttleTimeMs: int32({ default: 0 }),
     errorCode: int16("1+"),
     replicaElectionResults: array({
-      topic: string({ entity: "topicName" }),
+      topic: string(),
       partitionResult: array({
         partitionId: int32(),
         errorCode: int16(),

@@ -19,10 +19,10 @@ export const AlterPartitionReassignments = api({
     timeoutMs: int32({ default: 60_000 }),
     allowReplicationFactorChange: bool("1+", { default: true }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
-        replicas: array({ nullable: true, default: null, entity: "brokerId" }, int32())
+        replicas: array({ nullable: true, default: null }, int32())
       })
     })
   },
@@ -32,7 +32,7 @@ export const AlterPartitionReassignments = api({
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
     responses: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16(),

@@ -19,7 +19,7 @@ export const ListPartitionReassignments = api({
     topics: array(
       { nullable: true, default: null },
       {
-        name: string({ entity: "topicName" }),
+        name: string(),
         partitionIndexes: array(int32())
       }
     )
@@ -29,12 +29,12 @@ export const ListPartitionReassignments = api({
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
-        replicas: array({ entity: "brokerId" }, int32()),
-        addingReplicas: array({ entity: "brokerId" }, int32()),
-        removingReplicas: array({ entity: "brokerId" }, int32())
+        replicas: array(int32()),
+        addingReplicas: array(int32()),
+        removingReplicas: array(int32())
       })
     })
   }

@@ -18,9 +18,9 @@ export const OffsetDelete = api({
   versions: "0",
   flexible: "none",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32()
       })
@@ -30,7 +30,7 @@ export const OffsetDelete = api({
     errorCode: int16(),
     throttleTimeMs: int32({ ignorable: true }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16()

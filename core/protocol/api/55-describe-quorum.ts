@@ -18,7 +18,7 @@
 import { api, array, int16, int32, int64, string, uint16, uuid } from "../schema.ts"
 
 const replicaState = {
-  replicaId: int32({ entity: "brokerId" }),
+  replicaId: int32(),
   replicaDirectoryId: uuid("2+"),
   logEndOffset: int64(),
   lastFetchTimestamp: int64("1+", { default: -1, ignorable: true }),
@@ -32,7 +32,7 @@ export const DescribeQuorum = api({
   flexible: "0+",
   request: {
     topics: array({
-      topicName: string({ entity: "topicName" }),
+      topicName: string(),
       partitions: array({
         partitionIndex: int32()
       })
@@ -42,12 +42,12 @@ export const DescribeQuorum = api({
     errorCode: int16(),
     errorMessage: string("2+", { nullable: true, ignorable: true }),
     topics: array({
-      topicName: string({ entity: "topicName" }),
+      topicName: string(),
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16(),
         errorMessage: string("2+", { nullable: true, ignorable: true }),
-        leaderId: int32({ entity: "brokerId" }),
+        leaderId: int32(),
         leaderEpoch: int32(),
         highWatermark: int64(),
         currentVoters: array(replicaState),
@@ -55,7 +55,7 @@ export const DescribeQuorum = api({
       })
     }),
     nodes: array("2+", {
-      nodeId: int32({ entity: "brokerId" }),
+      nodeId: int32(),
       listeners: array({
         name: string(),
         host: string(),

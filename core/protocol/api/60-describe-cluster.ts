@@ -26,9 +26,9 @@ export const DescribeCluster = api({
     errorMessage: string({ nullable: true, default: null }),
     endpointType: int8("1+", { default: 1 }),
     clusterId: string(),
-    controllerId: int32({ default: -1, entity: "brokerId" }),
+    controllerId: int32({ default: -1 }),
     brokers: array({
-      brokerId: int32({ entity: "brokerId" }),
+      brokerId: int32(),
       host: string(),
       port: int32(),
       rack: string({ nullable: true, default: null }),

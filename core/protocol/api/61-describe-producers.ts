@@ -20,20 +20,20 @@ export const DescribeProducers = api({
   flexible: "0+",
   request: {
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitionIndexes: array(int32())
     })
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     topics: array({
-      name: string({ entity: "topicName" }),
+      name: string(),
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16(),
         errorMessage: string({ nullable: true, default: null }),
         activeProducers: array({
-          producerId: int64({ entity: "producerId" }),
+          producerId: int64(),
           producerEpoch: int32(),
           lastSequence: int32({ default: -1 }),
           lastTimestamp: int64({ default: -1 }),

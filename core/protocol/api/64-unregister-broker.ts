@@ -12,7 +12,7 @@ export const UnregisterBroker = api({
   versions: "0",
   flexible: "0+",
   request: {
-    brokerId: int32({ entity: "brokerId" })
+    brokerId: int32()
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

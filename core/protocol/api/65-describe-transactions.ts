@@ -17,20 +17,20 @@ export const DescribeTransactions = api({
   versions: "0",
   flexible: "0+",
   request: {
-    transactionalIds: array({ entity: "transactionalId" }, string())
+    transactionalIds: array(string())
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     transactionStates: array({
       errorCode: int16(),
-      transactionalId: string({ entity: "transactionalId" }),
+      transactionalId: string(),
       transactionState: string(),
       transactionTimeoutMs: int32(),
       transactionStartTimeMs: int64(),
-      producerId: int64({ entity: "producerId" }),
+      producerId: int64(),
       producerEpoch: int16(),
       topics: array({
-        topic: string({ entity: "topicName" }),
+        topic: string(),
         partitions: array(int32())
       })
     })

@@ -17,7 +17,7 @@ export const ListTransactions = api({
   flexible: "0+",
   request: {
     stateFilters: array(string()),
-    producerIdFilters: array({ entity: "producerId" }, int64()),
+    producerIdFilters: array(int64()),
     durationFilter: int64("1+", { default: -1 }),
     transactionalIdPattern: string("2+", { nullable: true, default: null })
   },
@@ -26,8 +26,8 @@ export const ListTransactions = api({
     errorCode: int16(),
     unknownStateFilters: array(string()),
     transactionStates: array({
-      transactionalId: string({ entity: "transactionalId" }),
-      producerId: int64({ entity: "producerId" }),
+      transactionalId: string(),
+      producerId: int64(),
       transactionState: string()
     })
   }

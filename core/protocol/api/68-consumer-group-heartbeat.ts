@@ -20,13 +20,13 @@ export const ConsumerGroupHeartbeat = api({
   versions: "0-1",
   flexible: "0+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     memberId: string(),
     memberEpoch: int32(),
     instanceId: string({ nullable: true, default: null }),
     rackId: string({ nullable: true, default: null }),
     rebalanceTimeoutMs: int32({ default: -1 }),
-    subscribedTopicNames: array({ nullable: true, default: null, entity: "topicName" }, string()),
+    subscribedTopicNames: array({ nullable: true, default: null }, string()),
     subscribedTopicRegex: string("1+", { nullable: true, default: null }),
     serverAssignor: string({ nullable: true, default: null }),
     topicPartitions: array(

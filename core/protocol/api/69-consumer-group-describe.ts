@@ -20,7 +20,7 @@ const OPERATIONS_UNKNOWN = -2_147_483_648
 const assignment = {
   topicPartitions: array({
     topicId: uuid(),
-    topicName: string({ entity: "topicName" }),
+    topicName: string(),
     partitions: array(int32())
   })
 }
@@ -31,7 +31,7 @@ export const ConsumerGroupDescribe = api({
   versions: "0-1",
   flexible: "0+",
   request: {
-    groupIds: array({ entity: "groupId" }, string()),
+    groupIds: array(string()),
     includeAuthorizedOperations: bool()
   },
   response: {
@@ -39,7 +39,7 @@ export const ConsumerGroupDescribe = api({
     groups: array({
       errorCode: int16(),
       errorMessage: string({ nullable: true, default: null }),
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       groupState: string(),
       groupEpoch: int32(),
       assignmentEpoch: int32(),
@@ -51,7 +51,7 @@ export const ConsumerGroupDescribe = api({
         memberEpoch: int32(),
         clientId: string(),
         clientHost: string(),
-        subscribedTopicNames: array({ entity: "topicName" }, string()),
+        subscribedTopicNames: array(string()),
         subscribedTopicRegex: string({ nullable: true, default: null }),
         assignment: struct(assignment),
         targetAssignment: struct(assignment),

@@ -25,13 +25,13 @@ export const DescribeTopicPartitions = api({
   flexible: "0+",
   request: {
     topics: array({
-      name: string({ entity: "topicName" })
+      name: string()
     }),
     responsePartitionLimit: int32({ default: 2000 }),
     cursor: struct(
       { nullable: true, default: null },
       {
-        topicName: string({ entity: "topicName" }),
+        topicName: string(),
         partitionIndex: int32()
       }
     )
@@ -40,26 +40,26 @@ export const DescribeTopicPartitions = api({
     throttleTimeMs: int32({ ignorable: true }),
     topics: array({
       errorCode: int16(),
-      name: string({ nullable: true, entity: "topicName" }),
+      name: string({ nullable: true }),
       topicId: uuid({ ignorable: true }),
       isInternal: bool({ default: false, ignorable: true }),
       partitions: array({
         errorCode: int16(),
         partitionIndex: int32(),
-        leaderId: int32({ entity: "brokerId" }),
+        leaderId: int32(),
         leaderEpoch: int32({ default: -1, ignorable: true }),
-        replicaNodes: array({ entity: "brokerId" }, int32()),
-        isrNodes: array({ entity: "brokerId" }, int32()),
-        eligibleLeaderReplicas: array({ nullable: true, default: null, entity: "brokerId" }, int32()),
-        lastKnownElr: array({ nullable: true, default: null, entity: "brokerId" }, int32()),
-        offlineReplicas: array({ ignorable: true, entity: "brokerId" }, int32())
+        replicaNodes: array(int32()),
+        isrNodes: array(int32()),
+        eligibleLeaderReplicas: array({ nullable: true, default: null }, int32()),
+        lastKnownElr: array({ nullable: true, default: null }, int32()),
+        offlineReplicas: array({ ignorable: true }, int32())
       }),
       topicAuthorizedOperations: int32({ default: OPERATIONS_UNKNOWN })
     }),
     nextCursor: struct(
       { nullable: true, default: null },
       {
-        topicName: string({ entity: "topicName" }),
+        topicName: string(),
         partitionIndex: int32()
       }
     )

@@ -16,11 +16,11 @@ export const ShareGroupHeartbeat = api({
   versions: "1",
   flexible: "0+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     memberId: string(),
     memberEpoch: int32(),
     rackId: string(UNSET),
-    subscribedTopicNames: array({ ...UNSET, entity: "topicName" }, string())
+    subscribedTopicNames: array({ ...UNSET }, string())
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

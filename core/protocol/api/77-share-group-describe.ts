@@ -15,12 +15,12 @@ export const ShareGroupDescribe = api({
   name: "ShareGroupDescribe",
   versions: "1",
   flexible: "0+",
-  request: { groupIds: array({ entity: "groupId" }, string()), includeAuthorizedOperations: bool() },
+  request: { groupIds: array(string()), includeAuthorizedOperations: bool() },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     groups: array({
       ...outcomeFields,
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       groupState: string(),
       groupEpoch: int32(),
       assignmentEpoch: int32(),
@@ -31,11 +31,11 @@ export const ShareGroupDescribe = api({
         memberEpoch: int32(),
         clientId: string(),
         clientHost: string(),
-        subscribedTopicNames: array({ entity: "topicName" }, string()),
+        subscribedTopicNames: array(string()),
         assignment: struct({
           topicPartitions: array({
             topicId: uuid(),
-            topicName: string({ entity: "topicName" }),
+            topicName: string(),
             partitions: array(int32())
           })
         })

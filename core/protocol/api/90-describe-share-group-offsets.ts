@@ -18,14 +18,14 @@ export const DescribeShareGroupOffsets = api({
   flexible: "0+",
   request: {
     groups: array({
-      groupId: string({ entity: "groupId" }),
-      topics: array({ nullable: true }, { topicName: string({ entity: "topicName" }), partitions: array(int32()) })
+      groupId: string(),
+      topics: array({ nullable: true }, { topicName: string(), partitions: array(int32()) })
     })
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     groups: array({
-      groupId: string({ entity: "groupId" }),
+      groupId: string(),
       topics: array({
         ...namedTopicFields,
         partitions: array({

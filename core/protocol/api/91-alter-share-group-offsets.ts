@@ -15,9 +15,9 @@ export const AlterShareGroupOffsets = api({
   versions: "0",
   flexible: "0+",
   request: {
-    groupId: string({ entity: "groupId" }),
+    groupId: string(),
     topics: array({
-      topicName: string({ entity: "topicName" }),
+      topicName: string(),
       partitions: array({ partitionIndex: int32(), startOffset: int64() })
     })
   },

@@ -13,7 +13,7 @@ export const DeleteShareGroupOffsets = api({
   name: "DeleteShareGroupOffsets",
   versions: "0",
   flexible: "0+",
-  request: { groupId: string({ entity: "groupId" }), topics: array({ topicName: string({ entity: "topicName" }) }) },
+  request: { groupId: string(), topics: array({ topicName: string() }) },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     ...outcomeFields,

@@ -19,7 +19,6 @@ import {
   data,
   type Default,
   defaultOf,
-  type EntityType,
   type Field,
   type FieldKind,
   type Fields,
@@ -41,7 +40,6 @@ interface UpstreamField {
   readonly tag?: number
   readonly default?: string | number | boolean
   readonly ignorable?: boolean
-  readonly entityType?: EntityType
   readonly fields?: ReadonlyArray<UpstreamField>
 }
 interface UpstreamMessage {
@@ -117,7 +115,6 @@ const fieldFrom = (upstream: UpstreamField, message: UpstreamMessage): Field => 
     ...(upstream.nullableVersions === undefined ? {} : { nullable: upstream.nullableVersions }),
     ...(fallback === undefined ? {} : { default: fallback }),
     ...(upstream.ignorable === true ? { ignorable: true as const } : {}),
-    ...(upstream.entityType === undefined ? {} : { entity: upstream.entityType }),
     ...(upstream.tag === undefined ? {} : { tag: upstream.tag })
   }
   if (!upstream.type.startsWith("[]")) return typedField(upstream, upstream.type, message, upstream.versions, options)
@@ -223,7 +220,6 @@ const compareField = (path: string, ours: Field, theirs: Field, within: VersionR
   compare(`${path} default`, defaultOf(ours), defaultOf(theirs))
   compare(`${path} tag`, ours.tag, theirs.tag)
   compare(`${path} ignorable`, ours.ignorable, theirs.ignorable)
-  compare(`${path} entity`, ours.entity, theirs.entity)
   const [own, their] = ours.kind === "array" ? [ours.element!, theirs.element!] : [ours, theirs]
   compare(`${path} element`, own.kind, their.kind)
   if (own.fields !== undefined && their.fields !== undefined) {
