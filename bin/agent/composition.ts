@@ -106,7 +106,6 @@ export interface AgentParts extends AgentStatus.StatusParts {
   /** The simulation overrides these limits, so that a short simulation reaches them. */
   readonly log?: Pick<SequencedLogOptions, "indexFlusher">
   readonly scrubCheckMs?: number
-  readonly archiveTimes?: Partial<ArchiveOptions["times"]>
   /** The simulation gives a new log the previous release's format level, so that its faults also hit an upgrade. */
   readonly startsAtOldestFormat?: boolean
   /** A test that counts or fails bucket requests replaces the layers that would add such requests, or avoid them. */
@@ -264,12 +263,12 @@ const checkBuckets = (parts: Parts) =>
     })
   )
 
-const archiveOptions = ({ settings, copies, archiveTimes }: Parts): Effect.Effect<ArchiveOptions> =>
+const archiveOptions = ({ settings, copies }: Parts): Effect.Effect<ArchiveOptions> =>
   Effect.map(custodyOf(copies.bucketSets), (custody) => ({
     ...copies,
     isEnabled: settings.archiveEnabled,
     custody,
-    times: { ...archiveTimes, freeDelayMs: settings.freeDelayMs }
+    times: { freeDelayMs: settings.freeDelayMs }
   }))
 
 export const custodyOf = (bucketSets: BucketSets): Effect.Effect<KeyCustody> =>

@@ -9,7 +9,7 @@ import { resolveText } from "../stores/resolve-text.ts"
 import { programLimits } from "../limits.ts"
 import { explainFileError } from "../process/files.ts"
 
-export const isOneLine = (password: string): boolean => !/[\r\n]/.test(password) && !password.includes("\0")
+const isOneLine = (password: string): boolean => !/[\r\n]/.test(password) && !password.includes("\0")
 
 export const readFirstPassword = Effect.fnUntraced(function* ({
   password: reference

@@ -4,7 +4,7 @@
  * Closing the layer destroys all connections. Requests that had no response were not acknowledged, so clients resend
  * them to other agents.
  */
-import { Clock, Context, Effect, Layer } from "effect"
+import { Clock, Context, Effect, Layer, type Scope } from "effect"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { connectionLimitsOf } from "#core/config/connection-limits.ts"
 import { SETTINGS, type Settings } from "#core/config/settings.ts"
@@ -65,12 +65,12 @@ import {
   isAutoInlineRecommended
 } from "#core/produce/inline/inline-conditions.ts"
 import { type AgentServices } from "./handler.ts"
-import { observeShares } from "./shares/share-metrics.ts"
-import { makeShareSessions } from "#core/groups/shares/share-sessions.ts"
+import { makeShareSessions, type ShareSessions } from "#core/groups/shares/share-sessions.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
+import { ACKNOWLEDGEMENT_NAMES, EXPIRY_REASONS } from "#core/groups/shares/acknowledgements.ts"
 
 interface AgentOptions {
   readonly host: string
@@ -291,7 +291,7 @@ const listenAt = Effect.fnUntraced(function* (
     connectionsMax: SETTINGS.connectionsMax.max,
     onConnection: (transport) => {
       const onEnd = admission.admit(transport.peer)
-      if (onEnd !== undefined) return connections.accept(transport, { ...policy, protocol, onEnd })
+      if (onEnd !== undefined) return connections.accept(transport, { ...policy, onEnd })
       transport.destroy()
       onRefused()
     },
@@ -319,4 +319,23 @@ const observe = Effect.fnUntraced(function* (
   yield* metrics.observe("fetchSessions", () => [{ value: fetchSessions.count }])
   yield* metrics.observe("fetchSessionPartitions", () => [{ value: fetchSessions.partitionCount }])
   yield* metrics.observe("fetchSessionsEvicted", () => [{ value: fetchSessions.evictedCount }])
+})
+
+/** Publishes the counters of an agent's share sessions as metrics, and reports the usage of their limits. */
+const observeShares = Effect.fnUntraced(function* (
+  shares: ShareSessions
+): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
+  const { observe } = yield* Metrics
+  const { records } = shares.telemetry
+  yield* observe("shareSessions", () => [{ value: shares.size }])
+  yield* observe("shareDelivered", () => [{ value: records.delivered }])
+  yield* observe("shareRedelivered", () => [{ value: records.redelivered }])
+  yield* observe("shareAcknowledged", () =>
+    ACKNOWLEDGEMENT_NAMES.map((type) => ({ value: records[type], attributes: { type } }))
+  )
+  yield* observe("shareExpired", () =>
+    EXPIRY_REASONS.map((reason) => ({ value: records[reason], attributes: { reason } }))
+  )
+  yield* observe("shareDiscarded", () => [{ value: records.discarded }])
+  yield* trackLimit("share_sessions", () => shares.usage)
 })

@@ -115,7 +115,7 @@ export class ClientTable {
 }
 
 /** Counters use the arrival of the connection's last request as the time, so that they need not read the clock. */
-export class ClientRow {
+class ClientRow {
   client: Client
   readonly #history: ConnectionHistory
   readonly #origin: Pick<ClientConnection, "clientId" | "principal" | "host" | "region" | "hasUnknownZone">

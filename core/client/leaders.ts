@@ -28,16 +28,12 @@ export const noLeader = (view: View, topic: string, operation: string): ClusterE
   unavailable(operation, "the partition has no leader")
 
 /** Converts a Kafka error code to a ClusterError. Returns undefined for NONE. */
-export const refusalOf = (
-  code: number,
-  operation: string,
-  outcome: ClusterError["outcome"] = "definite"
-): ClusterError | undefined =>
+export const refusalOf = (code: number, operation: string): ClusterError | undefined =>
   code === errorCodes.NONE
     ? undefined
     : new ClusterError({
         reason: isRetriable(code) ? "Unavailable" : "Refused",
-        outcome,
+        outcome: "definite",
         operation,
         cause: errorName(code)
       })

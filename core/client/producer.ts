@@ -111,11 +111,13 @@ export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): P
 
 const getOrCreateState = (states: Map<string, PartitionState>, { topic, partition }: ProducerBatch): PartitionState => {
   const key = `${topic}/${partition}`
-  const known = states.get(key)
-  if (known !== undefined) return known
-  const state = { oneAtATime: Semaphore.makeUnsafe(1), waiting: 0, producerId: -1, epoch: 0, sequence: 0 }
-  states.set(key, state)
-  return state
+  return states.getOrInsertComputed(key, () => ({
+    oneAtATime: Semaphore.makeUnsafe(1),
+    waiting: 0,
+    producerId: -1,
+    epoch: 0,
+    sequence: 0
+  }))
 }
 
 /** Requests a producer id. Each partition has its own id, so that an epoch bump affects no other partition. */

@@ -64,11 +64,8 @@ export const connectionConfigsProblem = (configs: ReadonlyMap<string, string>): 
 const known = new WeakMap<ReadonlyMap<string, string>, ConnectionLimits>()
 
 /** Returns the limits for the result of `effectiveBrokerConfigs`. That map is immutable, so it is parsed only once. */
-export const connectionLimitsOf = (configs: ReadonlyMap<string, string>, settings: Settings): ConnectionLimits => {
-  let limits = known.get(configs)
-  if (limits === undefined) known.set(configs, (limits = read(configs, settings)))
-  return limits
-}
+export const connectionLimitsOf = (configs: ReadonlyMap<string, string>, settings: Settings): ConnectionLimits =>
+  known.getOrInsertComputed(configs, () => read(configs, settings))
 
 const read = (configs: ReadonlyMap<string, string>, settings: Settings): ConnectionLimits => ({
   connectionsMax: Math.min(Number(configs.get(CONNECTIONS) ?? settings.connectionsMax), SETTINGS.connectionsMax.max),

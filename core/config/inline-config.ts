@@ -8,7 +8,7 @@ type Configs = ReadonlyMap<string, string>
 
 export const AUTO_INLINE_CONFIG = "meridian.inline.auto.enable"
 export const INLINE_CEILING_CONFIG = "meridian.inline.max.bytes.per.second"
-export const INLINE_ALLOWANCE_CONFIG = "meridian.inline.auto.bytes.per.second"
+const INLINE_ALLOWANCE_CONFIG = "meridian.inline.auto.bytes.per.second"
 
 /** The cluster's rates of inline writes, in bytes per second. */
 export interface InlineRates {

@@ -6,11 +6,13 @@
  * names the setting as it is spelled in its source.
  */
 import { type BucketClass } from "./bucket-class.ts"
-import { kafkaConfigHint } from "./kafka-config-hint.ts"
 import { type Problem } from "./problem.ts"
 import { parseSetting } from "./setting.ts"
 import { defaultSettings, nearestSetting, parseSettings, settingByName, type Settings } from "./settings.ts"
 import { THREAD_SETTINGS, threadsOfMemory } from "./thread-settings.ts"
+import { dynamicConfigByName } from "./broker-config.ts"
+import { groupConfigByName } from "./group-config.ts"
+import { topicConfigByName, TOPIC_CONFIGS } from "./topic-config.ts"
 
 export type SettingSource = "detected" | "topology" | "environment" | "flag"
 
@@ -109,3 +111,94 @@ const pathOf = (name: string, source: SettingSource): string => {
   if (source === "topology") return `settings[${JSON.stringify(name)}]`
   return source === "flag" ? `--setting ${name}` : variableOf(name)
 }
+
+/**
+ * Builds a hint for a user who has written one of Kafka's config names as an agent setting.
+ *
+ * Most of these names are dynamic configs, and the hint is the command that sets the config. For the remaining names,
+ * the hint explains that the config is not needed, or where to configure it instead.
+ *
+ * Returns the hint, or undefined if the name is not a known Kafka config.
+ */
+export const kafkaConfigHint = (name: string, value: unknown): string | undefined => {
+  const elsewhere = ELSEWHERE.get(name)
+  if (elsewhere !== undefined) return elsewhere
+  const inMs = olderName(name, value)
+  if (inMs !== undefined) return ofAllTopics(inMs.name, inMs.value)
+  const ofBrokers = dynamicConfigByName.get(name)
+  const ofTopic = topicConfigByName.get(name)
+  if ((ofBrokers ?? ofTopic)?.isWithoutEffect === true) return "has no effect in Meridian: remove it"
+  if (ofBrokers !== undefined) return ofAllTopics(name, value)
+  if (ofTopic !== undefined) {
+    const one = `for one topic \`${alter("topics --entity-name TOPIC", name, value)}\``
+    return ofTopic.brokerName === undefined
+      ? `is a topic config: ${one}`
+      : `is a topic config: ${one}, for all topics \`${alter(ALL_BROKERS, ofTopic.brokerName, value)}\``
+  }
+  return groupConfigByName.has(name)
+    ? `is a group config: \`${alter("groups --entity-name GROUP", name, value)}\``
+    : undefined
+}
+
+const ALL_BROKERS = "brokers --entity-default"
+
+const ofAllTopics = (name: string, value: unknown): string =>
+  `is a dynamic config, which you set for all agents at run time: \`${alter(ALL_BROKERS, name, value)}\``
+
+const alter = (entity: string, name: string, value: unknown): string =>
+  `kafka-configs.sh --bootstrap-server HOST:9092 --entity-type ${entity} --alter --add-config '${name}=${shown(value)}'`
+
+/** Formats a value for kafka-configs.sh, which needs brackets around a list. */
+const shown = (value: unknown): string => {
+  const text = Array.isArray(value) ? value.join(",") : String(value)
+  if (!/^[\w.,+-]{1,80}$/.test(text)) return "VALUE"
+  return text.includes(",") ? `[${text}]` : text
+}
+
+const MINUTE_MS = 60_000
+const UNITS = { minutes: MINUTE_MS, hours: 60 * MINUTE_MS } as const
+
+/** Converts one of Kafka's older names, such as `log.retention.hours`, to the equivalent config in milliseconds. */
+const olderName = (name: string, value: unknown): { readonly name: string; readonly value: unknown } | undefined => {
+  const unit = name.endsWith(".hours") ? "hours" : name.endsWith(".minutes") ? "minutes" : undefined
+  if (unit === undefined) return undefined
+  const config = TOPIC_CONFIGS.find(({ brokerName }) => brokerName === `${name.slice(0, -unit.length)}ms`)
+  const time = Number(value)
+  return config === undefined
+    ? undefined
+    : {
+        name: config.brokerName!,
+        value: Number.isFinite(time) && time > 0 ? time * UNITS[unit] : time < 0 ? -1 : "VALUE"
+      }
+}
+
+const BY_FLAG = "is set with each agent's flags: --host, --port and --advertised-host"
+const BY_KEY_PASSWORD = "is not needed: security.tls.keyPassword refers to the password of a PEM key"
+const BY_PEERS = "is not needed: agents use a separate peer port, which security.peers secures"
+const BY_NAME = "is not needed: an agent gets its id automatically, from its --name"
+const BY_BUCKETS = "is not needed: records are stored in buckets, and bucketSets sets the number of copies"
+
+const ELSEWHERE: ReadonlyMap<string, string> = new Map([
+  ["listeners", BY_FLAG],
+  ["advertised.listeners", BY_FLAG],
+  ["listener.security.protocol.map", "is not needed: each of the topology's `listeners` has its `protocol`"],
+  ["ssl.keystore.location", "is not needed: security.tls.certificate and security.tls.key name PEM files"],
+  ["ssl.truststore.location", "is not needed: security.tls.ca names a PEM file"],
+  ["ssl.keystore.password", BY_KEY_PASSWORD],
+  ["ssl.key.password", BY_KEY_PASSWORD],
+  ["authorizer.class.name", "is not needed: the setting acl.mode switches ACLs on"],
+  ["security.inter.broker.protocol", BY_PEERS],
+  ["inter.broker.listener.name", BY_PEERS],
+  ["broker.id", BY_NAME],
+  ["node.id", BY_NAME],
+  ["broker.rack", "is set with each agent's flags: --region and --zone"],
+  ["log.dir", BY_BUCKETS],
+  ["log.dirs", BY_BUCKETS],
+  ["offsets.topic.replication.factor", BY_BUCKETS],
+  ["transaction.state.log.replication.factor", BY_BUCKETS],
+  ["transaction.state.log.min.isr", BY_BUCKETS],
+  ["zookeeper.connect", "is not needed: metadata.url names the database"],
+  ["controller.quorum.voters", "is not needed: metadata.url names the database"],
+  ["controller.quorum.bootstrap.servers", "is not needed: metadata.url names the database"],
+  ["process.roles", "is not needed: all agents have the same role"]
+])

@@ -155,9 +155,7 @@ class ReadPages {
     if (this.#count >= fetchLimits.fetchIndexPagesMax && this.#bytesLeft <= 0) return
     this.#count += 1
     this.#bytes += page.memoryBytes
-    const known = this.#pages.get(state)
-    if (known === undefined) this.#pages.set(state, [page])
-    else known.push(page)
+    this.#pages.getOrInsert(state, []).push(page)
   }
 }
 

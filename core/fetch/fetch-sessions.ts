@@ -167,11 +167,7 @@ export class FetchSession {
       const reference = this.usesTopicIds ? { name: null, topicId } : { name: topic, topicId: UUID_ZERO }
       for (const { partition, fetchOffset, partitionMaxBytes, currentLeaderEpoch } of partitions) {
         const key = keyOf(reference, partition)
-        let known = this.partitions.get(key)
-        if (known === undefined) {
-          known = new FetchedPartition(this, reference, partition)
-          this.partitions.set(key, known)
-        }
+        const known = this.partitions.getOrInsertComputed(key, () => new FetchedPartition(this, reference, partition))
         known.fetchOffset = fetchOffset
         known.bytesMax = Math.max(0, partitionMaxBytes)
         known.currentLeaderEpoch = currentLeaderEpoch

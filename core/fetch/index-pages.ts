@@ -304,8 +304,7 @@ const keep = (state: State, pages: PageSet, page: StoredPage): void => {
   const key = `${partitionKey}/${page.baseOffset}`
   if (state.pages.has(key) || page.memoryBytes > state.bytesMax) return
   state.pages.set(key, { page, partitionKey })
-  const bases = state.bases.get(partitionKey) ?? []
-  state.bases.set(partitionKey, bases)
+  const bases = state.bases.getOrInsert(partitionKey, [])
   bases.splice(bases.findLastIndex((base) => base < page.baseOffset) + 1, 0, page.baseOffset)
   state.bytes += page.memoryBytes
   for (const [oldest, cached] of state.pages) {

@@ -2,7 +2,7 @@
  * Detects an outage of the database for the whole cluster (core/ports/database-outage.ts).
  *
  * An agent is *stalled* while its own writes to the database are overdue and no log entry arrives. A stalled agent pings
- * the agents of its last member list, and outage-rule.ts judges the responses.
+ * the agents of its last member list, and `isOutage` judges the responses.
  *
  * Every conclusion expires by the monotonic clock, so an agent that was frozen does not act on an old one.
  */
@@ -20,7 +20,6 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { PeerPing } from "./api/10003-peer-ping.ts"
 import { peerLimits } from "./limits.ts"
-import { isMajorityEnoughFor, isOutage, type Witness } from "./outage-rule.ts"
 import { PeerLinks } from "./peer-links.ts"
 
 export interface OutageOptions {
@@ -114,8 +113,7 @@ class OutageWatch implements DatabaseOutage {
     const sessions = new Set(agents.map(({ session }) => session))
     for (const session of this.#contacts.keys()) if (!sessions.has(session)) this.#contacts.delete(session)
     for (const agent of agents) {
-      const contact = this.#contacts.get(agent.session) ?? { isPinging: false, hasFailed: false, last: undefined }
-      this.#contacts.set(agent.session, contact)
+      const contact = this.#contacts.getOrInsert(agent.session, { isPinging: false, hasFailed: false, last: undefined })
       if (contact.isPinging) continue
       contact.isPinging = true
       yield* Effect.forkChild(this.#ping(agent, contact))
@@ -167,4 +165,41 @@ class OutageWatch implements DatabaseOutage {
 const stateOf = (report: OutageReport | undefined): Witness["state"] => {
   if (report === undefined) return "silent"
   return report.stalledMs >= peerLimits.outageSuspectedMs ? "stalled" : "committing"
+}
+
+interface Witness {
+  readonly region: string
+  readonly state: "stalled" | "committing" | "silent"
+}
+
+interface Electorate {
+  /** The regions that run agents. They come from the topology, because a cut-off agent's member list may be outdated. */
+  readonly regions: ReadonlyArray<string>
+  /** False if the database can commit in a region that is cut off. Every region must then confirm the outage. */
+  readonly isMajorityEnough: boolean
+}
+
+/**
+ * Decides whether the database is down for all agents, or whether this agent may only be cut off.
+ *
+ * An agent that responds and can commit disproves an outage. An agent that does not respond may be dead, or may be
+ * working on the other side of a partition. Such agents must therefore be a minority, in which a database that
+ * replicates across regions cannot commit.
+ */
+export const isOutage = (witnesses: ReadonlyArray<Witness>, { regions, isMajorityEnough }: Electorate): boolean => {
+  if (witnesses.some(({ state }) => state === "committing")) return false
+  const shares = regions.map((region) => stalledShareOf(witnesses.filter((witness) => witness.region === region)))
+  if (regions.length === 1) return shares[0]! > 1 / 2
+  const confirming = shares.filter((share) => share >= 1 / 2).length
+  return isMajorityEnough ? confirming > regions.length / 2 : confirming === regions.length
+}
+
+const stalledShareOf = (witnesses: ReadonlyArray<Witness>): number =>
+  witnesses.filter(({ state }) => state === "stalled").length / Math.max(1, witnesses.length)
+
+/** Returns `Electorate.isMajorityEnough` for a database, or undefined if its configuration is unknown. */
+export const isMajorityEnoughFor = (database: DatabaseDurability): boolean | undefined => {
+  // All agents run on the machine of a local database, so no partition separates them.
+  if (database.kind === "local") return true
+  return database.survives === "unknown" ? undefined : database.survives === "region"
 }

@@ -104,16 +104,8 @@ export const makeLogHandlers = (
   outageReport: () => OutageReport
 ): Pick<PeerHandlers, "submit" | "submitEarly" | "quorumReached" | "entries" | "ping" | "upkeep"> => {
   const streams = new WeakMap<PeerConnectionContext, IncomingStream>()
-  const streamOf = (from: PeerConnectionContext): IncomingStream => {
-    const stream = streams.get(from) ?? {
-      region: from.peer.region,
-      isRefused: false,
-      waiting: 0,
-      onClose: from.onClose
-    }
-    streams.set(from, stream)
-    return stream
-  }
+  const streamOf = (from: PeerConnectionContext): IncomingStream =>
+    streams.getOrInsert(from, { region: from.peer.region, isRefused: false, waiting: 0, onClose: from.onClose })
   const submit = (request: RequestOf<typeof PeerSubmit>, from: PeerConnectionContext, isEarly: boolean) =>
     request.shard === shard
       ? Effect.map(server.submit({ ...request, isEarly }, streamOf(from)), toResponse)

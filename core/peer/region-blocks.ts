@@ -1,20 +1,42 @@
 /**
  * Assembles an agent's run reader, which uses the region's other agents as a cache, and the server for their block
  * requests.
+ *
+ * `blockPeersLayer` implements BlockPeers (core/fetch/cache/block-peers.ts). Blocks travel on dedicated links.
+ *
+ * A block's owner is one of the live agents that serve clients in this agent's region or zone (see `scope`), possibly
+ * this agent itself. It is the segment's author if that is one of them, and is otherwise chosen by rendezvous hashing.
+ *
+ * An agent that did not respond, or returned corrupt bytes, is avoided for peerLimits.peerBlockAvoidMs. A dead agent
+ * therefore rarely makes a reader wait for a timeout, and in the meantime all agents choose the same alternative owner.
+ *
+ * run-reader.ts limits the number of requests and the total size of their responses.
  */
-import { Layer } from "effect"
+import { Layer, Clock, Effect } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { layer as runReaderLayer, type RunReader, type RunReaderOptions } from "#core/fetch/run-reader.ts"
 import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type Connector } from "#core/ports/connector.ts"
-import { type PeerDirectory } from "#core/ports/peer-directory.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentStore } from "#core/ports/segment-store.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
 import { BlockServer } from "./block-server.ts"
-import { type BlockPeersOptions, layer as blockPeersLayer } from "./peer-block-peers.ts"
-import { type PeerLinks } from "./peer-links.ts"
+import { PeerLinks } from "./peer-links.ts"
 import { linksLayer } from "./own-links.ts"
+import { type BlockOwner, BlockPeers, BlockRequestFailed } from "#core/fetch/cache/block-peers.ts"
+import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/cache/blocks.ts"
+import { agentsForRole } from "#core/model/agent-profile.ts"
+import { limits } from "#core/model/limits.ts"
+import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
+import { type AgentRecord } from "#core/ports/metadata-store.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type ResponseOf } from "#core/protocol/schema.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { authorAmong } from "#core/segment/segment-id.ts"
+import { PeerBlock } from "./api/10004-peer-block.ts"
+import { peerLimits } from "./limits.ts"
+import { type PeerError } from "./peer-error.ts"
 
 interface RegionBlocksOptions extends RunReaderOptions, BlockPeersOptions {
   /** The shard whose genesis entry has the cluster id. */
@@ -37,3 +59,142 @@ export const layer = (
 /** Derives the cache scope from the settings. */
 export const scopeOf = (settings: Pick<Settings, "cachePerZone" | "cachePerZoneAuto">): BlockPeersOptions["scope"] =>
   settings.cachePerZone ? "zone" : settings.cachePerZoneAuto ? "cheaper" : "region"
+
+interface BlockPeersOptions {
+  /**
+   * The set of agents that share a block cache. Each block is read from a bucket once per region or once per zone, and
+   * `cheaper` decides that for each block. If agents have different scopes, blocks are read from buckets more often.
+   */
+  readonly scope: "region" | "zone" | "cheaper"
+  /** Returns whether this agent's region has a bucket of the set. If not, each zone would pay for a read across regions. */
+  readonly hasBucketOf?: (bucketSet: string) => boolean
+}
+
+export const blockPeersLayer = (
+  options: BlockPeersOptions
+): Layer.Layer<BlockPeers, never, PeerDirectory | PeerLinks> => Layer.effect(BlockPeers, make(options))
+
+const make = Effect.fnUntraced(function* ({
+  scope,
+  hasBucketOf = () => true
+}: BlockPeersOptions): Effect.fn.Return<BlockPeers["Service"], never, PeerDirectory | PeerLinks> {
+  const { self, members } = yield* PeerDirectory
+  const links = yield* PeerLinks
+  const clock = yield* Clock.Clock
+  const [inRegion, inZone] = [new Neighbours(self, "region"), new Neighbours(self, "zone")]
+  const isPerZone = ({ segment, byteLength }: BlockAddress): boolean =>
+    scope === "cheaper" ? byteLength >= limits.zoneBlockBytesMin && hasBucketOf(segment.bucketSet) : scope === "zone"
+  const avoided = new ExpiringSet(() => monotonicMsOf(clock))
+  const avoid = ({ session }: Pick<BlockOwner, "session">): void => avoided.add(session, peerLimits.peerBlockAvoidMs)
+  return BlockPeers.of({
+    session: self.session,
+    region: self.region,
+    zone: self.zone,
+    ownerCount: () => (scope === "region" ? inRegion : inZone).of(members()).length,
+    ownerOf: (block) => {
+      const { segment, byteOffset } = block
+      const all = (isPerZone(block) ? inZone : inRegion).of(members())
+      const candidates = avoided.isEmpty ? all : all.filter(({ session }) => !avoided.has(session))
+      const owner =
+        authorAmong(candidates, segment.segmentId) ?? ownerAmong(candidates, seedOf(segment.segmentId, byteOffset))
+      return owner === undefined || owner.session === self.session ? undefined : owner
+    },
+    requestRuns: (owner, block, runs) => {
+      // The cast is safe, because owners come from `ownerOf`, which returns full agent records.
+      const request = links.link(owner as AgentRecord, "blocks").request(PeerBlock, bodyOf(block, runs), {
+        timeoutMs: limits.peerBlockTimeoutMs
+      })
+      return request.pipe(
+        Effect.mapError((error) => toBlockRequestFailed(owner, error)),
+        Effect.flatMap((response) => checkResponse(owner, response, totalBytesOf(runs))),
+        Effect.tapError((error) => Effect.sync(() => (error.reason === "Unreachable" ? avoid(owner) : undefined)))
+      )
+    },
+    distrust: avoid
+  })
+})
+
+/**
+ * A set of names that expire. It has no size limit, and holds only the names that were added within the expiry time.
+ */
+class ExpiringSet {
+  readonly #nowMs: () => number
+  readonly #untilMs = new Map<string, number>()
+
+  /** `nowMs` must be a monotonic clock. */
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs
+  }
+
+  get isEmpty(): boolean {
+    return this.#untilMs.size === 0
+  }
+
+  /** Adds a name or restarts its expiry, and removes expired names. */
+  add(name: string, forMs: number): void {
+    const nowMs = this.#nowMs()
+    for (const [known, untilMs] of this.#untilMs) if (untilMs <= nowMs) this.#untilMs.delete(known)
+    this.#untilMs.set(name, nowMs + forMs)
+  }
+
+  has(name: string): boolean {
+    const untilMs = this.#untilMs.get(name)
+    return untilMs !== undefined && untilMs > this.#nowMs()
+  }
+}
+
+/** The agents that may own blocks, cached for each member list. */
+class Neighbours {
+  readonly #self: AgentRecord
+  readonly #scope: "region" | "zone"
+  #members: ReadonlyArray<AgentRecord> | undefined
+  #neighbours: ReadonlyArray<AgentRecord> = []
+
+  constructor(self: AgentRecord, scope: "region" | "zone") {
+    this.#self = self
+    this.#scope = scope
+  }
+
+  of(members: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> {
+    if (members === this.#members) return this.#neighbours
+    const self = this.#self
+    const isNeighbour = ({ region, zone, name, peerPort }: AgentRecord): boolean =>
+      region === self.region && (this.#scope === "region" || zone === self.zone) && name !== self.name && peerPort !== 0
+    this.#members = members
+    this.#neighbours = agentsForRole("serve", [...members.filter(isNeighbour), self])
+    return this.#neighbours
+  }
+}
+
+const bodyOf = ({ segment, byteOffset, byteLength }: BlockAddress, runs: ReadonlyArray<NeededRun>) => ({
+  segmentId: segment.segmentId,
+  createdAtMs: segment.createdAtMs,
+  bucketSet: segment.bucketSet,
+  ackedBuckets: [...segment.ackedBuckets],
+  segmentBytes: segment.segmentBytes,
+  byteOffset,
+  byteLength,
+  runs
+})
+
+const toBlockRequestFailed = ({ name }: BlockOwner, error: PeerError): BlockRequestFailed =>
+  new BlockRequestFailed({
+    reason: error.reason === "Overloaded" ? "Overloaded" : "Unreachable",
+    owner: name,
+    cause: error.message
+  })
+
+const checkResponse = (
+  { name }: BlockOwner,
+  { errorCode, errorMessage, bytes }: ResponseOf<typeof PeerBlock>,
+  byteLength: number
+): Effect.Effect<Buffer, BlockRequestFailed> => {
+  if (errorCode === errorCodes.NONE) {
+    if (bytes.length === byteLength) return Effect.succeed(bytes)
+    const cause = `expected ${byteLength} bytes, got ${bytes.length}`
+    return Effect.fail(new BlockRequestFailed({ reason: "Refused", owner: name, cause }))
+  }
+  const isBusy = errorCode === errorCodes.THROTTLING_QUOTA_EXCEEDED || errorCode === errorCodes.REQUEST_TIMED_OUT
+  const cause = errorMessage ?? `error ${errorCode}`
+  return Effect.fail(new BlockRequestFailed({ reason: isBusy ? "Overloaded" : "Refused", owner: name, cause }))
+}

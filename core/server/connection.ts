@@ -17,7 +17,6 @@
 import { type Effect, Exit, type Fiber } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type AcceptedTransport } from "#core/ports/network.ts"
-import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { ConnectionHistory } from "./connection-history.ts"
 import { foreignProtocol, FRAME_BYTES_MIN, FrameReader } from "./frame-reader.ts"
 import { serverLimits } from "./limits.ts"
@@ -40,8 +39,6 @@ import { ANONYMOUS } from "#core/security/rules/principal.ts"
 
 export interface ConnectionContext {
   readonly dispatcher: RequestDispatcher
-  /** The default is PLAINTEXT. */
-  readonly protocol?: SecurityProtocol
   /** The principal from the client's certificate. The default is anonymous. */
   readonly principal?: string | undefined
   readonly requestBudget: RequestBudget
@@ -58,7 +55,7 @@ export interface ConnectionContext {
   readonly after: (ms: number, callback: () => void) => () => void
   /**
    * Set only if the connection was queued in a burst of new connections. The function schedules the client's first
-   * requests at a lower priority (newcomer-turns.ts).
+   * requests at a lower priority (`NewcomerTurns`).
    */
   readonly beginInTurn?: ((request: () => void) => void) | undefined
   /** Set on a SASL listener. */
@@ -155,8 +152,8 @@ export class Connection {
   #heldUp: { readonly by: Slot | undefined; readonly sinceMs: number; seenMs: number } | undefined
 
   constructor(transport: AcceptedTransport, listener: string, context: ConnectionContext) {
-    const { protocol = "PLAINTEXT", principal = ANONYMOUS } = context
-    this.info = { peer: transport.peer, listener, protocol, tls: transport.tls, principal }
+    const { principal = ANONYMOUS } = context
+    this.info = { peer: transport.peer, listener, tls: transport.tls, principal }
     this.#transport = transport
     this.#context = context
     this.#history = new ConnectionHistory({ seq: context.dispatcher.appliedSeq?.() ?? 0, atMs: context.nowMs() })

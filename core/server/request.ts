@@ -5,7 +5,6 @@
 import { type Effect } from "effect"
 import { type Client } from "#core/model/client-libraries.ts"
 import { type TlsSession } from "#core/ports/network.ts"
-import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { type ConnectionHistory } from "./connection-history.ts"
 import { type ProduceOrder } from "./produce-order.ts"
 import { type SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
@@ -143,8 +142,6 @@ export interface LoginConnection extends Pick<ConnectionInfo, "peer" | "listener
 export interface ConnectionInfo {
   readonly peer: string
   readonly listener: string
-  /** The listener's security protocol. */
-  readonly protocol: SecurityProtocol
   /** Undefined if the connection is not encrypted. */
   readonly tls: TlsSession | undefined
   /**

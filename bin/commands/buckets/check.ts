@@ -281,7 +281,7 @@ export const movesOf = (sets: Topology["bucketSets"]): string =>
 const problemLines = (bucket: string, steps: ReadonlyArray<CheckedStep>): ReadonlyArray<string> => {
   const names = new Map<string, Array<string>>()
   for (const { name, problem } of steps) {
-    if (problem !== undefined) names.set(problem, [...(names.get(problem) ?? []), name])
+    if (problem !== undefined) names.getOrInsert(problem, []).push(name)
   }
   return [...names].map(([problem, which]) => `${bucket}, ${which.join(", ")}: ${problem}`)
 }

@@ -132,7 +132,7 @@ export const parseRegions = (text: string): OrProblem<ReadonlyArray<DrillRegion>
     if (name === undefined || parsed === undefined) {
       return `${JSON.stringify(part)} is not a region with an address: use REGION=HOST:PORT, separated by commas`
     }
-    regions.set(name, [...(regions.get(name) ?? []), parsed])
+    regions.getOrInsert(name, []).push(parsed)
   }
   if (regions.size < 2) return "lists only one region: add the others as REGION=HOST:PORT, separated by commas"
   return Array.from(regions, ([name, bootstrap]) => ({ name, bootstrap }))

@@ -36,9 +36,8 @@ export class ScrubFindings {
 
   add(found: ScrubFinding): void {
     this.#count++
-    const kept = this.#kept.get(found.bucket) ?? []
+    const kept = this.#kept.getOrInsert(found.bucket, [])
     if (kept.length < programLimits.scrubFindingsLogged) kept.push(found)
-    this.#kept.set(found.bucket, kept)
   }
 
   /** Returns at most programLimits.scrubFindingsLogged findings, divided evenly among the buckets. */

@@ -123,10 +123,10 @@ const distinct = (requested: ReadonlyArray<GroupRequest>): ReadonlyArray<GroupRe
   return requested.flatMap((group) => {
     const { groupId, topics } = group
     if (topics === null) return !requestedInFull.has(groupId) && requestedInFull.add(groupId) ? group : []
-    const byTopic = seen.get(groupId) ?? seen.set(groupId, new Map()).get(groupId)!
+    const byTopic = seen.getOrInsertComputed(groupId, () => new Map())
     const kept = topics.map((topic) => {
       const key = topic.name || topic.topicId
-      const indexes = byTopic.get(key) ?? byTopic.set(key, new Set()).get(key)!
+      const indexes = byTopic.getOrInsertComputed(key, () => new Set())
       const isKept = (index: number): boolean =>
         indexes.has(index) ? ++repeats <= REPEATS_MAX : Boolean(indexes.add(index))
       return { ...topic, partitionIndexes: topic.partitionIndexes.filter(isKept) }

@@ -2,7 +2,7 @@
  * AlterClientQuotas (key 49), v0-1 (KIP-546).
  *
  * Sets and removes quotas, atomically for each entity. If an entity is listed twice, the second entry is rejected. Each
- * agent enforces a quota as soon as it has applied the log entry (client-quotas.ts).
+ * agent enforces a quota as soon as it has applied the log entry (request-quotas.ts).
  */
 import { Effect } from "effect"
 import { nameOfQuotaEntity, quotaEntityProblem, type QuotaProblem, quotaProblem } from "#core/config/client-quota.ts"

@@ -1,5 +1,5 @@
 /**
- * Prefetches the runs that fetch-ahead.ts predicts. A prefetch is an ordinary load (run-loads.ts) that nobody waits for
+ * Prefetches the runs that fetch-read.ts predicts. A prefetch is an ordinary load (run-loads.ts) that nobody waits for
  * yet. It starts only if there are spare read slots, and if it evicts only idle entries of the cache.
  */
 import { Effect } from "effect"

@@ -10,12 +10,18 @@
  * may have started at the end instead, so these records are also reported as `uncommitted`.
  */
 import { shareGroupConfigOf } from "#core/config/share-config.ts"
-import { subscriptionsOf } from "#core/groups/rules/stored-subscriptions.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { type ShareGroup } from "#core/log/features/shares/format.ts"
 import { lagOf as shareLagOf } from "#core/log/features/shares/share-partition.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { decodeSubscribedTopics } from "#core/protocol/consumer-protocol.ts"
+import { ProtocolError } from "#core/protocol/protocol-error.ts"
+import { CONSUMER_PROTOCOL_TYPE } from "#core/groups/rules/classic-group.ts"
+import { memberKey } from "#core/groups/rules/consumer/consumer-group.ts"
+import { decodeMember } from "#core/groups/rules/consumer/consumer-records.ts"
+import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
 
 export interface Lag {
   /** The records that the group has not consumed, and can still read. */
@@ -120,8 +126,7 @@ const addLags = (left: Lag, right: Lag): Lag => ({
 const sumOffsets = ({ forEachOffset }: Progress): Map<TopicState, Lag> => {
   const byTopic = new Map<TopicState, Lag>()
   forEachOffset(({ topic }, _offset, lag, missed) => {
-    let sum = byTopic.get(topic)
-    if (sum === undefined) byTopic.set(topic, (sum = noLag()))
+    const sum = byTopic.getOrInsertComputed(topic, noLag)
     sum.lag += lag
     sum.missed += missed
     sum.partitions += 1
@@ -166,4 +171,48 @@ const shareProgress = (state: LogState, { groupId, members }: ShareGroup): Progr
     state.shares.partition({ groupId, topicId, partition }) !== undefined,
   subscribed: new Set(members.flatMap(({ topicNames }) => topicNames.map((name) => state.topicByName(name)))),
   readsAll: shareGroupConfigOf(state, groupId).offsetReset === "earliest"
+})
+
+interface Subscription {
+  readonly topicNames: ReadonlyArray<string>
+  /** The assigned topics, which include those that a regular expression matches. */
+  readonly topicIds: ReadonlyArray<Uuid>
+}
+
+/**
+ * Reads the topics that a group consumes from its records in the log, which every agent has.
+ *
+ * Returns an empty list if all members have left. Returns undefined if the subscriptions are unknown: the consumers assign
+ * partitions themselves, run against a mirror's source, or use a protocol that Meridian cannot read.
+ */
+const subscriptionsOf = (records: ReadonlyMap<string, Uint8Array>): ReadonlyArray<Subscription> | undefined => {
+  if (records.size === 0) return undefined
+  const classic = records.get(CLASSIC_GROUP_KEY)
+  if (classic !== undefined) return readClassic(classic)
+  const all = [...records].flatMap(([key, record]) => (key.startsWith(memberKey("")) ? [readMember(record)] : []))
+  return all.every((each) => each !== undefined) ? all : undefined
+}
+
+/** Decodes each record once. The coordinator reports a malformed record when it loads the group. */
+const reader = <Value>(decode: (record: Uint8Array) => Value | undefined) =>
+  memoized((record: Uint8Array): Value | undefined => {
+    try {
+      return decode(record)
+    } catch (error) {
+      if (error instanceof ProtocolError) return undefined
+      throw error
+    }
+  })
+
+const readClassic = reader((record): ReadonlyArray<Subscription> | undefined => {
+  const { protocolType, members } = decodeGroupSnapshot(record)
+  if (protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined
+  const lists = members.map(({ subscription }) => decodeSubscribedTopics(subscription))
+  if (!lists.every((list) => list !== undefined)) return undefined
+  return lists.length === 0 ? [] : [{ topicNames: [...new Set(lists.flat())], topicIds: [] }]
+})
+
+const readMember = reader((record): Subscription => {
+  const { topicNames, assigned } = decodeMember("", record, undefined)
+  return { topicNames, topicIds: [...assigned.keys()] }
 })

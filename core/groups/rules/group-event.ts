@@ -143,8 +143,8 @@ export class GroupEvent {
   }
 
   /** Responds to the member's JoinGroup with the current generation. The leader also gets the list of members. */
-  respondToJoin(group: ClassicGroup, member: GroupMember, withMembers = group.isLeader(member.memberId)): void {
-    this.endJoin(group, member, joinOfGeneration(group, member.memberId, withMembers))
+  respondToJoin(group: ClassicGroup, member: GroupMember): void {
+    this.endJoin(group, member, joinOfGeneration(group, member.memberId, group.isLeader(member.memberId)))
   }
 
   /** Responds to the member's waiting JoinGroup, if it has one. */

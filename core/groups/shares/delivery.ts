@@ -1,5 +1,6 @@
 /**
- * One attempt to deliver records to a consumer: lock offsets in the log, read them, and hand them to the session.
+ * Delivers records to a consumer. A fetch waits for records, and makes attempts to deliver them. An attempt locks
+ * offsets in the log, reads them, and hands them to the session.
  *
  * Invariants:
  * - Whatever the attempt has locked and not delivered is released with its old delivery count, also if the consumer has
@@ -7,7 +8,7 @@
  * - Records are delivered only while their lock is certain to last, so not after another consumer has accepted them.
  *   After a read that has used up the grace of the lock, the attempt renews the lock first.
  */
-import { Effect, Option } from "effect"
+import { Effect, Option, Latch } from "effect"
 import { type ShareGroupConfig } from "#core/config/share-config.ts"
 import { withHold } from "#core/fetch/cache/shared-load.ts"
 import { type WantedShare } from "#core/log/features/shares/format.ts"
@@ -17,7 +18,7 @@ import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type Hold } from "#core/server/request.ts"
+import { type Hold, type RequestHandles } from "#core/server/request.ts"
 import { shareLimits } from "./limits.ts"
 import { findEmptyFrom, type LockedRead, readLocked, type ReadServices } from "./locked-records.ts"
 import { readableOffsetOf, type ShareQueue } from "./share-queues.ts"
@@ -207,4 +208,76 @@ const settleRest = ({ log, shares }: DeliveryServices, attempt: Attempt): void =
     void shares.settle(session, queue, [...skipped, ...returned].sort(byBaseOffset))
   }
   shares.steps.flush()
+}
+
+interface ShareFetching extends Pick<RequestHandles, "hold" | "onEndLongPolls"> {
+  readonly session: ShareSession
+  /** Returns the partitions that the consumer may read now. It is called again after each wait. */
+  readonly partitions: () => ReadonlyArray<PartitionState>
+  /** The partitions in which the same request acknowledges records, which makes room for further ones. */
+  readonly acknowledged: ReadonlySet<PartitionState>
+  readonly recordsMax: number
+  readonly bytesMax: number
+  readonly waitMs: number
+}
+
+/** Waits until a consumer's partitions have records, chooses how many it may have, and tries to deliver them. */
+export const fetchShares = Effect.fnUntraced(function* (
+  services: DeliveryServices,
+  fetching: ShareFetching
+): Effect.fn.Return<ReadonlyArray<LockedRead>> {
+  const { shares } = services
+  const woken = Latch.makeUnsafe()
+  let untilMs = shares.nowMs() + fetching.waitMs
+  fetching.onEndLongPolls(() => {
+    untilMs = -Infinity
+    woken.openUnsafe()
+  })
+  let misses = 0
+  for (let current = fetching; ; current = { ...fetching, acknowledged: new Set() }) {
+    woken.closeUnsafe()
+    const { queues, dueMs, ...plan } = planAttempt(services, current)
+    if (plan.candidates.length > 0) {
+      const reads = yield* attemptDelivery(services, { ...current, ...plan })
+      if (reads.length > 0 || shares.nowMs() >= untilMs) return reads
+      if (++misses > 1) yield* Effect.sleep(shareLimits.shareRetryMs)
+      continue
+    }
+    shares.steps.flush()
+    if (queues.length === 0 || shares.nowMs() >= untilMs) return []
+    misses = 0
+    const waitMs = Math.min(Math.min(untilMs, dueMs) - shares.nowMs(), shareLimits.shareRecheckMs)
+    yield* shares.queues.wait(queues, { recordsMax: plan.recordsMax, woken }, Math.ceil(waitMs))
+  }
+})
+
+/** `dueMs` is the end of the earliest pause or yield. */
+const planAttempt = ({ log, shares }: DeliveryServices, fetching: ShareFetching) => {
+  const { groupId, isClosed } = fetching.session
+  const config = shares.configOf(groupId)
+  const all = (isClosed ? [] : fetching.partitions()).map((state) => {
+    const queue = shares.queues.open({ groupId, topicId: state.topic.topicId, partition: state.partition })
+    return { state, queue, ...shares.queues.supplyOf(queue, config) }
+  })
+  const stocked = shares.isDraining ? [] : all.filter(({ backlog }) => backlog > 0)
+  // A consumer gets its next records in the entry that frees their room. Without an equal share, a few would keep all of it.
+  const members = log.state.shares.group(groupId)?.members.length || 1
+  const recordsMax = Math.max(
+    1,
+    Math.min(fetching.recordsMax, Math.floor((config.pendingMax * (stocked.length || 1)) / members))
+  )
+  const candidates: Array<Candidate> = []
+  let unclaimed = recordsMax
+  let dueMs = Infinity
+  for (const { state, queue, backlog, available } of stocked) {
+    const count = (fetching.acknowledged.has(state) ? backlog : available) - queue.claimed
+    if (count <= 0 || candidates.length >= shareLimits.sharePartitionsPerAcquisition) continue
+    const fromMs = shares.queues.takeTurn(queue, backlog <= recordsMax)
+    if (fromMs > shares.nowMs()) dueMs = Math.min(dueMs, fromMs)
+    else {
+      candidates.push({ state, queue, claim: Math.min(count, unclaimed) })
+      unclaimed -= candidates.at(-1)!.claim
+    }
+  }
+  return { config, candidates, recordsMax, dueMs, queues: all.map(({ queue }) => queue) }
 }

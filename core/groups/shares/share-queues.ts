@@ -66,16 +66,15 @@ export class ShareQueues {
 
   open(place: SharePlace): ShareQueue {
     const key = partitionKeyOf(place)
-    const byGroup = this.#queues.get(key) ?? new Map<string, ShareQueue>()
-    const queue = byGroup.get(place.groupId) ?? {
+    const byGroup = this.#queues.getOrInsertComputed(key, () => new Map())
+    const queue = byGroup.getOrInsertComputed(place.groupId, () => ({
       ...place,
       waiters: new Set(),
       claimed: 0,
       pausedUntilMs: -Infinity,
       yielding: undefined,
       usedAtMs: 0
-    }
-    this.#queues.set(key, byGroup.set(place.groupId, queue))
+    }))
     queue.usedAtMs = this.#parts.nowMs()
     return queue
   }

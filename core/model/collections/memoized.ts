@@ -3,9 +3,5 @@
 /** Returns a function that calls `compute` only once for each object. The object must never be changed in place. */
 export const memoized = <Key extends object, Value>(compute: (key: Key) => Value): ((key: Key) => Value) => {
   const values = new WeakMap<Key, Value>()
-  return (key) => {
-    let value = values.get(key)
-    if (value === undefined && !values.has(key)) values.set(key, (value = compute(key)))
-    return value as Value
-  }
+  return (key) => values.getOrInsertComputed(key, compute)
 }

@@ -78,8 +78,7 @@ export class Series {
 
   /** Returns a function that removes the reader. */
   observe(spec: ObservedSpec, read: () => Iterable<Observation>): () => void {
-    const readers = this.readers.get(spec) ?? new Set()
-    this.readers.set(spec, readers.add(read))
+    const readers = this.readers.getOrInsert(spec, new Set()).add(read)
     return () => void readers.delete(read)
   }
 

@@ -51,7 +51,7 @@ const keepsZones = (deployment: Deployment): boolean =>
 const readsInZone = (deployment: Deployment): boolean =>
   deployment.options.clientRack === true || keepsZones(deployment)
 
-/** Applies the rule of core/peer/peer-block-peers.ts to a block of the mean size. */
+/** Applies the rule of core/peer/region-blocks.ts to a block of the mean size. */
 const cachesPerZone = (deployment: Deployment): boolean => {
   const { settings, regions, buckets } = deployment.topology
   const { producedBytesPerSecond: produced, segmentsPerSecond } = deployment.report

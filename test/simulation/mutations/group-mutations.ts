@@ -52,7 +52,7 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "outage-without-majority",
     doc: "an agent that is cut off takes that for an outage of the database, and keeps accepting heartbeats",
-    edits: [{ file: "core/peer/outage-rule.ts", find: "confirming > regions.length / 2", replace: "confirming > 0" }],
+    edits: [{ file: "core/peer/outage-watch.ts", find: "confirming > regions.length / 2", replace: "confirming > 0" }],
     scenario: "group-outages",
     caughtBy: ["stale-member"]
   },

@@ -3,7 +3,7 @@
  * state alone, with a time that the test sets.
  */
 import { assert, describe, it } from "vitest"
-import { ClientQuotas, type QuotaConfigs, type QuotaKind } from "#core/agent/quotas/client-quotas.ts"
+import { ClientQuotas, type QuotaConfigs, type QuotaKind } from "#core/agent/quotas/request-quotas.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { limits } from "#core/model/limits.ts"
 

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { brokerConfigsProblem } from "#core/config/broker-config.ts"
-import { kafkaConfigHint } from "#core/config/kafka-config-hint.ts"
+import { kafkaConfigHint } from "#core/config/setting-sources.ts"
 
 const commandsIn = (hint: string | undefined): ReadonlyArray<string> =>
   [...(hint ?? "").matchAll(/`(.*?)`/g)].map(([, command]) =>

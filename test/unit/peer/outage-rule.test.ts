@@ -1,6 +1,6 @@
 /** Goal: an agent that may only be cut off never concludes that the database is down. Method: a table of responses. */
 import { assert, it } from "@effect/vitest"
-import { isMajorityEnoughFor, isOutage } from "#core/peer/outage-rule.ts"
+import { isMajorityEnoughFor, isOutage } from "#core/peer/outage-watch.ts"
 
 const STATES = { s: "stalled", c: "committing", "-": "silent" } as const
 

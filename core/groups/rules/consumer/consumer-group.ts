@@ -232,8 +232,7 @@ export class ConsumerGroup {
 
   private hold(member: ConsumerMember, held: HeldPartitions): void {
     for (const [topicId, { partitions }] of held) {
-      let holders = this.holders.get(topicId)
-      if (holders === undefined) this.holders.set(topicId, (holders = new Map()))
+      const holders = this.holders.getOrInsertComputed(topicId, () => new Map())
       for (const partition of partitions) {
         assert(!holders.has(partition), "a partition is held by one member")
         holders.set(partition, member)

@@ -61,9 +61,3 @@ export const countPartitions = (sets: ReadonlyMap<Uuid, ReadonlyArray<number> | 
   for (const set of sets.values()) count += "since" in set ? set.partitions.length : set.length
   return count
 }
-
-export const append = <Key, Item>(lists: Map<Key, Array<Item>>, key: Key, item: Item): void => {
-  const list = lists.get(key)
-  if (list === undefined) lists.set(key, [item])
-  else list.push(item)
-}

@@ -7,7 +7,7 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type AssignedMember, type Assignor } from "./assignor.ts"
-import { append, isSameList, isSamePartitions, type TopicPartitions } from "./partitions.ts"
+import { isSameList, isSamePartitions, type TopicPartitions } from "./partitions.ts"
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
@@ -45,6 +45,6 @@ const subscribersOf = (members: ReadonlyArray<AssignedMember>): ReadonlyMap<Uuid
   const topics = members[0]?.topics ?? []
   if (members.every((member) => isSameList(member.topics, topics))) return new Map(topics.map((id) => [id, members]))
   const subscribers = new Map<Uuid, Array<AssignedMember>>()
-  for (const member of members) for (const topicId of member.topics) append(subscribers, topicId, member)
+  for (const member of members) for (const topicId of member.topics) subscribers.getOrInsert(topicId, []).push(member)
   return subscribers
 }

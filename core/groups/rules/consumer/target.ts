@@ -169,18 +169,15 @@ const topicLists = (known: KnownTopics): ((member: ConsumerMember) => ReadonlyAr
   return (member) => {
     const { topicNames } = member
     const key = matchKeyOf(known, member)
-    let ofNames = lists.get(topicNames)
-    if (ofNames === undefined) lists.set(topicNames, (ofNames = new Map()))
-    let list = ofNames.get(key)
-    if (list === undefined) {
+    const ofNames = lists.getOrInsertComputed(topicNames, () => new Map())
+    return ofNames.getOrInsertComputed(key, () => {
       const ids = new Set<Uuid>()
       for (const name of [...topicNames, ...matchedBy(known, member)]) {
         const topic = known.topics.topicByName(name)
         if (topic !== undefined) ids.add(topic.topicId)
       }
-      ofNames.set(key, (list = [...ids].toSorted()))
-    }
-    return list
+      return [...ids].toSorted()
+    })
   }
 }
 

@@ -13,7 +13,7 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type AssignedMember, type Assignor } from "./assignor.ts"
-import { append, isSameList, isSamePartitions, type TopicPartitions } from "./partitions.ts"
+import { isSameList, isSamePartitions, type TopicPartitions } from "./partitions.ts"
 
 const ROUNDS_MAX = 16
 const FREE = -1
@@ -78,7 +78,7 @@ const spreadEvenly = (topics: ReadonlyArray<Uuid>, owners: Owners, loads: Int32A
     for (const [partition, owner] of ofTopic.entries()) {
       if (owner === FREE) free.push([ofTopic, partition])
       else if (kept[owner]! < shares[owner]!) kept[owner]! += 1
-      else append(givenUp, owner, [ofTopic, partition])
+      else givenUp.getOrInsert(owner, []).push([ofTopic, partition])
     }
   }
   for (const index of loads.keys()) for (const place of givenUp.get(index) ?? []) free.push(place)
@@ -113,7 +113,8 @@ const computeShares = (topics: ReadonlyArray<Uuid>, owners: Owners, loads: Int32
  */
 const spreadMixed = (members: ReadonlyArray<AssignedMember>, owners: Owners, loads: Int32Array): void => {
   const subscribers = new Map<Uuid, Array<number>>()
-  for (const [index, { topics }] of members.entries()) for (const topicId of topics) append(subscribers, topicId, index)
+  for (const [index, { topics }] of members.entries())
+    for (const topicId of topics) subscribers.getOrInsert(topicId, []).push(index)
   const topics = Array.from(subscribers, ([topicId, indexes]) => ({ topicId, indexes, ofTopic: owners.get(topicId)! }))
   const density = ({ indexes, ofTopic }: (typeof topics)[number]): number => ofTopic.length / indexes.length
   topics.sort(
@@ -213,7 +214,7 @@ const dealOut = (ofTopic: Int32Array, ranks: Ranks): void => {
  */
 const balance = (ofTopic: Int32Array, ranks: Ranks): boolean => {
   const owned = new Map<number, Array<number>>()
-  for (const [partition, owner] of ofTopic.entries()) append(owned, owner, partition)
+  for (const [partition, owner] of ofTopic.entries()) owned.getOrInsert(owner, []).push(partition)
   const { loads } = ranks
   for (let hasMoved = false; ; hasMoved = true) {
     const from = ranks.nextMost((index) => (owned.get(index) ?? []).length > 0)
@@ -229,7 +230,7 @@ const balance = (ofTopic: Int32Array, ranks: Ranks): boolean => {
 const collect = (members: ReadonlyArray<AssignedMember>, owners: Owners): ReadonlyArray<TopicPartitions> => {
   const assignments = members.map(() => new Map<Uuid, Array<number>>())
   for (const [topicId, ofTopic] of owners) {
-    for (const [partition, owner] of ofTopic.entries()) append(assignments[owner]!, topicId, partition)
+    for (const [partition, owner] of ofTopic.entries()) assignments[owner]!.getOrInsert(topicId, []).push(partition)
   }
   return members.map(({ assigned }, index) =>
     isSamePartitions(assigned, assignments[index]!) ? assigned : assignments[index]!

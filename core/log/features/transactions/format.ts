@@ -64,7 +64,7 @@ export interface EndTransaction extends TransactionRequest {
   readonly bumpsEpoch: boolean
   /**
    * For a commit, the seq up to which the sender has checked that the transaction's records still exist
-   * (core/agent/transactions/commit-check.ts). Requires format level 6.
+   * (core/agent/transactions/transaction-handler.ts). Requires format level 6.
    */
   readonly checkedSeq?: number
 }

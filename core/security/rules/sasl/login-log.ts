@@ -51,9 +51,7 @@ export class LoginLog {
 
   count(mechanism: string, result: LoginResult): void {
     const key = `${mechanism} ${result}`
-    const count = this.#counts.get(key) ?? { value: 0, attributes: { mechanism, result } }
-    count.value++
-    this.#counts.set(key, count)
+    this.#counts.getOrInsert(key, { value: 0, attributes: { mechanism, result } }).value++
   }
 
   failed(login: FailedLogin): void {
