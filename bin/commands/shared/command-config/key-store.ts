@@ -83,12 +83,31 @@ const openPkcs12 = (bytes: Buffer, password: string): KeyStore => {
   }
 }
 
-/** Counts the OIDs of encrypted keys, which are stored in clear text. Java's secret-key entries have that OID too. */
+/**
+ * Counts the private keys of a PKCS12 store (RFC 7292, section 4). It needs no password, because a store encrypts each
+ * key separately, and keeps the keys in sections that are not encrypted.
+ */
 const countKeys = (bytes: Buffer): number => {
-  const count = (bagType: string): number => bytes.toString("hex").split(`060b2a864886f70d010c0a01${bagType}`).length
-  const [encryptedKey, secret] = ["02", "05"]
-  return count(encryptedKey) - count(secret)
+  const { data, keyBag, pkcs8ShroudedKeyBag } = forge.pki.oids
+  const [, authenticatedSafe] = fieldsOf(forge.asn1.fromDer(bytes.toString("binary")))
+  return itemsOf(authenticatedSafe!)
+    .filter((section) => typeOf(section) === data)
+    .flatMap(itemsOf)
+    .filter((bag) => typeOf(bag) === pkcs8ShroudedKeyBag || typeOf(bag) === keyBag).length
 }
+
+const fieldsOf = ({ value }: forge.asn1.Asn1): ReadonlyArray<forge.asn1.Asn1> => value as Array<forge.asn1.Asn1>
+
+/** A ContentInfo and a SafeBag both start with the OID of their type. */
+const typeOf = (item: forge.asn1.Asn1): string => forge.asn1.derToOid(fieldsOf(item)[0]!.value as string)
+
+/** Returns the sequence that a ContentInfo of the type `data` contains. */
+const itemsOf = (contentInfo: forge.asn1.Asn1): ReadonlyArray<forge.asn1.Asn1> =>
+  fieldsOf(forge.asn1.fromDer(octetsOf(fieldsOf(contentInfo)[1]!)))
+
+/** BER allows an octet string to be written in pieces. */
+const octetsOf = ({ value }: forge.asn1.Asn1): string =>
+  typeof value === "string" ? value : value.map(octetsOf).join("")
 
 /** node-forge decodes RSA keys and certificates, and returns those of other key types as raw ASN.1. */
 const openWithForge = (bytes: Buffer, password: string): KeyStore => {

@@ -98,6 +98,14 @@ it.effect.each(["pbes2", "3des", "rc2"])("opens a PKCS #12 store whose password 
   })
 )
 
+it.effect("does not count an OID in a certificate as a second key", () =>
+  Effect.gen(function* () {
+    const store = fileURLToPath(new URL("../../../../goldens/trust-stores/one-key.p12", import.meta.url))
+    const { tls } = yield* read(SSL, `ssl.keystore.location=${store}`, "ssl.keystore.password=pässwort€")
+    assert.isTrue(new X509Certificate(tls!.cert!).checkPrivateKey(createPrivateKey(tls!.key!)))
+  })
+)
+
 it.effect("ignores the security properties of an application's other clients", () =>
   Effect.gen(function* () {
     assert.deepStrictEqual(yield* read("schema.registry.ssl.truststore.location=a.jks"), { protocol: "PLAINTEXT" })
