@@ -1,25 +1,21 @@
 /**
- * Closes the proxy tunnels that an HTTPS agent fails to establish. Worker threads load this file.
+ * The HTTPS agent for every request that may use a proxy. Worker threads load this file.
  *
- * Until the TLS handshake in a tunnel has completed, the socket to the proxy belongs to neither the agent nor the
- * request, so destroying them does not close it. If the proxy refuses the tunnel, Node leaves the socket open without an
- * error listener, and a later reset would crash the process. The handshake also has no timeout.
- *
- * Every HTTPS agent that may use a proxy must pass through `guardTunnels`. Plain HTTP needs no tunnel.
+ * Node selects the proxy (`proxyEnv`) and establishes the tunnel. This agent only closes the tunnels that fail. Until
+ * the TLS handshake in a tunnel has completed, the socket to the proxy belongs to neither the agent nor the request, so
+ * destroying them does not close it. If the proxy refuses the tunnel, Node leaves the socket open without an error
+ * listener, and a later reset would crash the process. The handshake also has no timeout. Plain HTTP needs no tunnel.
  */
-import type { Agent } from "node:https"
+import { Agent, type RequestOptions } from "node:https"
 import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { networkLimits } from "./network/limits.ts"
 
-const guarded = new WeakSet<Agent>()
-
-/** Changes the agent and returns it. A second call for the same agent has no effect. */
-export const guardTunnels = (agent: Agent): Agent => {
-  if (guarded.has(agent)) return agent
-  guarded.add(agent)
-  const createConnection = agent.createConnection.bind(agent)
-  agent.createConnection = (options, onCreated) => {
+export class TunnelAgent extends Agent {
+  override createConnection(
+    options: RequestOptions,
+    onCreated?: (error: Error | null, socket: Duplex) => void
+  ): Duplex {
     let timer: NodeJS.Timeout | undefined
     const onTunnel = (error: Error | null, tunnel: Duplex): void => {
       clearTimeout(timer)
@@ -27,15 +23,14 @@ export const guardTunnels = (agent: Agent): Agent => {
       // Node ignores all calls after the first.
       onCreated?.(error, tunnel)
     }
-    const socket = createConnection(options, onTunnel) as Socket
+    const socket = super.createConnection(options, onTunnel) as Socket
     queueMicrotask(() => {
       // An agent lists a direct connection as soon as `createConnection` has returned. It has no `onTunnel` call.
-      if (socket.destroyed || isListed(agent, socket)) return
+      if (socket.destroyed || isListed(this, socket)) return
       timer = setTimeout(() => onTunnel(makeTimeoutError(), socket), networkLimits.proxyTunnelMs).unref()
     })
     return socket
   }
-  return agent
 }
 
 const isListed = ({ sockets, freeSockets }: Agent, socket: Socket): boolean =>

@@ -15,7 +15,7 @@ import { getCACertificates } from "node:tls"
 import { Effect } from "effect"
 import { parseJson } from "#core/model/json.ts"
 import { type BearerToken } from "#core/ports/login-source.ts"
-import { guardTunnels } from "#backends/proxy-tunnels.ts"
+import { TunnelAgent } from "#backends/proxy-tunnels.ts"
 import { loginLimits } from "./limits.ts"
 import { LoginSourceFailed } from "./login-source-failed.ts"
 
@@ -125,8 +125,8 @@ const post = ({ tokenUrl, scope, audience, ca }: OidcClient, credentials: string
       accept: "application/json"
     },
     signal: AbortSignal.timeout(loginLimits.tokenRequestMs),
-    // The global agent uses a proxy if NODE_USE_ENV_PROXY is set.
-    agent: url.protocol === "http:" ? undefined : guardTunnels(https.globalAgent),
+    // The global agents have a proxy if NODE_USE_ENV_PROXY is set.
+    agent: url.protocol === "http:" ? undefined : new TunnelAgent({ proxyEnv: https.globalAgent.options.proxyEnv }),
     ...(ca === undefined ? {} : { ca })
   }
   return new Promise((resolve, reject) => {

@@ -7,7 +7,6 @@
  * caches and renews tokens, and all waiting calls share one token request.
  */
 import * as http from "node:http"
-import * as https from "node:https"
 import { type StorageOptions } from "@google-cloud/storage"
 import type { AuthClient } from "google-auth-library"
 import { objectStoreLimits } from "#backends/object/limits.ts"
@@ -15,7 +14,7 @@ import { classifyGcsTokenError } from "./error.ts"
 import { CloudFault } from "#backends/object/http/fault.ts"
 import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
 import { limits } from "#core/model/limits.ts"
-import { guardTunnels } from "#backends/proxy-tunnels.ts"
+import { TunnelAgent } from "#backends/proxy-tunnels.ts"
 
 /** Returns the headers that authorize one request. Rejects with CloudFault. */
 export type Authorize = () => Promise<Readonly<Record<string, string>>>
@@ -168,7 +167,7 @@ const makeProxyAgents = (proxy: ProxyVariables | undefined): AgentChoice | undef
   // The SDK reports an invalid URL without quoting its password.
   if (url === undefined || !URL.canParse(url)) return undefined
   const proxyEnv = { HTTPS_PROXY: url, NO_PROXY: proxy?.NO_PROXY ?? NO_PROXY ?? no_proxy }
-  const tunnels = guardTunnels(new https.Agent({ proxyEnv }))
+  const tunnels = new TunnelAgent({ proxyEnv })
   // Only a machine's own metadata service issues tokens without TLS.
   const direct = new http.Agent()
   return ({ protocol }) => (protocol === "https:" ? tunnels : direct)

@@ -1,12 +1,11 @@
 /** The sockets that one thread keeps open to one bucket. Worker threads load this file. */
 import * as http from "node:http"
-import * as https from "node:https"
 import * as tls from "node:tls"
 import dns from "node:dns"
 import { type TcpNetConnectOpts } from "node:net"
 import { limits } from "#core/model/limits.ts"
 import type { ProxyVariables } from "#backends/object/store-access.ts"
-import { guardTunnels } from "#backends/proxy-tunnels.ts"
+import { TunnelAgent } from "#backends/proxy-tunnels.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { allowDiversions } from "./body-diversion.ts"
 
@@ -42,7 +41,7 @@ export class SocketPool {
     this.options = options
     this.agent =
       options.protocol === "https:"
-        ? guardTunnels(new https.Agent({ ...shared, secureContext: makeSecureContext() }))
+        ? new TunnelAgent({ ...shared, secureContext: makeSecureContext() })
         : new http.Agent(shared)
     allowDiversions(this.agent)
   }

@@ -5,7 +5,6 @@
  * example to get credentials from STS. Those have no signal, and are left to the SDK's transport.
  */
 import { Agent as HttpAgent } from "node:http"
-import { Agent as HttpsAgent } from "node:https"
 import { Readable } from "node:stream"
 import { buildQueryString, type HttpRequest, HttpResponse } from "@smithy/core/protocols"
 import { NodeHttpHandler } from "@smithy/node-http-handler"
@@ -15,7 +14,7 @@ import { ANY_FAMILY, IPV6_FIRST } from "#backends/object/http/socket-pool.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/connections.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { guardTunnels } from "#backends/proxy-tunnels.ts"
+import { TunnelAgent } from "#backends/proxy-tunnels.ts"
 
 /** The body of a PutObject request. The SDK passes it on without reading it, so the chunks need not be joined. */
 export class Upload {
@@ -66,7 +65,7 @@ export class RequestHandler extends NodeHttpHandler {
       requestTimeout: limits.putStuckMs,
       throwOnRequestTimeout: true,
       httpAgent: new HttpAgent(agent),
-      httpsAgent: guardTunnels(new HttpsAgent(agent))
+      httpsAgent: new TunnelAgent(agent)
     })
     this.#options = options
   }

@@ -17,7 +17,7 @@ import { loadGoogleCredentials } from "#backends/object/gcs/credentials.ts"
 import * as gcs from "#backends/object/gcs/store.ts"
 import * as s3 from "#backends/object/s3/store.ts"
 import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
-import { guardTunnels } from "#backends/proxy-tunnels.ts"
+import { TunnelAgent } from "#backends/proxy-tunnels.ts"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { useManualTimers } from "../../support/manual-timers.ts"
 import { startHttpProxy } from "../../peers/object-stores/http-proxy.ts"
@@ -186,9 +186,7 @@ it.for([true, false])("an established connection outlives the tunnel timeout (wi
   })
   await once(server.listen(0, "127.0.0.1"), "listening")
   const proxy = await startHttpProxy()
-  const agent = guardTunnels(
-    new https.Agent({ ca, proxyEnv: { HTTPS_PROXY: proxy.url, NO_PROXY: isProxied ? "" : "*" } })
-  )
+  const agent = new TunnelAgent({ ca, proxyEnv: { HTTPS_PROXY: proxy.url, NO_PROXY: isProxied ? "" : "*" } })
   onTestFinished(async () => {
     agent.destroy()
     server.close()
