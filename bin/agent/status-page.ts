@@ -34,14 +34,14 @@ const read = async (): Promise<StatusPage> => {
 }
 
 interface Builder {
-  readonly buildPage: (root: string) => Promise<string | undefined>
+  readonly buildPage: (root: string) => Promise<{ readonly html: string } | undefined>
 }
 
 /** The import path is computed, so that the bundler does not include itself in the bundle. */
 const fromSources = async (): Promise<string> => {
   const builder = new URL("../launcher/page.mjs", import.meta.url).href
   const { buildPage } = (await import(builder)) as Builder
-  return (await buildPage(fileURLToPath(new URL("../..", import.meta.url))))!
+  return (await buildPage(fileURLToPath(new URL("../..", import.meta.url))))!.html
 }
 
 /** Exported for tests. */

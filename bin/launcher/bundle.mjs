@@ -4,30 +4,26 @@
  * modules in it.
  *
  * Concurrent builds are safe. Each build writes to its own directory and then moves the files into dist/ one by one,
- * with chunks before the files that import them. A chunk's name is the hash of its content. The first line of each file
- * records the state of the sources before the build, so an edit during a build triggers another build at the next
- * start.
+ * with chunks before the files that import them. A chunk's name is the hash of its content.
+ *
+ * esbuild has no cache between runs, and a build takes seconds. Each build therefore saves the list of the files that
+ * esbuild has read, with their modification times, and the next start builds only if one of them differs.
  */
-import { createHash } from "node:crypto"
-import {
-  closeSync,
-  mkdirSync,
-  openSync,
-  readSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync
-} from "node:fs"
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { join, relative } from "node:path"
 import { readLicences } from "./licences.mjs"
 import { PAGE_FILE, buildPage } from "./page.mjs"
 import { programFile } from "./program.mjs"
 import { SetupFailed } from "./setup-failed.mjs"
 
-const SOURCE_FOLDERS = ["bin", "core", "backends", "regions", "replication", "reports"]
-const SOURCE_FILES = ["package.json", "package-lock.json"]
+/** These files affect the build without being bundled. package-lock.json stands for all of node_modules. */
+const BUILD_FILES = [
+  "package.json",
+  "package-lock.json",
+  "bin/launcher/bundle.mjs",
+  "bin/launcher/licences.mjs",
+  "bin/launcher/page.mjs"
+]
 /** Each of these programs is one file. Shared chunks would slow down the start of the agent and of its threads. */
 const THREAD_PROGRAMS = {
   "agent-worker": "bin/agent/worker.ts",
@@ -40,59 +36,34 @@ const EXTERNAL = ["@node-rs/crc32", "snappy", "lz4-napi"]
  * How long the chunks of a previous build are retained, because a program that is just starting may still load them.
  */
 const OLD_CHUNK_KEPT_MS = 600_000
-const STAMP = "// sources "
+const INPUTS_FILE = ".inputs.json"
 
 export const ensureBundle = async (root) => {
-  const state = sourceState(root)
-  if (builtState(programFile(root)) !== state) await build(root, state)
+  const file = join(root, "dist", INPUTS_FILE)
+  const isUnchanged = ([path, atMs]) => modifiedAtMs(join(root, path)) === atMs
+  const isBuilt = existsSync(programFile(root)) && existsSync(file)
+  if (!isBuilt || !JSON.parse(readFileSync(file, "utf8")).every(isUnchanged)) await build(root)
 }
 
-/** Hashes the names, sizes and modification times of all sources, so that any edit changes the result. */
-const sourceState = (root) => {
-  const hash = createHash("sha256")
-  const add = (path) => {
-    const stat = statSync(path, { throwIfNoEntry: false })
-    if (stat !== undefined) hash.update(`${relative(root, path)} ${stat.size} ${stat.mtimeMs}\n`)
-  }
-  for (const file of SOURCE_FILES) add(join(root, file))
-  for (const folder of SOURCE_FOLDERS) {
-    for (const name of sourcesIn(join(root, folder))) add(join(root, folder, name))
-  }
-  return hash.digest("hex").slice(0, 32)
+/** Returns 0 if the file is missing. */
+const modifiedAtMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
+
+/** A file that was edited during the build is saved without a time, so that the next start builds again. */
+const saveInputs = (root, outdir, inputs, startedAtMs) => {
+  const times = [...BUILD_FILES, ...inputs.filter((path) => !path.includes("node_modules/"))].map((path) => {
+    const atMs = modifiedAtMs(join(root, path))
+    return [path, atMs > startedAtMs && atMs <= Date.now() ? null : atMs]
+  })
+  writeFileSync(join(outdir, INPUTS_FILE), JSON.stringify(times))
 }
 
-const sourcesIn = (folder) => {
-  try {
-    return readdirSync(folder, { recursive: true })
-      .filter((name) => /\.m?ts$|\.mjs$|\.css$|\.html$/.test(name))
-      .sort()
-  } catch (error) {
-    if (error.code === "ENOENT") return []
-    throw error
-  }
-}
-
-const builtState = (file) => {
-  let fd
-  try {
-    fd = openSync(file, "r")
-    const head = Buffer.alloc(STAMP.length + 32)
-    readSync(fd, head, 0, head.length, 0)
-    const text = head.toString("latin1")
-    return text.startsWith(STAMP) ? text.slice(STAMP.length) : undefined
-  } catch {
-    return undefined
-  } finally {
-    if (fd !== undefined) closeSync(fd)
-  }
-}
-
-const build = async (root, state) => {
+const build = async (root) => {
   const dist = join(root, "dist")
   const fresh = join(dist, `.build-${process.pid}`)
   try {
     mkdirSync(fresh, { recursive: true })
-    await bundle(root, fresh, state)
+    const startedAtMs = modifiedAtMs(fresh)
+    saveInputs(root, fresh, await bundle(root, fresh), startedAtMs)
     excludeOldChunks(dist, fresh)
     moveInto(dist, fresh)
     removeOldChunks(dist)
@@ -104,7 +75,8 @@ const build = async (root, state) => {
   }
 }
 
-const bundle = async (root, outdir, state) => {
+/** Returns the paths of the files that were read. */
+const bundle = async (root, outdir) => {
   const { build: run } = await import("esbuild")
   const options = {
     absWorkingDir: root,
@@ -121,7 +93,7 @@ const bundle = async (root, outdir, state) => {
     external: [...EXTERNAL, "apache-arrow"],
     // CommonJS packages inside the bundle call `require` for Node's built-in modules.
     banner: {
-      js: `${STAMP}${state}\nimport { createRequire as __meridianRequire } from "node:module"\nconst require = __meridianRequire(import.meta.url)`
+      js: `import { createRequire as __meridianRequire } from "node:module"\nconst require = __meridianRequire(import.meta.url)`
     },
     metafile: true,
     // The package's build for Node prints each file, with its passwords, if LOG_STREAM or LOG_TOKENS is set.
@@ -140,8 +112,9 @@ const bundle = async (root, outdir, state) => {
     ]
     const inputs = new Set(builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)))
     const page = await buildPage(root)
-    if (page !== undefined) writeFileSync(join(outdir, PAGE_FILE), page)
+    if (page !== undefined) writeFileSync(join(outdir, PAGE_FILE), page.html)
     writeFileSync(join(outdir, "THIRD-PARTY-LICENCES.txt"), readLicences(root, [...inputs].sort()))
+    return [...inputs, ...(page?.inputs ?? [])]
   } catch (error) {
     const first = (error.errors ?? []).slice(0, 10).map(({ text, location }) => {
       return location === null ? text : `${location.file}:${location.line}: ${text}`
@@ -154,15 +127,16 @@ const bundle = async (root, outdir, state) => {
 const excludeOldChunks = (dist, fresh) => {
   const current = new Set(readdirSync(fresh))
   const old = readdirSync(dist).filter((name) => !current.has(name))
-  writeFileSync(join(fresh, ".npmignore"), [".build-*", ...old, ""].join("\n"))
+  writeFileSync(join(fresh, ".npmignore"), [".build-*", INPUTS_FILE, ...old, ""].join("\n"))
 }
 
 /**
- * Moves the built files into dist/. The entry points are moved last, and meridian.mjs is the very last, because its
- * first line marks the build as complete. Each source map is moved before its file.
+ * Moves the built files into dist/. The entry points are moved after the chunks, and each source map before its file.
+ * The list of inputs is the very last, because it marks the build as complete.
  */
 const moveInto = (dist, fresh) => {
-  const rank = (name) => (name.startsWith("meridian.") ? 4 : /^(agent|sqlite|fs)-worker/.test(name) ? 2 : 0)
+  const rank = (name) =>
+    name === INPUTS_FILE ? 6 : name.startsWith("meridian.") ? 4 : /^(agent|sqlite|fs)-worker/.test(name) ? 2 : 0
   const order = (name) => rank(name) + (name.endsWith(".map") ? 0 : 1)
   const names = readdirSync(fresh).sort((a, b) => order(a) - order(b))
   for (const name of names) renameSync(join(fresh, name), join(dist, name))

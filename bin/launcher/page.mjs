@@ -13,16 +13,17 @@ export const PAGE_FILE = "status-page.html"
 
 const FOLDER = join("reports", "status", "page")
 
-/** Returns undefined if the sources contain no page. */
+/** Returns the HTML and the paths of the files that were read, or undefined if the sources contain no page. */
 export const buildPage = async (root) => {
   const folder = join(root, FOLDER)
   if (!existsSync(folder)) return undefined
   const { build } = await import("esbuild")
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints: [join(folder, "main.ts"), join(folder, "page.css")],
     outdir: "page",
     write: false,
+    metafile: true,
     bundle: true,
     minify: true,
     charset: "utf8",
@@ -33,7 +34,8 @@ export const buildPage = async (root) => {
   })
   const textOf = (end) => outputFiles.find(({ path }) => path.endsWith(end)).text.trim()
   // The replacements are functions, because `$` has a special meaning in a replacement string.
-  return readFileSync(join(folder, "page.html"), "utf8")
+  const html = readFileSync(join(folder, "page.html"), "utf8")
     .replace("/* style */", () => textOf(".css"))
     .replace("/* program */", () => textOf(".js").replaceAll("</script", "<\\/script"))
+  return { html, inputs: [join(FOLDER, "page.html"), ...Object.keys(metafile.inputs)] }
 }

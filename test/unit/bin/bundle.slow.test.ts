@@ -3,7 +3,7 @@
  * does not build is said with file and line. Method: bin/launcher/bundle.mjs on a tiny source tree of its own.
  */
 import { spawn, spawnSync } from "node:child_process"
-import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs"
+import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it } from "vitest"
 import { repository } from "../../support/repository.ts"
@@ -92,6 +92,38 @@ describe("bundle", () => {
     assert.strictEqual(run(root), "the second lazy")
   })
 
+  it("is built again after a source is replaced by an older file, and after a change of the dependencies", async () => {
+    const root = sourceTree()
+    await ensureBundle(root)
+    write(root, "core/text.ts", 'export const text: string = "older"\n')
+    utimesSync(join(root, "core/text.ts"), 1_000, 1_000)
+    await ensureBundle(root)
+    assert.strictEqual(run(root), "older lazy")
+    const builtAtMs = statSync(bundleFile(root)).mtimeMs
+    write(root, "package-lock.json", "{}")
+    await ensureBundle(root)
+    assert.isAbove(statSync(bundleFile(root)).mtimeMs, builtAtMs)
+  })
+
+  it("is built again after an edit of the status page", async () => {
+    const root = sourceTree()
+    const page = {
+      "main.ts": "console.log(1)",
+      "page.css": "a { color: red }",
+      "page.html": "/* style */ /* program */"
+    }
+    for (const [name, text] of Object.entries(page)) write(root, `bin/status/page/${name}`, text)
+    await ensureBundle(root)
+    for (const [name, text] of [
+      ["page.css", "b{color:red}"],
+      ["page.html", "<title>"]
+    ] as const) {
+      write(root, `bin/status/page/${name}`, text)
+      await ensureBundle(root)
+      assert.include(readFileSync(join(root, "dist/status-page.html"), "utf8"), text)
+    }
+  })
+
   it("what only running programs need is left out of packages", async () => {
     const root = sourceTree()
     const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as object
@@ -133,6 +165,8 @@ describe("bundle", () => {
     )
     assert.deepStrictEqual(codes, [0, 0, 0, 0])
     assert.strictEqual(run(root), "first lazy")
-    assert.match(readFileSync(bundleFile(root), "utf8"), /^\/\/ sources [0-9a-f]{32}\n/)
+    const builtAtMs = statSync(bundleFile(root)).mtimeMs
+    await ensureBundle(root)
+    assert.strictEqual(statSync(bundleFile(root)).mtimeMs, builtAtMs)
   })
 })

@@ -1,9 +1,9 @@
 /**
- * Goal: a first start that is interrupted leaves nothing that holds up or disturbs the next one.
- * Method: a clone of run.mjs and its steps without dependencies, and an npm of the test's own, which says what becomes of it.
+ * Goal: a start installs what the lock file names, and one that is interrupted does not disturb the next one.
+ * Method: a clone of the launcher. The real npm installs local archives, and a fake npm records its interruptions.
  */
-import { type ChildProcess, spawn } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, utimesSync, writeFileSync } from "node:fs"
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process"
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { until } from "../../support/until.ts"
@@ -16,7 +16,7 @@ import { appendFileSync } from "node:fs"
 const say = (what) => appendFileSync("npm.log", what + "\\n")
 process.on("SIGTERM", () => setTimeout(() => { say("ended"); process.exit(1) }, 300))
 setTimeout(() => {}, 300_000)
-say(process.env.npm_config_dry_run === undefined ? "began" : "changes nothing")
+say("began")
 `
 
 const clone = (): string => {
@@ -37,8 +37,7 @@ interface Start {
 
 const start = (root: string): Start => {
   const child = spawn(process.execPath, [join(root, "bin/run.mjs"), "meridian"], {
-    // As below `npm pack --dry-run`, which needs an installation all the same.
-    env: { ...process.env, npm_execpath: join(root, "npm-cli.js"), npm_config_dry_run: "true" },
+    env: { ...process.env, npm_execpath: join(root, "npm-cli.js") },
     stdio: ["ignore", "ignore", "pipe"]
   })
   onTestFinished(() => void child.kill())
@@ -83,44 +82,40 @@ describe("an installation", () => {
     await exitCode
   })
 
-  describe("of the packages that a newer lock file names", () => {
-    const NAMED = {
-      "": {},
-      "node_modules/a": { version: "1.0.0", integrity: "sha512-a" },
-      "node_modules/for-another-system": { version: "1.0.0", optional: true }
+  it("follows the lock file, and runs npm only if the lock file is newer or the tools are missing", () => {
+    const root = clone()
+    // `npm pack --dry-run` sets the last variable, and needs an installation all the same.
+    const env = { ...process.env, npm_config_offline: "true", npm_config_dry_run: "true" }
+    const lock = (version: string): void => {
+      mkdirSync(join(root, "package"), { recursive: true })
+      writeFileSync(join(root, "package/package.json"), JSON.stringify({ name: "esbuild", version }))
+      execFileSync("tar", ["-czf", `${version}.tgz`, "package"], { cwd: root })
+      const devDependencies = { esbuild: `file:${version}.tgz` }
+      const packages = {
+        "": { devDependencies },
+        "node_modules/esbuild": { version, resolved: devDependencies.esbuild, dev: true }
+      }
+      writeFileSync(join(root, "package.json"), JSON.stringify({ devDependencies }))
+      writeFileSync(join(root, "package-lock.json"), JSON.stringify({ lockfileVersion: 3, packages }))
     }
-    const { "node_modules/a": a } = NAMED
-
-    /** Whether the next start installs. */
-    const installs = async (installed: Record<string, object>, tools = "esbuild"): Promise<boolean> => {
-      const root = clone()
-      mkdirSync(join(root, "node_modules", tools), { recursive: true })
-      writeFileSync(join(root, "node_modules/.package-lock.json"), JSON.stringify({ packages: installed }))
-      const installedAtSeconds = Date.now() / 1_000 - 20
-      utimesSync(join(root, "node_modules/.package-lock.json"), installedAtSeconds, installedAtSeconds)
-      writeFileSync(join(root, "package-lock.json"), JSON.stringify({ packages: NAMED }))
-      const { child, exitCode, stderr } = start(root)
-      // Without sources the start ends after this step.
-      await Promise.race([exitCode, until("npm starts", () => npmLog(root) !== "")])
-      child.kill("SIGTERM")
-      await exitCode
-      return stderr().includes("installing dependencies")
+    // The clone has no sources, so each start ends after the installation.
+    const startOnce = (): string => {
+      const { stderr } = spawnSync(process.execPath, [join(root, "bin/run.mjs"), "bundle"], { env, encoding: "utf8" })
+      const { version } = JSON.parse(readFileSync(join(root, "node_modules/esbuild/package.json"), "utf8"))
+      return `${stderr.includes("installing dependencies") ? "installed" : "kept"} ${version}`
     }
-
-    it("is not made again", async () => {
-      assert.isFalse(await installs({ "node_modules/a": a }))
-    })
-
-    it("is made anew where one is missing, another version, or too many", async () => {
-      assert.isTrue(await installs({}))
-      assert.isTrue(await installs({ "node_modules/a": { ...a, version: "1.0.1" } }))
-      assert.isTrue(await installs({ "node_modules/a": a, "node_modules/b": a }))
-    })
-
-    it("is made anew after one without the tools that build", async () => {
-      assert.isTrue(await installs({ "node_modules/a": a }, "none"))
-    })
-  })
+    lock("1.0.0")
+    assert.deepStrictEqual([startOnce(), startOnce()], ["installed 1.0.0", "kept 1.0.0"])
+    lock("2.0.0")
+    const written = readFileSync(join(root, "package-lock.json"), "utf8")
+    assert.deepStrictEqual([startOnce(), startOnce()], ["installed 2.0.0", "kept 2.0.0"])
+    assert.strictEqual(readFileSync(join(root, "package-lock.json"), "utf8"), written)
+    // A checkout can touch the lock file without changing it.
+    writeFileSync(join(root, "package-lock.json"), written)
+    assert.deepStrictEqual([startOnce(), startOnce()], ["installed 2.0.0", "kept 2.0.0"])
+    rmSync(join(root, "node_modules/esbuild"), { recursive: true })
+    assert.strictEqual(startOnce(), "installed 2.0.0")
+  }, 240_000)
 
   it("where nothing can be written is refused in one line", async () => {
     const root = clone()
