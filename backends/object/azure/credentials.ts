@@ -10,14 +10,21 @@
  *     AZURE_STORAGE_CONNECTION_STRING
  *     AZURE_STORAGE_ACCOUNT with AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN
  *
- * If none of these variables is set, the agent's identity is used (identity.ts). The identity's tokens are sent only
- * over TLS or to the local machine. Emulators do not support identities, so the agent does not use the machine's
- * managed identity with an emulator. Anonymous access is refused, because it does not allow writes.
+ * If none of these variables is set, the agent's Microsoft Entra identity is used (token.ts):
+ *
+ *     AZURE_FEDERATED_TOKEN_FILE, AZURE_TENANT_ID, AZURE_CLIENT_ID    workload identity, as Kubernetes sets it up
+ *     AZURE_CLIENT_SECRET, AZURE_TENANT_ID, AZURE_CLIENT_ID           a service principal
+ *     otherwise                                                       the managed identity of the app or machine
+ *
+ * The identity's tokens are sent only over TLS or to the local machine. Emulators do not support identities, so the
+ * agent does not use the machine's managed identity with an emulator. Anonymous access is refused, because it does not
+ * allow writes.
  */
 import { isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
 import { type StoreAccess } from "#backends/object/store-access.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { type AzureEnvironment, type AzureIdentity, azureIdentity, given, isPrivate } from "./identity.ts"
+
+export type AzureEnvironment = Readonly<Record<string, string | undefined>>
 
 export interface AzureLocation {
   readonly kind: "azure"
@@ -28,6 +35,18 @@ export interface AzureLocation {
   /** The URL of the account's blob service, on any host. For an emulator, the path is the account name. */
   readonly endpoint?: string
 }
+
+interface Login {
+  readonly authorityHost: string
+  readonly tenant: string
+  readonly clientId: string
+}
+
+export type AzureIdentity =
+  | (Login & { readonly kind: "workload"; readonly file: string })
+  | (Login & { readonly kind: "principal"; readonly secret: string })
+  /** A managed identity. @azure/identity finds its endpoint in the environment of the process. */
+  | { readonly kind: "service" | "machine"; readonly clientId: string | undefined }
 
 type AzureCredential =
   | { readonly kind: "key"; readonly key: string }
@@ -85,7 +104,7 @@ const accessByIdentity = (location: AzureLocation, environment: AzureEnvironment
   const identity = azureIdentity(environment)
   if (typeof identity === "string") return identity
   const serviceUrl = serviceUrlOf(location, undefined)
-  if (serviceUrl.protocol === "https:" || (identity.kind !== "machine" && isPrivate(serviceUrl))) {
+  if (serviceUrl.protocol === "https:" || (identity.kind !== "machine" && isLocal(serviceUrl))) {
     return { credential: { kind: "identity", identity }, serviceUrl }
   }
   return (
@@ -94,6 +113,34 @@ const accessByIdentity = (location: AzureLocation, environment: AzureEnvironment
     `AZURE_STORAGE_SAS_TOKEN_${own}); anonymous access cannot write, and an identity's tokens are sent only over https`
   )
 }
+
+/** Returns the identity, or a message that explains what is wrong with the variables and how to fix it. */
+export const azureIdentity = (environment: AzureEnvironment): OrProblem<AzureIdentity> => {
+  const clientId = given(environment, "AZURE_CLIENT_ID")
+  const file = given(environment, "AZURE_FEDERATED_TOKEN_FILE")
+  const secret = given(environment, "AZURE_CLIENT_SECRET")
+  if (file === undefined && secret === undefined) {
+    return { kind: given(environment, "IDENTITY_HEADER") === undefined ? "machine" : "service", clientId }
+  }
+  const tenant = given(environment, "AZURE_TENANT_ID")
+  if (tenant === undefined || clientId === undefined) {
+    const name = file === undefined ? "AZURE_CLIENT_SECRET" : "AZURE_FEDERATED_TOKEN_FILE"
+    return `${name} is set without ${tenant === undefined ? "AZURE_TENANT_ID" : "AZURE_CLIENT_ID"}: set all three, or none of them`
+  }
+  const authorityHost = given(environment, "AZURE_AUTHORITY_HOST") ?? "https://login.microsoftonline.com"
+  if (URL.parse(authorityHost)?.protocol !== "https:") {
+    return "AZURE_AUTHORITY_HOST must be an https URL, because secrets are sent to it"
+  }
+  const login = { authorityHost, tenant, clientId }
+  return file === undefined ? { ...login, kind: "principal", secret: secret! } : { ...login, kind: "workload", file }
+}
+
+const given = (environment: AzureEnvironment, name: string): string | undefined => {
+  const value = environment[name]?.trim()
+  return value === "" ? undefined : value
+}
+
+const isLocal = ({ hostname }: URL): boolean => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
 
 const findLocationProblem = ({ account, container, endpoint }: AzureLocation): string | undefined => {
   if (!/^[a-z0-9]{3,24}$/.test(account))

@@ -27,9 +27,8 @@ import {
   type ObjectStore,
   type ObjectStoreError
 } from "#core/ports/object-store.ts"
-import { type AzureAccess, type AzureLocation, azureAccess } from "./credentials.ts"
-import { type AzureEnvironment } from "./identity.ts"
-import { AzureToken } from "./token.ts"
+import { type AzureAccess, type AzureEnvironment, type AzureLocation, azureAccess } from "./credentials.ts"
+import type { AzureToken } from "./token.ts"
 import { type AzureErrorResponse, classifyAzureError } from "./error.ts"
 import { checksumPolicy, describeTransfer, makeTransport, tokenPolicy, unreadBody } from "./transport.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
@@ -85,7 +84,8 @@ const openContainer = async (options: AzureStoreOptions, access: AzureAccess): P
   const { account, container } = options.location
   const times = { ...options, proxy: options.access?.proxy }
   const connections = new HttpConnections({ ...times, endpoint: serviceUrl })
-  const token = credential.kind === "identity" ? new AzureToken(credential.identity, times) : undefined
+  const token =
+    credential.kind === "identity" ? new (await import("./token.ts")).AzureToken(credential.identity, times) : undefined
   const pipeline = newPipeline(
     // A SAS token needs no credential object, because it is part of the URL.
     credential.kind === "key" ? new StorageSharedKeyCredential(account, credential.key) : new AnonymousCredential(),

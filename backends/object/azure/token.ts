@@ -1,31 +1,31 @@
 /**
- * Gets Microsoft Entra access tokens for storage, using the agent's identity (identity.ts).
+ * Gets Microsoft Entra access tokens for storage from @azure/identity, using the agent's identity (credentials.ts).
  *
  * All waiting calls share one token request. A token is renewed in the background once half of its lifetime has passed,
  * so a short outage of the token endpoint does no harm. After a failed request, there is a pause before the next. A
- * token that the store rejects is dropped. Lifetimes are measured from the arrival of the response, so a wrong local
- * clock does not matter.
+ * token that the store rejects is dropped, although the library returns a managed identity's token again until it is
+ * due for renewal.
  *
- * Decision 5 explains why @azure/identity is not used.
- *
- * Sources: learn.microsoft.com/entra/identity/managed-identities-azure-resources/how-to-use-vm-token,
- * …/azure/app-service/overview-managed-identity, …/entra/identity-platform/v2-oauth2-client-creds-grant-flow.
+ * The library's requests use our own connections, which have the bucket's proxy, a timeout and a size limit.
  */
-import { readFile } from "node:fs/promises"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { createHttpHeaders, type HttpClient } from "@azure/core-rest-pipeline"
+import {
+  ClientSecretCredential,
+  ManagedIdentityCredential,
+  type TokenCredential,
+  WorkloadIdentityCredential
+} from "@azure/identity"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { parseJson } from "#core/model/json.ts"
-import { type AzureIdentity } from "./identity.ts"
-import { classifyAzureTokenError } from "./error.ts"
-import {
-  type HttpResponse,
-  HttpConnections,
-  type HttpConnectionsOptions,
-  type HttpRequest
-} from "#backends/object/http/connections.ts"
-import { CloudFault, HttpFault } from "#backends/object/http/fault.ts"
+import { type AzureIdentity } from "./credentials.ts"
+import { type AzureTokenError, classifyAzureTokenError } from "./error.ts"
+import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/connections.ts"
+import { CloudFault, type HttpFault } from "#backends/object/http/fault.ts"
 
-const RESOURCE = "https://storage.azure.com/"
-const ASSERTION_TYPE = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
+const SCOPE = "https://storage.azure.com/.default"
+
+type Transport = Omit<HttpConnectionsOptions, "endpoint">
 
 interface HeldToken {
   readonly text: string
@@ -35,19 +35,16 @@ interface HeldToken {
 
 export class AzureToken {
   readonly #identity: AzureIdentity
-  readonly #connections: HttpConnections
+  readonly #transport: Transport
+  readonly #closing = new AbortController()
   #held: HeldToken | undefined
   #pending: Promise<HeldToken> | undefined
-  #failure: { readonly fault: unknown; readonly atMs: number } | undefined
+  #failure: { readonly fault: CloudFault; readonly atMs: number } | undefined
 
-  constructor(identity: AzureIdentity, times: Omit<HttpConnectionsOptions, "endpoint"> = {}) {
+  constructor(identity: AzureIdentity, transport: Transport = {}) {
     this.#identity = identity
-    this.#connections = new HttpConnections(
-      "authority" in identity
-        ? { ...times, endpoint: identity.authority }
-        : // This endpoint is local to the machine, so no proxy is used.
-          { ...times, endpoint: identity.endpoint, proxy: undefined }
-    )
+    // A managed identity's endpoint is local to the machine, so no proxy is used.
+    this.#transport = "tenant" in identity ? transport : { ...transport, proxy: undefined }
   }
 
   /** Returns a valid token. Rejects with CloudFault. */
@@ -78,7 +75,7 @@ export class AzureToken {
   }
 
   close(): void {
-    this.#connections.close()
+    this.#closing.abort()
   }
 
   #renew(): Promise<HeldToken> {
@@ -89,90 +86,85 @@ export class AzureToken {
   }
 
   async #request(): Promise<HeldToken> {
+    const attempt: Attempt = { transport: this.#transport, signal: this.#closing.signal, error: undefined }
     try {
-      const response = await this.#connections.send(await buildRequest(this.#identity), {
-        signal: new AbortController().signal
-      })
-      const atMs = performance.now()
-      const { text, lifeMs } = parseToken(response, this.#identity)
-      this.#held = { text, lifeMs, atMs }
+      const credential = makeCredential(this.#identity)
+      const { token, expiresOnTimestamp } = (await attempts.run(attempt, () => credential.getToken(SCOPE)))!
+      this.#held = { text: token, lifeMs: expiresOnTimestamp - Date.now(), atMs: performance.now() }
       this.#failure = undefined
       return this.#held
-    } catch (error) {
-      const { kind } = this.#identity
-      const fault =
-        error instanceof HttpFault
-          ? new CloudFault(classifyAzureTokenError({ kind, status: 0, code: error.code, message: error.message }))
-          : error
+    } catch (thrown) {
+      const { name, message } = thrown as Error
+      const error = attempt.error ?? { status: 0, code: name, message }
+      const fault = new CloudFault(classifyAzureTokenError(this.#identity.kind, error))
       this.#failure = { fault, atMs: performance.now() }
       throw fault
     }
   }
 }
 
-const buildRequest = async (identity: AzureIdentity): Promise<HttpRequest> => {
-  const responseBytesMax = objectStoreLimits.azureTokenResponseBytesMax
-  if ("authority" in identity) {
-    const { authority, tenant, client, proof } = identity
-    const form = new URLSearchParams({
-      grant_type: "client_credentials",
-      client_id: client,
-      scope: `${RESOURCE}.default`,
-      ...("secret" in proof
-        ? { client_secret: proof.secret }
-        : { client_assertion_type: ASSERTION_TYPE, client_assertion: await readAssertion(proof.file) })
-    })
-    return {
-      responseBytesMax,
-      method: "POST",
-      path: `${authority.pathname.replace(/\/+$/, "")}/${encodeURIComponent(tenant)}/oauth2/v2.0/token`,
-      headers: { "content-type": "application/x-www-form-urlencoded" },
-      body: [Buffer.from(form.toString())]
+/** Each renewal has a new credential, because an old one would return its cached token. */
+const makeCredential = (identity: AzureIdentity): TokenCredential => {
+  const { clientId } = identity
+  const options = { httpClient, retryOptions: { maxRetries: 0 } }
+  if (!("tenant" in identity)) return new ManagedIdentityCredential({ ...options, ...(clientId && { clientId }) })
+  const { tenant: tenantId, authorityHost } = identity
+  // Instance discovery would send a request to the public cloud to validate the login server.
+  const login = { ...options, authorityHost, disableInstanceDiscovery: true }
+  return identity.kind === "workload"
+    ? new WorkloadIdentityCredential({ ...login, tenantId, clientId: identity.clientId, tokenFilePath: identity.file })
+    : new ClientSecretCredential(tenantId, identity.clientId, identity.secret, login)
+}
+
+/** One call of the library. */
+interface Attempt {
+  readonly transport: Transport
+  readonly signal: AbortSignal
+  /** Why the latest HTTP request failed. The library's errors omit the status and the errno. */
+  error: AzureTokenError | undefined
+}
+
+/** The library uses the first managed identity's HTTP client for all others, so there is one client for all buckets. */
+const attempts = new AsyncLocalStorage<Attempt>()
+
+const httpClient: HttpClient = {
+  sendRequest: async (request) => {
+    const attempt = attempts.getStore()!
+    const endpoint = new URL(request.url)
+    const connections = new HttpConnections({ ...attempt.transport, endpoint })
+    try {
+      const { status, headers, body } = await connections.send(
+        {
+          method: request.method,
+          path: `${endpoint.pathname}${endpoint.search}`,
+          // Our connections do not decompress responses.
+          headers: { ...request.headers.toJSON(), "accept-encoding": "identity" },
+          ...(typeof request.body === "string" ? { body: [Buffer.from(request.body)] } : {}),
+          responseBytesMax: objectStoreLimits.azureTokenResponseBytesMax
+        },
+        attempt
+      )
+      const bodyAsText = body.toString("utf8")
+      attempt.error = errorOf(status, bodyAsText)
+      return { request, status, headers: createHttpHeaders(headers as Record<string, string>), bodyAsText }
+    } catch (error) {
+      const { code, message } = error as HttpFault
+      attempt.error = { status: 0, code, message }
+      throw error
+    } finally {
+      connections.close()
     }
   }
-  const { endpoint, client } = identity
-  const isService = identity.kind === "service"
-  const query = new URLSearchParams({
-    "api-version": isService ? "2019-08-01" : "2018-02-01",
-    resource: RESOURCE,
-    ...(client === undefined ? {} : { client_id: client })
-  })
+}
+
+const errorOf = (status: number, body: string): AzureTokenError | undefined => {
+  const json = parseJson(body)
+  // The library's error would quote the response, which may contain a part of a token.
+  if (status === 200) return json === undefined ? { status, code: "", message: "the response is not JSON" } : undefined
+  const { error, error_description: description } = Object(json) as Readonly<Record<string, unknown>>
   return {
-    responseBytesMax,
-    method: "GET",
-    path: `${isService ? endpoint.pathname : "/metadata/identity/oauth2/token"}?${query.toString()}`,
-    headers: isService ? { "x-identity-header": identity.header } : { metadata: "true" }
+    status,
+    code: typeof error === "string" ? error : "",
+    message: typeof description === "string" ? description : ""
   }
-}
-
-/** The file is read again each time, because Kubernetes replaces it every hour. */
-const readAssertion = async (file: string): Promise<string> => {
-  try {
-    return (await readFile(file, "utf8")).trim()
-  } catch (error) {
-    const code = (error as NodeJS.ErrnoException).code ?? ""
-    const message = `cannot read AZURE_FEDERATED_TOKEN_FILE ${file}`
-    throw new CloudFault(classifyAzureTokenError({ kind: "workload", status: 0, code, message }))
-  }
-}
-
-const parseToken = ({ status, headers, body }: HttpResponse, { kind }: AzureIdentity): Omit<HeldToken, "atMs"> => {
-  const fields = Object(parseJson(body.toString("utf8"))) as Readonly<Record<string, unknown>>
-  const text = fields["access_token"]
-  if (status === 200 && typeof text === "string" && text !== "") return { text, lifeMs: lifeMsOf(fields, headers.date) }
-  const { error, error_description: description } = fields
-  const message = typeof description === "string" ? description : status === 200 ? "the response contains no token" : ""
-  throw new CloudFault(classifyAzureTokenError({ kind, status, code: typeof error === "string" ? error : "", message }))
-}
-
-/**
- * Returns the token's lifetime. `expires_in` is in seconds, as a number or a string. App Service returns only
- * `expires_on`, in seconds since 1970.
- */
-const lifeMsOf = (fields: Readonly<Record<string, unknown>>, date: string | undefined): number => {
-  const seconds = Number(fields["expires_in"] ?? Number.NaN)
-  if (seconds > 0) return seconds * 1_000
-  const dateMs = Date.parse(date ?? "")
-  const lifeMs = Number(fields["expires_on"] ?? Number.NaN) * 1_000 - (Number.isNaN(dateMs) ? Date.now() : dateMs)
-  return lifeMs > 0 ? lifeMs : objectStoreLimits.azureTokenSpareMs
 }

@@ -3,8 +3,7 @@
  * Method: plain tables of environments. No text may show what a variable holds.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { azureAccess, type AzureLocation } from "#backends/object/azure/credentials.ts"
-import { type AzureEnvironment } from "#backends/object/azure/identity.ts"
+import { azureAccess, type AzureEnvironment, type AzureLocation } from "#backends/object/azure/credentials.ts"
 
 const KEY = Buffer.alloc(64, 5).toString("base64")
 const OTHER_KEY = Buffer.alloc(64, 6).toString("base64")
@@ -19,8 +18,8 @@ const shown = (environment: AzureEnvironment, location: Partial<AzureLocation> =
   const at = `${serviceUrl.origin}${serviceUrl.pathname}`
   if (credential.kind !== "identity") return `${credential.kind === "key" ? credential.key : credential.token} ${at}`
   const { identity } = credential
-  const asked = "authority" in identity ? `${identity.tenant} ${identity.authority.origin}` : identity.endpoint.href
-  return `${identity.kind} ${identity.client} ${asked} ${at}`
+  const login = "tenant" in identity ? ` ${identity.tenant} ${new URL(identity.authorityHost).origin}` : ""
+  return `${identity.kind} ${identity.clientId}${login} ${at}`
 }
 
 const PUBLIC = "https://acct.blob.core.windows.net/"
@@ -59,12 +58,12 @@ describe("credentials of Azure", () => {
   const workload = { AZURE_FEDERATED_TOKEN_FILE: "/t", AZURE_TENANT_ID: "ten", AZURE_CLIENT_ID: "cli" }
   const service = { IDENTITY_ENDPOINT: "http://127.0.0.1:4/msi/token", IDENTITY_HEADER: "h" }
   for (const [what, environment, expected] of [
-    ["the machine where nothing is set", {}, "machine undefined http://169.254.169.254/"],
-    ["the machine, one of several", { AZURE_CLIENT_ID: "cli" }, "machine cli http://169.254.169.254/"],
+    ["the machine where nothing is set", {}, "machine undefined"],
+    ["the machine, one of several", { AZURE_CLIENT_ID: "cli" }, "machine cli"],
     [
       "the machine where the key is another account's",
       { AZURE_STORAGE_KEY: KEY, AZURE_STORAGE_ACCOUNT: "other" },
-      "machine undefined http://169.254.169.254/"
+      "machine undefined"
     ],
     ["a pod", { ...service, ...workload }, "workload cli ten https://login.microsoftonline.com"],
     [
@@ -77,7 +76,7 @@ describe("credentials of Azure", () => {
       },
       "principal cli ten https://login.chinacloudapi.cn"
     ],
-    ["an app", service, "service undefined http://127.0.0.1:4/msi/token"]
+    ["an app", service, "service undefined"]
   ] as ReadonlyArray<readonly [string, AzureEnvironment, string]>) {
     it(`are those of ${what}`, () => assert.strictEqual(shown(environment), `${expected} ${PUBLIC}`))
   }
@@ -121,8 +120,8 @@ describe("credentials of Azure", () => {
     ["the client is missing", { AZURE_FEDERATED_TOKEN_FILE: "f", AZURE_TENANT_ID: "t" }, /without AZURE_CLIENT_ID/],
     [
       "an address is none",
-      { ...service, IDENTITY_ENDPOINT: "c2VjcmV0" },
-      /IDENTITY_ENDPOINT is not an http or https URL/
+      { ...workload, AZURE_AUTHORITY_HOST: "c2VjcmV0" },
+      /AZURE_AUTHORITY_HOST must be an https URL/
     ],
     ["the key is cut short", { AZURE_STORAGE_KEY: "c2VjcmV0" }, /AZURE_STORAGE_KEY is not a valid account key/],
     [

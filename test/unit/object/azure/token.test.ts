@@ -1,17 +1,24 @@
 /**
- * Goal: a token of each kind of identity is asked for as its server wants it, once for all, renewed in time, and what goes
- * wrong says what to mend. Method: a server in this process that plays login and metadata servers and checks each request;
- * the adapter on the fake of the blob service, which takes the token.
+ * Goal: each kind of identity gets its token as its server expects, all callers share it, it is renewed in time, and
+ * every failure names its fix.
+ * Method: a server in this process is the login server or the metadata service, and records each request. @azure/identity
+ * reads a managed identity's endpoint from the environment, once for each process, so those tests use a child process.
  */
-import { createServer } from "node:http"
+import { execFile } from "node:child_process"
+import { createServer, type RequestListener } from "node:http"
+import { createServer as createSecureServer } from "node:https"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { text as readText } from "node:stream/consumers"
+import { getCACertificates, setDefaultCACertificates } from "node:tls"
+import { promisify } from "node:util"
 import { assert, beforeEach, describe, it, vi } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { type AzureEnvironment, azureIdentity } from "#backends/object/azure/identity.ts"
+import { type AzureEnvironment, azureIdentity } from "#backends/object/azure/credentials.ts"
 import { AzureToken } from "#backends/object/azure/token.ts"
 import * as azure from "#backends/object/azure/store.ts"
+import { TEST_AUTHORITY } from "../../../samples/certificates.ts"
+import { repository } from "../../../support/repository.ts"
 import { changeLimits, withLimits } from "../../../support/limits.ts"
 import { useManualTimers } from "../../../support/manual-timers.ts"
 import { startAzureFake } from "../../../peers/object-stores/azure-fake.ts"
@@ -34,9 +41,19 @@ const token = (text: string, lifeSeconds: number | string = 3_600): Answer => ({
   body: { access_token: text, expires_in: lifeSeconds }
 })
 
-/** A token server, which responds with the current value of `answer`. */
-const startServer = Effect.gen(function* () {
-  const server = createServer(async (request, response) => {
+/** A token server, which responds with the current value of `answer`. Only a login server uses TLS. */
+const startServer = Effect.fnUntraced(function* (scheme: "http" | "https" = "https") {
+  const serve: RequestListener = async (request, response) => {
+    if (request.url!.endsWith("/openid-configuration")) {
+      const paths = {
+        token_endpoint: "oauth2/v2.0/token",
+        authorization_endpoint: "authorize",
+        issuer: "v2.0",
+        jwks_uri: "keys"
+      }
+      const urls = Object.entries(paths).map(([name, path]) => [name, `${url}/ten/${path}`])
+      return void response.end(JSON.stringify(Object.fromEntries(urls)))
+    }
     const form = Object.fromEntries(new URLSearchParams(await readText(request)))
     state.asked.push({
       method: request.method!,
@@ -46,10 +63,15 @@ const startServer = Effect.gen(function* () {
     })
     const { answer } = state
     if (answer === "hang") return
-    response.writeHead(answer.status, { "content-type": "application/json" })
+    response.writeHead(answer.status, { "content-type": "application/json", "set-cookie": ["a=1", "b=2"] })
     response.end(typeof answer.body === "string" ? answer.body : JSON.stringify(answer.body))
-  })
-  const url = `http://127.0.0.1:${yield* listenInScope(server)}`
+  }
+  const { cert, key, ca } = TEST_AUTHORITY.identity()
+  const trusted = getCACertificates()
+  yield* Effect.addFinalizer(() => Effect.sync(() => setDefaultCACertificates(trusted)))
+  setDefaultCACertificates([ca])
+  const server = scheme === "https" ? createSecureServer({ cert, key }, serve) : createServer(serve)
+  const url: string = `${scheme}://127.0.0.1:${yield* listenInScope(server)}`
   const state = {
     answer: token("t1"),
     asked: new Array<Asked>(),
@@ -84,35 +106,62 @@ const principalAt = (url: string): AzureEnvironment => ({
   AZURE_AUTHORITY_HOST: url
 })
 
+const CHILD = `
+import { azureIdentity } from "#backends/object/azure/credentials.ts"
+import { AzureToken } from "#backends/object/azure/token.ts"
+for (const AZURE_CLIENT_ID of process.argv.slice(1)) {
+  const token = new AzureToken(azureIdentity({ ...process.env, AZURE_CLIENT_ID }), { proxy: process.env })
+  console.log(await token.text().catch(({ message }) => message))
+  token.close()
+}`
+
+/**
+ * Returns the token or the error of each managed identity, in order. The test's server is always the child's metadata
+ * service. It is the buckets' proxy too, so the request's URL would show if the proxy were used.
+ */
+const managedTokens = (url: string, clientIds: ReadonlyArray<string>, environment: AzureEnvironment = {}) =>
+  Effect.promise(async () => {
+    const env = { AZURE_POD_IDENTITY_AUTHORITY_HOST: url, HTTP_PROXY: url, ...environment }
+    const args = ["--input-type=module", "--eval", CHILD, ...clientIds]
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: repository, env })
+    return stdout.trim().split("\n")
+  })
+
+const managedToken = (text: string): Answer => ({
+  status: 200,
+  body: { access_token: text, expires_on: String(Math.round(Date.now() / 1_000) + 3_600) }
+})
+
 beforeEach(useManualTimers)
 
-describe("a token", () => {
-  it.live("of a machine is asked of its metadata server", () =>
-    Effect.gen(function* () {
-      const server = yield* startServer
-      const asked = yield* tokenOf({ AZURE_POD_IDENTITY_AUTHORITY_HOST: server.url, AZURE_CLIENT_ID: "cli" })
-      assert.strictEqual(yield* Effect.promise(() => asked.text()), "t1")
-      const [{ method, url, headers }] = server.asked as [Asked]
-      assert.deepStrictEqual(
-        [method, url.pathname, headers["metadata"]],
-        ["GET", "/metadata/identity/oauth2/token", "true"]
-      )
-      assert.deepStrictEqual(Object.fromEntries(url.searchParams), {
-        "api-version": "2018-02-01",
-        resource: "https://storage.azure.com/",
-        client_id: "cli"
+describe("a managed identity", () => {
+  it.live(
+    "of a machine requests each bucket's token from the metadata service, even after another bucket was closed",
+    () =>
+      Effect.gen(function* () {
+        const server = yield* startServer("http")
+        server.answer = managedToken("t1")
+        assert.deepStrictEqual(yield* managedTokens(server.url, ["one", "two"]), ["t1", "t1"])
+        const [{ method, url, headers }, second] = server.asked as [Asked, Asked]
+        assert.deepStrictEqual(
+          [method, url.host, url.pathname, headers["metadata"]],
+          ["GET", "x", "/metadata/identity/oauth2/token/", "true"]
+        )
+        assert.deepStrictEqual(Object.fromEntries(url.searchParams), {
+          "api-version": "2018-02-01",
+          resource: "https://storage.azure.com",
+          client_id: "one"
+        })
+        assert.strictEqual(second.url.searchParams.get("client_id"), "two")
       })
-    })
   )
 
-  it.live("of an app is asked with its header, and lasts until the time that is said", () =>
+  it.live("of an app sends its header", () =>
     Effect.gen(function* () {
-      const server = yield* startServer
-      const expires = Math.round(Date.now() / 1_000) + 3_600
-      server.answer = { status: 200, body: { access_token: "t1", expires_on: String(expires) } }
-      const asked = yield* tokenOf({ IDENTITY_ENDPOINT: `${server.url}/msi/token`, IDENTITY_HEADER: "h" })
-      yield* Effect.promise(() => asked.text())
-      assert.strictEqual(yield* Effect.promise(() => asked.text()), "t1")
+      const server = yield* startServer("http")
+      server.answer = managedToken("t1")
+      const app = { IDENTITY_ENDPOINT: `${server.url}/msi/token`, IDENTITY_HEADER: "h" }
+      assert.deepStrictEqual(yield* managedTokens(server.url, ["", ""], app), ["t1", "t1"])
       assert.lengthOf(server.asked, 1)
       const [{ url, headers }] = server.asked as [Asked]
       assert.deepStrictEqual([url.pathname, headers["x-identity-header"]], ["/msi/token", "h"])
@@ -120,9 +169,31 @@ describe("a token", () => {
     })
   )
 
+  it.live.each([
+    {
+      answer: { status: 400, body: { error: "invalid_request", error_description: "Identity not found" } },
+      text: /invalid_request \(HTTP 400\): Identity not found\. Fix: give the machine a managed identity, and select it with AZURE_CLIENT_ID/
+    },
+    {
+      answer: { status: 404, body: "<html>" },
+      text: /HTTP 404\. Fix: no credentials are set, and this machine has no Azure managed identity/
+    },
+    { answer: undefined, text: /ECONNREFUSED.*Fix: no credentials are set/ }
+  ])("that is missing is reported with the fix, without retries: $answer.status", ({ answer, text }) =>
+    Effect.gen(function* () {
+      const server = yield* startServer("http")
+      if (answer === undefined) server.close()
+      else server.answer = answer
+      assert.match((yield* managedTokens(server.url, [""])).join(), text)
+      assert.lengthOf(server.asked, answer === undefined ? 0 : 1)
+    })
+  )
+})
+
+describe("a token", () => {
   it.live("of a pod is asked with the newest token of its file; one that cannot be read is named", () =>
     Effect.gen(function* () {
-      const server = yield* startServer
+      const server = yield* startServer()
       const file = join(temporaryDirectory(), "token")
       const environment = {
         AZURE_TENANT_ID: "ten",
@@ -131,13 +202,13 @@ describe("a token", () => {
         AZURE_AUTHORITY_HOST: server.url
       }
       const message = yield* refusalOf(yield* tokenOf(environment))
-      assert.match(message, /^no access token: ENOENT: cannot read AZURE_FEDERATED_TOKEN_FILE .*token\. Fix: check/)
+      assert.match(message, /^no access token: .*ENOENT.*token.*Fix: check that AZURE_FEDERATED_TOKEN_FILE can be read/)
       writeFileSync(file, "assertion\n")
       const asked = yield* tokenOf(environment)
       assert.strictEqual(yield* Effect.promise(() => asked.text()), "t1")
       const [{ url, form }] = server.asked as [Asked]
       assert.strictEqual(url.pathname, "/ten/oauth2/v2.0/token")
-      assert.deepStrictEqual(form, {
+      assert.include(form, {
         grant_type: "client_credentials",
         client_id: "cli",
         scope: "https://storage.azure.com/.default",
@@ -150,14 +221,14 @@ describe("a token", () => {
   it.live("is asked for once by however many wait, and in the background from half of its life on", () =>
     Effect.gen(function* () {
       yield* withLimits({ azureTokenRetryMs: 0 })
-      const server = yield* startServer
+      const server = yield* startServer()
       server.answer = token("t1", "3600")
       const asked = yield* tokenOf(principalAt(server.url))
       const all = yield* Effect.promise(() => Promise.all(Array.from({ length: 20 }, () => asked.text())))
       assert.deepStrictEqual([new Set(all).size, server.asked.length], [1, 1])
       // The server is away when the token is renewed: nobody notices while the old one lasts.
       server.answer = { status: 503, body: "" }
-      vi.advanceTimersByTime(1_800_000)
+      vi.advanceTimersByTime(1_810_000)
       assert.strictEqual(yield* Effect.promise(() => asked.text()), "t1")
       yield* untilEffect("the renewal arrives", () => server.asked.length === 2)
       server.answer = token("t2")
@@ -168,48 +239,48 @@ describe("a token", () => {
 
   it.live("that cannot be had says why and what to do, and is not asked for again at once", () =>
     Effect.gen(function* () {
-      const server = yield* startServer
-      const machine = { AZURE_POD_IDENTITY_AUTHORITY_HOST: server.url }
-      for (const [environment, answer, text] of [
+      const server = yield* startServer()
+      for (const [answer, text] of [
+        [{ status: 200, body: '{"access_token":"s3cret' }, /the response is not JSON/],
+        [{ status: 200, body: {} }, /^no access token: \w+: Response had no/],
+        [{ status: 503, body: "" }, /HTTP 503$/],
         [
-          machine,
-          { status: 400, body: { error: "invalid_request", error_description: "Identity not found" } },
-          /invalid_request \(HTTP 400\): Identity not found\. Fix: give the machine a managed identity, and select it with AZURE_CLIENT_ID/
-        ],
-        [
-          machine,
-          { status: 404, body: "<html>" },
-          /HTTP 404\. Fix: no credentials are set, and this machine has no Azure managed identity/
-        ],
-        [machine, { status: 200, body: "{" }, /the response contains no token/],
-        [
-          principalAt(server.url),
           { status: 401, body: { error: "invalid_client", error_description: "AADSTS7000222: expired" } },
           /invalid_client \(HTTP 401\): AADSTS7000222: expired\. Fix: .*whether AZURE_CLIENT_SECRET has expired/
         ],
-        [machine, "hang", /no response within 300 ms\. Fix: no credentials are set/]
-      ] as ReadonlyArray<readonly [AzureEnvironment, Answer, RegExp]>) {
+        ["hang", /no response within 30\d ms\. Fix: check the route/]
+      ] as ReadonlyArray<readonly [Answer, RegExp]>) {
         server.answer = answer
         server.asked.length = 0
-        const asked = yield* tokenOf(environment, answer === "hang" ? 300 : 5_000)
+        const asked = yield* tokenOf(principalAt(server.url), answer === "hang" ? 300 : 5_000)
         const refused = yield* Effect.forkChild(refusalOf(asked))
         yield* untilEffect("the request arrives", () => server.asked.length > 0)
-        if (answer === "hang") vi.advanceTimersByTime(300)
+        if (answer === "hang") vi.advanceTimersByTime(400)
         const message = yield* Fiber.join(refused)
         assert.match(message, text)
         assert.notInclude(message, "s3cret")
         assert.strictEqual(yield* refusalOf(asked), message)
         assert.lengthOf(server.asked, 1)
       }
-      server.close()
-      assert.match(yield* refusalOf(yield* tokenOf(machine)), /ECONNREFUSED.*Fix: no credentials are set/)
+    })
+  )
+
+  it.live("that is being requested fails when the bucket is closed", () =>
+    Effect.gen(function* () {
+      const server = yield* startServer()
+      server.answer = "hang"
+      const asked = yield* tokenOf(principalAt(server.url))
+      const refused = yield* Effect.forkChild(refusalOf(asked))
+      yield* untilEffect("the request arrives", () => server.asked.length > 0)
+      asked.close()
+      assert.match(yield* Fiber.join(refused), /cancelled/)
     })
   )
 })
 
 describe("the adapter for Azure with an identity", () => {
   const open = Effect.gen(function* () {
-    const server = yield* startServer
+    const server = yield* startServer()
     const options = { account: "acct", container: "segments", bearer: "t1" }
     const fake = yield* scopedFake(() => startAzureFake(options))
     const location = { kind: "azure", account: "acct", container: "segments", prefix: "", endpoint: fake.url } as const
