@@ -27,7 +27,7 @@
  *     replication/rewrite/input-reader.ts             only a move reads a foreign set, and only the runs that it moves
  *     replication/copies/repair/repairer.ts                  the region's agents repair copies
  *     replication/copies/scrub/bucket-scrub.ts               a scrub only lists a foreign set
- *     replication/copies/tiering/tiering-plan.ts             the region's agents move segments between its buckets
+ *     replication/copies/owners.ts                           the region's agents move segments between its buckets
  *     replication/buckets/restorable-runs.ts          an abandonment does not read a foreign set
  *     replication/buckets/restore-runs.ts             it restores no foreign topic either
  *     replication/mirror/mirrored-topic.ts            the region's agents copy a mirror topic, and feed it back

@@ -13,7 +13,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, definiteError, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
-import { withRetries } from "../copies/scrub/bucket-scrub.ts"
+import { withRetries } from "#replication/copies/present.ts"
 import { archiveLimits } from "./limits.ts"
 
 /** Too few buckets have responded. */

@@ -28,11 +28,10 @@ import { type MetadataError, type MetadataStore, type MissingCopy } from "#core/
 import { type BucketMember } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { copiedNoteOf } from "../archive/notes.ts"
-import { addressOf } from "../copies/repair/repair-plan.ts"
+import { addressOf } from "#replication/copies/repair/repairer.ts"
 import { type IncarnationOf } from "./incarnation.ts"
-import { repairLimits } from "#replication/copies/repair/limits.ts"
+import { repairLimits, scrubLimits } from "#replication/copies/limits.ts"
 import { namesOf } from "#replication/copies/scrub/background-scrub.ts"
-import { scrubLimits } from "#replication/copies/scrub/limits.ts"
 
 /** The work that remains until a bucket is evacuated. */
 export interface EvacuationProgress {

@@ -16,8 +16,8 @@ import { type BucketSets } from "#regions/topology/topology.ts"
 import { verifyCopy } from "../copies/copy-replacement.ts"
 import { allBucketsOf, withoutEvacuated } from "../quorum/expected-buckets.ts"
 import { within } from "../quorum/timeouts.ts"
-import { withRetries } from "../copies/scrub/bucket-scrub.ts"
-import { repairLimits } from "../copies/repair/limits.ts"
+import { withRetries } from "#replication/copies/present.ts"
+import { repairLimits } from "#replication/copies/limits.ts"
 import { bucketLimits } from "./limits.ts"
 
 export interface BucketAccess {

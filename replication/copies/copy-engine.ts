@@ -1,9 +1,9 @@
 /**
  * The copy engine reads a segment from a bucket that has a valid copy, and writes it to a bucket that should have one.
  *
- * Repair, scrub, tiering and `meridian scrub` each use their own engine, with their own limits. They decide which
- * segment goes where, and record the result in the database. The engine limits the bytes in memory and the bytes read
- * per second, pauses buckets that fail, counts results by bucket, and logs each damaged copy once.
+ * The loop in reconcile.ts calls it. Repair, at-risk repair, scrub and tiering each have their own engine, so that one
+ * cannot use up the limits of another. The engine limits the bytes in memory and the bytes read per second, pauses
+ * buckets that fail, counts results by bucket, and logs each damaged copy once.
  *
  * Invariants:
  * - A segment is written only after the whole of it has passed all checks of the segment format.
@@ -15,28 +15,28 @@
  */
 import { Array as Arr, Clock, Effect, Result } from "effect"
 import { type Settings } from "#core/config/settings.ts"
-import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { Budget } from "#core/model/budget.ts"
 import { limits } from "#core/model/limits.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { TokenBucket } from "#core/model/token-bucket.ts"
 import { type MetadataError, type MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { paced, withReserved } from "#core/runtime/limiting.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { findSegmentProblem, findTailProblem } from "#core/segment/segment-check.ts"
 import { SEGMENT_TAIL_BYTES } from "#core/segment/segment-format.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { LogLimiter } from "#core/telemetry/log-limiter.ts"
-import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { TokenBucket } from "#core/model/token-bucket.ts"
-import { paced, withReserved } from "#core/runtime/limiting.ts"
-import { Budget } from "#core/model/budget.ts"
+import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
+import { distanceOf, type ReadPlace } from "#replication/quorum/bucket-distance.ts"
+import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
 import { outcomeOfPut } from "#replication/quorum/put-health.ts"
+import { type QuorumStatus } from "#replication/quorum/quorum.ts"
 import { extraPutMs, within } from "#replication/quorum/timeouts.ts"
-import { distanceOf, type ReadPlace } from "../quorum/bucket-distance.ts"
-import { allBucketsOf } from "../quorum/expected-buckets.ts"
-import { type QuorumStatus } from "../quorum/quorum.ts"
-import { Pauses } from "./pauses.ts"
 import { copyLimits } from "./limits.ts"
+import { Pauses } from "./pauses.ts"
 
 /** The limits of one engine. */
 export interface CopyBudget {
@@ -158,7 +158,8 @@ export const noteResult = (
       ofTarget.failed++
       if (result.role === "source") return
       ofTarget.writeFailures++
-      return targetPauses.failed(name, monotonicMsOf(clock))
+      targetPauses.failed(name, monotonicMsOf(clock))
+      return
     case "closed":
   }
 }

@@ -19,17 +19,17 @@ import { Effect, Result } from "effect"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
-import { type ExpectedSegment } from "./scrub/scrub-plan.ts"
+import { within } from "#replication/quorum/timeouts.ts"
 import {
   type CopyEngine,
   type CopyResult,
-  validateSegment,
   isDamage,
   putInto,
   readTimeoutMsOf,
+  validateSegment,
   withValidCopy
 } from "./copy-engine.ts"
-import { within } from "#replication/quorum/timeouts.ts"
+import { type ExpectedSegment } from "./expected.ts"
 
 type CopyState =
   | { readonly kind: "valid" }

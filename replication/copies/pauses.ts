@@ -20,13 +20,15 @@ export class Pauses {
   }
 
   /**
-   * Records a failure. A failure during a pause is ignored, so concurrent attempts that all fail count as one failure.
+   * Records a failure, and returns the number of consecutive failures. A failure during a pause is ignored, so
+   * concurrent attempts that all fail count as one failure.
    */
-  failed(name: string, nowMs: number): void {
+  failed(name: string, nowMs: number): number {
     const before = this.#byName.get(name)
-    if (before !== undefined && before.untilMs > nowMs) return
+    if (before !== undefined && before.untilMs > nowMs) return before.failures
     const failures = (before?.failures ?? 0) + 1
     this.#byName.set(name, { failures, untilMs: nowMs + pauseAfter(failures, this.#backoff) })
+    return failures
   }
 
   ended(name: string): void {

@@ -22,7 +22,7 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { isMemberOf } from "../quorum/expected-buckets.ts"
-import { readExpectations } from "../copies/scrub/expectations.ts"
+import { readExpectations } from "#replication/copies/expected.ts"
 import { type Stores } from "./segment-loader.ts"
 import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 

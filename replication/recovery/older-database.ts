@@ -22,7 +22,7 @@ import { parseSegmentKey, segmentKeyFirst, segmentKeyPrefix } from "#core/segmen
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
-import { scrubLimits } from "../copies/scrub/limits.ts"
+import { scrubLimits } from "#replication/copies/limits.ts"
 import { readRestoreGuards } from "../copies/scrub/restore-guard.ts"
 
 interface Parts {

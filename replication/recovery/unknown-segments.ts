@@ -14,8 +14,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { parseSegmentKey, SEGMENTS_PREFIX, segmentKeyFirst, segmentKeyPrefix } from "#core/segment/segment-key.ts"
-import { withRetries } from "../copies/scrub/bucket-scrub.ts"
-import { afterSetOf } from "../copies/scrub/scrub-plan.ts"
+import { withRetries, afterSetOf } from "#replication/copies/present.ts"
 
 export interface StoredSegment {
   readonly address: SegmentAddress

@@ -6,7 +6,7 @@ import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { hasClusterIdentity } from "#replication/buckets/bucket-identity.ts"
 import { makeCopyEngine, repairBudgetOf } from "#replication/copies/copy-engine.ts"
-import { noteClosedThrough } from "#replication/copies/scrub/expectations.ts"
+import { noteClosedThrough } from "#replication/copies/expected.ts"
 import {
   findOrphanDeletionRisk,
   type FoundBucket,

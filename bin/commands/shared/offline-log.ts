@@ -7,7 +7,7 @@ import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type ScrubSource } from "#replication/copies/scrub/expectations.ts"
+import { type ScrubSource } from "#replication/copies/expected.ts"
 import { type CommandFailed, explainMetadata, failed } from "../../process/command-failed.ts"
 
 export const SHARD = 0

@@ -12,33 +12,26 @@
  */
 import { Array as Arr, Effect, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { logLimits } from "#core/log/limits.ts"
 import { risksByRegion, type SegmentAtRisk } from "#core/log/features/risks/segment-risks.ts"
-import { agentsForRole } from "#core/model/agent-profile.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
+import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { failureDomainOf } from "#regions/topology/topology.ts"
-import {
-  acceptsCopies,
-  type CopyEngine,
-  type CopyEngineOptions,
-  copySegment,
-  makeCopyEngine,
-  noteResult,
-  recordMissing
-} from "../copy-engine.ts"
-import { Pauses } from "../pauses.ts"
+import { failureDomainOf, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { distanceOf } from "#replication/quorum/bucket-distance.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { repairLimits } from "./limits.ts"
+import { type CopyEngine, type CopyEngineOptions, makeCopyEngine, recordMissing } from "../copy-engine.ts"
+import { repairLimits } from "../limits.ts"
+import { nearestAgents } from "../owners.ts"
+import { Pauses } from "../pauses.ts"
+import { type CopyTask, type DueCopy, reconcile, rowOf } from "../reconcile.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "submit" | "nowMs">
 
@@ -47,10 +40,17 @@ interface Repairer {
   readonly engine: CopyEngine
   readonly peers: PeerDirectory["Service"]
   readonly metrics: Metrics["Service"]
-  readonly pauses: Pauses
+  /** The buckets, nearest first. */
+  readonly targets: ReadonlyArray<CopyTask<Risk>>
   /** The monotonic time at which this agent first saw each segment that is at risk. */
   seenAtMs: ReadonlyMap<Uuid, number>
   repaired: number
+}
+
+/** A segment at risk, and the members of its set that are known to have it. */
+interface Risk extends DueCopy {
+  readonly set: TopologyBucketSet
+  readonly holders: Array<Bucket>
 }
 
 /** Starts the task, which runs until the scope closes. */
@@ -60,12 +60,21 @@ export const startAtRiskRepair = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, never, MetadataStore | QuorumStatus | PeerDirectory | Metrics | Scope.Scope> {
   const services = { store: yield* MetadataStore, quorum: yield* QuorumStatus }
   const backoff = { firstMs: repairLimits.atRiskCheckMs, maxMs: repairLimits.atRiskPauseMaxMs }
+  const engine = yield* makeCopyEngine({ ...options, ...services, pauseMaxMs: backoff.maxMs })
+  const nearestFirst = engine.buckets.toSorted((left, right) => distanceOf(engine, left) - distanceOf(engine, right))
   const repairer: Repairer = {
     log,
-    engine: yield* makeCopyEngine({ ...options, ...services, pauseMaxMs: backoff.maxMs }),
+    engine,
     peers: yield* PeerDirectory,
     metrics: yield* Metrics,
-    pauses: new Pauses(backoff, 2 * logLimits.segmentsAtRiskMax),
+    targets: nearestFirst.map((target) => ({
+      engine,
+      target,
+      concurrency: limits.repairsPerBucket,
+      retries: new Pauses(backoff, 2 * logLimits.segmentsAtRiskMax),
+      // A segment that its writer has confirmed meanwhile is leaving the list, and is skipped.
+      stay: ({ segmentId }) => (log.state.atRisk.has(segmentId) ? "stays" : "leaving")
+    })),
     seenAtMs: new Map(),
     repaired: 0
   }
@@ -94,64 +103,56 @@ const observeRisks = Effect.fnUntraced(function* (repairer: Repairer) {
 })
 
 const repairOverdue = Effect.fnUntraced(function* (repairer: Repairer) {
-  const { log, engine, metrics } = repairer
+  const { log, engine, metrics, targets } = repairer
   for (const segments of Arr.chunksOf(findOverdue(repairer), repairLimits.atRiskPerConfirmation)) {
-    const missing = yield* Effect.forEach(segments, (segment) => copyToQuorum(repairer, segment), {
-      concurrency: limits.repairsPerBucket
-    })
-    const durable = segments.filter((_segment, index) => missing[index] !== undefined)
+    const risks = segments.flatMap((segment) => riskOf(repairer, segment) ?? [])
+    for (const task of targets) {
+      const due = risks.filter((risk) => needsCopyIn(task.target, risk))
+      for (const { holders } of yield* reconcile(task, due)) holders.push(task.target)
+    }
+    const durable = risks.filter(hasQuorum)
     if (durable.length === 0) continue
-    for (const { createdAtMs } of durable) metrics.record.copyLagMs(Math.max(0, log.nowMs() - createdAtMs))
-    yield* recordMissing(
-      engine.store,
-      missing.flatMap((rows) => rows ?? [])
-    )
-    yield* log.submit({ kind: "confirm-copies", segmentIds: durable.map(({ segmentId }) => segmentId) })
+    for (const { address } of durable) metrics.record.copyLagMs(Math.max(0, log.nowMs() - address.createdAtMs))
+    yield* recordMissing(engine.store, durable.flatMap(missingRowsOf))
+    yield* log.submit({ kind: "confirm-copies", segmentIds: durable.map(({ address }) => address.segmentId) })
     repairer.repaired += durable.length
   }
 })
 
 /** Returns this agent's segments whose writer has had enough time to confirm them, oldest first. */
 const findOverdue = (repairer: Repairer): ReadonlyArray<SegmentAtRisk> => {
-  const { log, engine, peers, pauses, seenAtMs } = repairer
+  const { log, engine, peers, seenAtMs } = repairer
   const nowMs = monotonicMsOf(engine.clock)
   const { atRisk } = log.state
   repairer.seenAtMs = new Map(atRisk.keys().map((segmentId) => [segmentId, seenAtMs.get(segmentId) ?? nowMs]))
   if (atRisk.size === 0) return []
-  const members = peers.members()
-  const neighbours = members.filter(({ region }) => region === peers.self.region)
-  const repairers = agentsForRole("background", neighbours)
+  const repairers = nearestAgents(peers.members(), [[peers.self.region]], [])
   return [...atRisk.values()].filter(({ segmentId, region }) => {
     const delayMs = region === peers.self.region ? repairLimits.atRiskOriginDelayMs : repairLimits.atRiskDelayMs
-    const isDue = nowMs - repairer.seenAtMs.get(segmentId)! >= delayMs && !pauses.isPaused(segmentId, nowMs)
+    const isDue = nowMs - repairer.seenAtMs.get(segmentId)! >= delayMs
     return isDue && isOwner(peers.self, repairers, segmentId)
   })
 }
 
-/** Returns the copies that are still missing once the segment has a quorum, or undefined if it did not get one. */
-const copyToQuorum = Effect.fnUntraced(function* (
-  { log, engine, pauses }: Repairer,
-  segment: SegmentAtRisk
-): Effect.fn.Return<ReadonlyArray<MissingCopy> | undefined> {
-  const { segmentId } = segment
+const riskOf = ({ log, engine }: Repairer, segment: SegmentAtRisk): Risk | undefined => {
   const set = engine.bucketSets.get(segment.bucketSet)
-  if (set === undefined || !log.state.atRisk.has(segmentId)) return undefined
-  const members = engine.buckets.filter(({ name }) => set.buckets.includes(name))
-  const holders = members.filter(({ name }) => segment.ackedBuckets.includes(name))
-  const domains = new Set(holders.map((bucket) => failureDomainOf(bucket, set.failureDomain)))
-  for (const target of members.toSorted((left, right) => distanceOf(engine, left) - distanceOf(engine, right))) {
-    const domain = failureDomainOf(target, set.failureDomain)
-    if (domains.size >= set.writes || domains.has(domain) || !acceptsCopies(engine, target)) continue
-    const result = yield* copySegment(engine, segment, target)
-    noteResult(engine, target, result)
-    if (result.kind !== "copied" && result.kind !== "found") continue
-    holders.push(target)
-    domains.add(domain)
-  }
-  if (domains.size < set.writes) {
-    pauses.failed(segmentId, monotonicMsOf(engine.clock))
-    return undefined
-  }
-  const lacking = set.buckets.filter((bucket) => !holders.some(({ name }) => name === bucket))
-  return lacking.map((bucket) => ({ segmentId, objectKey: segmentKey(segment), bucket }))
-})
+  if (set === undefined || !log.state.atRisk.has(segment.segmentId)) return undefined
+  const holders = engine.buckets.filter(({ name }) => set.buckets.includes(name) && segment.ackedBuckets.includes(name))
+  return { address: segment, set, holders }
+}
+
+const domainsOf = ({ set, holders }: Risk): ReadonlySet<string> =>
+  new Set(holders.map((bucket) => failureDomainOf(bucket, set.failureDomain)))
+
+const hasQuorum = (risk: Risk): boolean => domainsOf(risk).size >= risk.set.writes
+
+/** Returns whether a copy in the bucket would bring the segment closer to its quorum. */
+const needsCopyIn = (bucket: Bucket, risk: Risk): boolean =>
+  risk.set.buckets.includes(bucket.name) &&
+  !hasQuorum(risk) &&
+  !domainsOf(risk).has(failureDomainOf(bucket, risk.set.failureDomain))
+
+const missingRowsOf = (risk: Risk): ReadonlyArray<MissingCopy> =>
+  risk.set.buckets
+    .filter((bucket) => !risk.holders.some(({ name }) => name === bucket))
+    .map((name) => rowOf(name, risk))

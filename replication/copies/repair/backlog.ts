@@ -6,7 +6,7 @@
  */
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
-import { repairLimits } from "./limits.ts"
+import { repairLimits } from "../limits.ts"
 
 interface BacklogDone {
   readonly copied: number

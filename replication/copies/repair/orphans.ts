@@ -3,22 +3,17 @@
  * garbage. Repair counts both as orphans, and stops trying to copy them.
  */
 import { Effect } from "effect"
-import { type CommitLog } from "#core/log/commit-log.ts"
+import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type SummaryParts } from "#replication/garbage-collection/summaries.ts"
 import { previewSweep } from "#replication/garbage-collection/unswept.ts"
-import { isProvenOrphan, type ScrubSource } from "#replication/copies/scrub/expectations.ts"
-import { repairLimits } from "./limits.ts"
-import { isOrphan } from "./repair-plan.ts"
-
-/**
- * What it means that no bucket has a segment. An `uncommitted` segment has no acknowledged records, but is too young to
- * be an orphan. A segment counts as `lost` whenever the log cannot prove otherwise.
- */
-export type Absence = "orphan" | "uncommitted" | "lost"
+import { areListsComplete, lookUpSegment, type ScrubSource } from "../expected.ts"
+import { repairLimits } from "../limits.ts"
+import { type Absence } from "../reconcile.ts"
 
 /**
  * Reads the log to its end first, because entries that this agent has not applied yet may refer to the segment. Returns
@@ -38,6 +33,21 @@ export const judgeAbsence = (
     Effect.map((isProven) => (isProven ? "orphan" : isUncommitted(state, address) ? "uncommitted" : "lost")),
     Effect.orElseSucceed(() => undefined)
   )
+
+/**
+ * Decides whether a segment that no bucket has is an orphan. No grace period is needed for such a segment. `isSettled`
+ * means that the segment cannot be committed in the future. That is also true of a segment that was committed and then
+ * garbage collected.
+ */
+const isProvenOrphan = Effect.fnUntraced(function* (
+  source: ScrubSource,
+  address: SegmentAddress,
+  isSettled: boolean
+): Effect.fn.Return<boolean, MetadataError | CommitLogError> {
+  const segment = yield* lookUpSegment(source, address)
+  if (segment !== undefined) return segment === "orphan"
+  return isSettled && (yield* areListsComplete(source.store, source.shard))
+})
 
 /** Returns false if `previewSweep` fails or is slow, so that it cannot hide the loss of a segment. */
 export const checkUnswept = (parts: SummaryParts, address: SegmentAddress): Effect.Effect<boolean> =>
@@ -85,3 +95,26 @@ const isOrphanInMemory = (state: LogState, { segmentId, createdAtMs }: SegmentAd
   })
   return isOrphan({ ...facts, isReferred, isAllResident })
 }
+
+/** The facts that the log state has about a segment that no bucket has. */
+interface SegmentFacts {
+  readonly createdAtMs: number
+  /**
+   * A segment that was created up to this time can no longer be committed. The log state keeps the ids of committed
+   * segments (`isRemembered`) only for a limited time.
+   */
+  readonly forgottenMs: number
+  readonly isRemembered: boolean
+  /** True if a run in memory belongs to this segment. */
+  readonly isReferred: boolean
+  /** True if all runs are in memory, so that no index page can refer to the segment. */
+  readonly isAllResident: boolean
+}
+
+/**
+ * Returns whether the segment was never committed and never will be. A segment's absence from the log state is not
+ * enough, because the log state also forgets committed segments after the orphan horizon. Index pages may still refer
+ * to those segments, but cannot be searched by segment.
+ */
+export const isOrphan = (facts: SegmentFacts): boolean =>
+  facts.createdAtMs <= facts.forgottenMs && !facts.isRemembered && !facts.isReferred && facts.isAllResident

@@ -1,5 +1,5 @@
 /**
- * Copies segments into the buckets that missed them, for as long as the agent runs.
+ * Passes the copies that buckets have missed to the loop (reconcile.ts), for as long as the agent runs.
  *
  * The rows of the table `missing_copies` are the work queue. Each bucket has its own worker that scans the rows
  * repeatedly, so an unavailable or slow bucket delays only its own copies. A row is deleted only when the copy was
@@ -8,45 +8,44 @@
  *
  * Repair logs the start and the end of each bucket's backlog, and each segment that cannot be repaired.
  */
-import { Context, Effect, type Scope, Layer } from "effect"
-import { chunksOf } from "effect/Array"
+import { Array as Arr, Context, Effect, Layer, type Scope } from "effect"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { limits } from "#core/model/limits.ts"
 import { isForeignSet } from "#core/model/topic-placement.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
-import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
-import { paced } from "#core/runtime/limiting.ts"
-import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { Pauses } from "#replication/copies/pauses.ts"
-import { CommitLog } from "#core/log/commit-log.ts"
-import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { inBackground } from "#core/ports/workers.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { paced } from "#core/runtime/limiting.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { parseSegmentKey } from "#core/segment/segment-key.ts"
+import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
+import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
+import { type Stay } from "#replication/quorum/expected-buckets.ts"
+import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import {
   type CopyBudget,
   type CopyCounters,
   type CopyEngine,
+  type CopyPlace,
   type CopyResult,
-  copySegment,
-  acceptsCopies,
   logOnce,
-  makeCopyEngine,
-  noteResult,
-  type CopyPlace
+  makeCopyEngine
 } from "../copy-engine.ts"
 import { replaceCopy } from "../copy-replacement.ts"
-import { type Stay } from "#replication/quorum/expected-buckets.ts"
-import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { type ScrubSource, lookUpSegment } from "../scrub/expectations.ts"
+import { lookUpSegment, type ScrubSource } from "../expected.ts"
+import { repairLimits } from "../limits.ts"
+import { repairersOf, shareOf } from "../owners.ts"
+import { Pauses } from "../pauses.ts"
+import { type Absence, type CopyTask, type DueCopy, type Outcome, reconcile } from "../reconcile.ts"
 import { MoveStatus } from "../tiering/tiering.ts"
-import { Backlog } from "./backlog.ts"
-import { repairLimits } from "./limits.ts"
-import { type Absence, checkUnswept, judgeAbsence } from "./orphans.ts"
-import { addressOf, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
 import { startAtRiskRepair } from "./at-risk-repair.ts"
+import { Backlog } from "./backlog.ts"
+import { checkUnswept, judgeAbsence } from "./orphans.ts"
 
 export interface RepairOptions extends CopyPlace, CopyBudget {
   /** The timeout of small reads. */
@@ -150,12 +149,12 @@ interface Repairer extends RepairOptions {
 class Worker {
   readonly target: Bucket
   readonly backlog = new Backlog()
-  readonly rowPauses = new Pauses(
+  readonly retries = new Pauses(
     { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs },
     repairLimits.repairRowsPaused
   )
-  /** The segments without an intact copy, by row. The map holds at most `repairLimits.repairRowsPaused` rows. */
-  lost = new Map<string, SegmentAddress | "uncommitted">()
+  /** The segments without an intact copy. The map holds at most `repairLimits.repairRowsPaused` segments. */
+  lost = new Map<Uuid, SegmentAddress | "uncommitted">()
   /** The replaced copies that have not been logged yet. */
   readonly replaced = { count: 0, firstKey: "" }
 
@@ -163,6 +162,28 @@ class Worker {
     this.target = target
   }
 }
+
+type RowKey = Pick<MissingCopy, "segmentId" | "bucket">
+
+type DueRow = MissingCopy & DueCopy
+
+/**
+ * Returns the address of the row's segment, or undefined if the key does not belong to that segment. Such a row cannot
+ * be repaired.
+ */
+export const addressOf = ({ segmentId, objectKey }: MissingCopy): SegmentAddress | undefined => {
+  const address = parseSegmentKey(objectKey)
+  return address?.segmentId === segmentId ? address : undefined
+}
+
+/** Returns the pause after a scan of all rows that took `scanMs`. */
+export const restAfterScan = (scanMs: number, hasRepaired: boolean): number =>
+  hasRepaired
+    ? repairLimits.repairCheckMs
+    : Math.min(
+        repairLimits.repairCheckMaxMs,
+        Math.max(repairLimits.repairCheckMs, scanMs * repairLimits.repairCheckShare)
+      )
 
 /** Scans this agent's share of the rows once, and returns whether any was repaired. */
 const scanRows = Effect.fnUntraced(function* (
@@ -177,10 +198,10 @@ const scanRows = Effect.fnUntraced(function* (
   backlog.startScan()
   do {
     const { mine, last } = yield* readRowsAfter(repairer, worker, after)
-    for (const rows of chunksOf(mine, repairLimits.repairRowsPerPage)) {
+    for (const rows of Arr.chunksOf(mine, repairLimits.repairRowsPerPage)) {
       if ((yield* repairRows(repairer, worker, rows)) > 0) hasRepaired = true
     }
-    for (const key of mine.map(rowKeyOf)) if (worker.lost.has(key)) stillLost.set(key, worker.lost.get(key)!)
+    for (const { segmentId: id } of mine) if (worker.lost.has(id)) stillLost.set(id, worker.lost.get(id)!)
     after = last
   } while (after !== undefined)
   backlog.finishScan()
@@ -230,48 +251,31 @@ const repairRows = Effect.fnUntraced(function* (
   worker: Worker,
   rows: ReadonlyArray<MissingCopy>
 ): Effect.fn.Return<number, MetadataError> {
-  const isRepaired = yield* Effect.forEach(rows, (row) => repairRow(repairer, worker, row), {
-    concurrency: limits.repairsPerBucket
-  })
-  const done = rows.filter((_, index) => isRepaired[index])
-  if (done.length > 0) yield* repairer.engine.store.forgetMissingCopies(done)
+  const { engine } = repairer
+  const { target, retries, lost } = worker
+  const due: Array<DueRow> = []
+  for (const row of rows) {
+    const address = addressOf(row)
+    if (address === undefined) yield* logLost(engine, row, "repair.invalid_key")
+    else due.push({ ...row, address })
+  }
+  const task: CopyTask<DueRow> = {
+    engine,
+    target,
+    retries,
+    concurrency: limits.repairsPerBucket,
+    isAbandoned: repairer.isAbandoned,
+    stay: (address) => repairer.stayIn(target.name, address),
+    replace: ({ address }) => replaceDamaged(repairer, address, target),
+    judge: ({ address }, found) => (found === "no-copy" ? explainAbsence(repairer, lost, address) : Effect.undefined),
+    report: (row, outcome) => noteOutcome(engine, worker, row, outcome)
+  }
+  const done = yield* reconcile(task, due)
+  if (done.length > 0) yield* engine.store.forgetMissingCopies(done)
   worker.backlog.forgotten(done.length)
-  for (const row of done) worker.lost.delete(rowKeyOf(row))
+  for (const { segmentId } of done) lost.delete(segmentId)
   yield* logReplaced(worker)
   return done.length
-})
-
-/** Returns whether the row may be deleted. */
-const repairRow = Effect.fnUntraced(function* (
-  repairer: Repairer,
-  worker: Worker,
-  row: MissingCopy
-): Effect.fn.Return<boolean> {
-  const { engine } = repairer
-  const { target, rowPauses } = worker
-  const rowKey = rowKeyOf(row)
-  const nowMs = monotonicMsOf(engine.clock)
-  const address = addressOf(row)
-  if (address !== undefined && repairer.isAbandoned(address)) return true
-  if (!acceptsCopies(engine, target) || rowPauses.isPaused(rowKey, nowMs)) return false
-  if (address === undefined) {
-    rowPauses.failed(rowKey, nowMs)
-    yield* logLost(engine, row, "repair.invalid_key")
-    return false
-  }
-  const stay = repairer.stayIn(target.name, address)
-  if (stay === "left") {
-    engine.counters[target.name]!.left++
-    rowPauses.ended(rowKey)
-    return true
-  }
-  // This segment is about to move, so repair skips it. Tiering copies it from any bucket that has it, and reports the
-  // segment if no bucket has it.
-  if (stay === "leaving") return false
-  const copied = row.isDamaged ? undefined : yield* copySegment(engine, address, target)
-  const isDamaged = copied === undefined || (copied.kind === "damaged" && copied.bucket === row.bucket)
-  const result = isDamaged ? yield* replaceDamaged(repairer, address, target) : copied
-  return yield* settle(repairer, worker, { row, address, isDamaged }, result)
 })
 
 /**
@@ -288,7 +292,7 @@ const replaceDamaged = (
   const later = (why: string): CopyResult => ({ kind: "failed", role: "source", bucket: target.name, why })
   const replaced = Effect.gen(function* () {
     const segment = yield* lookUpSegment(source, address)
-    // `settle` checks again whether the segment is an orphan.
+    // `explainAbsence` checks again whether the segment is an orphan.
     if (segment === "orphan") return { kind: "no-copy" } satisfies CopyResult
     if (segment === undefined) return later("the log does not list the segment, so its expected size is unknown")
     if (!(yield* isOurs(target))) return later("the bucket does not have this cluster's identity")
@@ -314,47 +318,32 @@ const explainAbsence = Effect.fnUntraced(function* (
   return yield* repairer.judgeAbsence(address)
 })
 
-const settle = Effect.fnUntraced(function* (
-  repairer: Repairer,
-  { target, backlog, rowPauses, replaced, lost }: Worker,
-  work: { readonly row: MissingCopy; readonly address: SegmentAddress; readonly isDamaged: boolean },
-  result: CopyResult
-): Effect.fn.Return<boolean> {
-  const { engine } = repairer
-  const { row, isDamaged } = work
-  const rowKey = rowKeyOf(row)
-  if (result.kind === "closed") return false
-  const absence = result.kind === "no-copy" ? yield* explainAbsence(repairer, lost, work.address) : undefined
-  if (absence === "orphan") {
-    engine.counters[target.name]!.orphans++
-    rowPauses.ended(rowKey)
-    return true
+/** Updates the status of the bucket's backlog, and logs a segment that cannot be repaired. */
+const noteOutcome = Effect.fnUntraced(function* (
+  engine: CopyEngine,
+  { backlog, replaced, lost }: Worker,
+  row: DueRow,
+  { isSettled, result, isReplacement = false, absence }: Outcome
+): Effect.fn.Return<void> {
+  if (result === undefined) return
+  if (isSettled) {
+    if (!isReplacement) backlog.repaired(result.kind === "copied" ? result.bytes : undefined)
+    else if (result.kind === "copied" && replaced.count++ === 0) replaced.firstKey = row.objectKey
+    return
   }
-  noteResult(engine, target, result, isDamaged ? "replaced" : "copied")
-  const isRepaired = result.kind === "copied" || result.kind === "found"
-  if (isRepaired && !isDamaged) {
-    backlog.repaired(result.kind === "copied" ? result.bytes : undefined)
-    rowPauses.ended(rowKey)
-    return true
+  const isAllDamaged = result.kind === "damaged" && isReplacement
+  if ((absence !== undefined || isAllDamaged) && lost.size < repairLimits.repairRowsPaused) {
+    lost.set(row.segmentId, absence === "uncommitted" ? absence : row.address)
   }
-  // The row's backoff grows even after a damaged copy was replaced successfully. If readers keep getting wrong bytes,
-  // the copy is replaced less and less often.
-  rowPauses.failed(rowKey, monotonicMsOf(engine.clock))
-  if (isRepaired) {
-    if (result.kind === "copied" && replaced.count++ === 0) replaced.firstKey = row.objectKey
-    return true
+  if (absence === "lost")
+    yield* logLost(engine, row, isReplacement ? "repair.only_copy_damaged" : "repair.segment_lost")
+  if (isAllDamaged) {
+    const fields = { bucket: row.bucket, key: row.objectKey, why: result.why }
+    yield* logOnce(engine, rowKeyOf(row), logEvent("repair.no_intact_copy", fields))
   }
-  const hasNoSource = absence !== undefined || (result.kind === "damaged" && isDamaged)
-  if (hasNoSource && lost.size < repairLimits.repairRowsPaused) {
-    lost.set(rowKey, absence === "uncommitted" ? absence : work.address)
-  }
-  if (absence === "lost") yield* logLost(engine, row, isDamaged ? "repair.only_copy_damaged" : "repair.segment_lost")
-  if (result.kind === "damaged" && isDamaged) {
-    const fields = { bucket: target.name, key: row.objectKey, why: result.why }
-    yield* logOnce(engine, rowKey, logEvent("repair.no_intact_copy", fields))
-  }
-  return false
 })
+
+const rowKeyOf = (row: RowKey): string => `${row.segmentId} ${row.bucket}`
 
 const logLost = (engine: CopyEngine, row: MissingCopy, event: EventName): Effect.Effect<void> =>
   logOnce(engine, rowKeyOf(row), logEvent(event, { missingIn: row.bucket, key: row.objectKey }))

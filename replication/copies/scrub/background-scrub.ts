@@ -5,7 +5,7 @@
  * creation time, and a period is closed when none of its segments can be committed any more. Each period is checked
  * once after it has closed. The check records missing copies that were not recorded because their writer died, replaces
  * damaged copies, and deletes orphans. From time to time, a slow full walk checks all periods again, and reads
- * a part of the copies to find damage (verification.ts). The progress of both kinds of check is stored in the database,
+ * a part of the copies to find damage (scrub-plan.ts). The progress of both kinds of check is stored in the database,
  * so another agent can continue where one stopped. If two agents scrub the same bucket, they only duplicate work.
  *
  * Progress is stored for each incarnation of a bucket (incarnation.ts), so a bucket that was replaced under the same
@@ -19,41 +19,47 @@ import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
+import { TokenBucket } from "#core/model/token-bucket.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type MetadataError, MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { inBackground } from "#core/ports/workers.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { TokenBucket } from "#core/model/token-bucket.ts"
+import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { timelineIn } from "#replication/archive/timelines.ts"
 import {
   type ExchangedAtMs,
-  type Incarnation,
-  type IncarnationOf,
   exchangedName,
-  incarnationName
+  type Incarnation,
+  incarnationName,
+  type IncarnationOf
 } from "#replication/buckets/incarnation.ts"
-import { timelineIn } from "#replication/archive/timelines.ts"
-import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { type CopyBudget, type CopyEngine, type CopyPlace, makeCopyEngine } from "../copy-engine.ts"
 import { isMemberOf, withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { repairersOf } from "../repair/repair-plan.ts"
+import { type CopyBudget, type CopyEngine, type CopyPlace, makeCopyEngine } from "../copy-engine.ts"
+import {
+  noteClosedThrough,
+  readClosedPastGrace,
+  readExpectations,
+  type ScrubSource,
+  type TimeRange
+} from "../expected.ts"
+import { scrubLimits } from "../limits.ts"
+import { repairersOf } from "../owners.ts"
+import { walkPeriods } from "../reconcile.ts"
 import { RepairStatus } from "../repair/repairer.ts"
-import { type BucketScrubber, ScrubCounters, type ScrubFinding, scrubBucket } from "./bucket-scrub.ts"
-import { type ScrubSource, readClosedPastGrace, readExpectations, noteClosedThrough } from "./expectations.ts"
-import { scrubLimits } from "./limits.ts"
+import { type BucketScrubber, scrubBucket, ScrubCounters, type ScrubFinding } from "./bucket-scrub.ts"
 import {
   type GuardWriter,
-  type RestoreGuards,
   laterLogText,
   readRestoreGuards,
+  type RestoreGuards,
   writeRestoreGuard
 } from "./restore-guard.ts"
-import { nextPartOf, withinBytes } from "./verification.ts"
-import { type WalkCursor, decodeWalk, encodeWalk } from "./scrub-plan.ts"
+import { decodeWalk, encodeWalk, nextPartOf, withinBytes } from "./scrub-plan.ts"
 
 export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
   readonly shard: number
@@ -157,9 +163,12 @@ export const make = Effect.fnUntraced(function* (
       pausesFirst: true
     })
     // Other agents may already be refilling the bucket, and the status must show that from the start.
-    yield* Effect.forkScoped(learnFilling(scrub, worker))
+    yield* startBackgroundTask({
+      work: learnFilling(scrub, worker),
+      pauseMs: (_checkMs, isKnown) => (isKnown === true ? scrubLimits.scrubScanMs : scrubLimits.fillingCheckMs)
+    })
   }
-  yield* Effect.forkScoped(keepRestoreGuard(scrub))
+  yield* startBackgroundTask({ work: keepRestoreGuard(scrub), pauseMs: scrubLimits.restoreGuardMs, pausesFirst: true })
   return BackgroundScrubStatus.of({
     counters: Object.fromEntries(workers.map(({ bucket, counters }) => [bucket.name, counters])),
     checkedToMs: (name) => workers.find(({ bucket }) => bucket.name === name)?.checkedToMs,
@@ -216,22 +225,22 @@ class Worker {
  * this database has. The others do so less often, because each check costs a LIST in every bucket, and because every
  * deletion is preceded by a check of its own.
  */
-const keepRestoreGuard = Effect.fnUntraced(function* (scrub: BackgroundScrub): Effect.fn.Return<never> {
+const keepRestoreGuard = (scrub: BackgroundScrub): Effect.Effect<void> => {
   const { store, peers, log } = scrub
   const writer: GuardWriter = { id: peers.self.session, notedMs: 0 }
-  for (let round = 0; ; round++) {
-    yield* Effect.sleep(scrubLimits.restoreGuardMs)
+  let rounds = 0
+  return Effect.gen(function* () {
+    const isCheckDue = rounds++ % scrubLimits.restoreGuardRoundsPerCheck === 0
     certainAfterMs(scrub)
     const isMine = isOwner(peers.self, agentsForRole("background", peers.members()), "witness")
-    if (!isMine && log.later === undefined && round % scrubLimits.restoreGuardRoundsPerCheck !== 0) continue
+    if (!isMine && log.later === undefined && !isCheckDue) return
     const seen = yield* checkForLaterLog(scrub)
     const seq = scrub.seq()
-    if (!isMine || seq === log.guardedSeq) continue
+    if (!isMine || seq === log.guardedSeq) return
     const guard = { writer, atMs: Math.max(0, scrub.nowMs()), known: seen?.known }
-    const written = yield* Effect.result(writeRestoreGuard(store, withoutEvacuated(scrub), guard))
-    if (written._tag === "Success") log.guardedSeq = seq
-  }
-})
+    if (yield* Effect.isSuccess(writeRestoreGuard(store, withoutEvacuated(scrub), guard))) log.guardedSeq = seq
+  })
+}
 
 /**
  * Returns the creation time after which orphans are deleted without an operator's confirmation. Every recovery starts a
@@ -273,13 +282,16 @@ const checkForLaterLog = Effect.fnUntraced(function* (scrub: BackgroundScrub) {
 
 type ScrubError = MetadataError | CommitLogError | ObjectStoreError
 
-const learnFilling = Effect.fnUntraced(function* (scrub: BackgroundScrub, worker: Worker) {
-  while (true) {
+/** Checks whether the bucket is being refilled, unless a check has succeeded before. Returns whether one has. */
+const learnFilling = (scrub: BackgroundScrub, worker: Worker): Effect.Effect<boolean> => {
+  let isKnown = false
+  return Effect.gen(function* () {
     const incarnation = scrub.incarnationOf(worker.bucket.name)
-    if (incarnation !== undefined && (yield* Effect.isSuccess(checkFilling(scrub, worker, incarnation)))) return
-    yield* Effect.sleep(scrubLimits.fillingCheckMs)
-  }
-})
+    if (!isKnown && incarnation !== undefined)
+      isKnown = yield* Effect.isSuccess(checkFilling(scrub, worker, incarnation))
+    return isKnown
+  })
+}
 
 const scrubWorkersBucket = Effect.fnUntraced(function* (
   scrub: BackgroundScrub,
@@ -412,18 +424,18 @@ const scrubNewPeriods = Effect.fnUntraced(function* (
   { set, names }: SetInBucket,
   toMs: number
 ): Effect.fn.Return<number, ScrubError> {
-  let doneMs = yield* scrub.store.progress(names.new)
-  while (doneMs < toMs && !isBehind(scrub, worker)) {
-    const expected = yield* readExpectations(scrub, { bucketSet: set.name, fromMs: doneMs, beforeMs: toMs })
+  const step = Effect.fnUntraced(function* (rest: TimeRange) {
+    if (isBehind(scrub, worker)) return undefined
+    const expected = yield* readExpectations(scrub, rest)
     const beforeMs = expected.timeRange.beforeMs ?? toMs
-    // The recorded closed time can move backwards if no agent has recorded it for a while (expectations.ts). A period
-    // that is no longer closed by that time is checked later.
-    if (expected.closedThroughMs < beforeMs - 1) break
+    // The recorded closed time can move backwards if no agent has recorded it for a while (expected.ts). A period that
+    // is no longer closed by that time is checked later.
+    if (expected.closedThroughMs < beforeMs - 1) return undefined
     yield* scrubBucket(makeScrubber(scrub, worker, set), worker.bucket, expected)
-    yield* scrub.store.noteProgress({ name: names.new, value: beforeMs })
-    doneMs = beforeMs
-  }
-  return doneMs
+    return beforeMs
+  })
+  const range = { bucketSet: set.name, fromMs: yield* scrub.store.progress(names.new), beforeMs: toMs }
+  return yield* walkPeriods(range, step, (value) => scrub.store.noteProgress({ name: names.new, value }))
 })
 
 /**
@@ -439,7 +451,7 @@ const continueWalk = Effect.fnUntraced(function* (
   const { store, intervalMs } = scrub
   const { clock } = scrub.engine
   let begunAtMs = yield* store.progress(names.begun)
-  let at: WalkCursor = decodeWalk(yield* store.progress(names.walk))
+  const at = decodeWalk(yield* store.progress(names.walk))
   if (begunAtMs === 0) {
     // No full walk is needed when a bucket is first scrubbed, because all existing segments are checked as new periods.
     yield* store.noteProgress({ name: names.whole, value: beganAtMs })
@@ -460,15 +472,15 @@ const continueWalk = Effect.fnUntraced(function* (
   const isRead = parts === 0 ? () => false : nextPartOf(finished, parts)
   const scrubber = { ...makeScrubber(scrub, worker, set), deepRate: scrub.engine.rate, isRead }
   const startedAtMs = monotonicMsOf(clock)
-  while (at.fromMs < toMs && !isBehind(scrub, worker)) {
-    if (monotonicMsOf(clock) - startedAtMs >= scrub.lookMs) return
-    const all = yield* readExpectations(scrub, { bucketSet: set.name, fromMs: at.fromMs, beforeMs: toMs })
+  const step = Effect.fnUntraced(function* (rest: TimeRange) {
+    if (isBehind(scrub, worker) || monotonicMsOf(clock) - startedAtMs >= scrub.lookMs) return undefined
+    const all = yield* readExpectations(scrub, rest)
     const expected = withinBytes(all, isRead, (scrub.bytesPerSecond * scrubLimits.verifyStepMs) / 1_000)
     yield* scrubBucket(scrubber, worker.bucket, expected)
-    at = { ...at, fromMs: expected.timeRange.beforeMs ?? toMs }
-    yield* store.noteProgress({ name: names.walk, value: encodeWalk(at) })
-  }
-  if (at.fromMs < toMs) return
+    return expected.timeRange.beforeMs ?? toMs
+  })
+  const record = (fromMs: number) => store.noteProgress({ name: names.walk, value: encodeWalk({ ...at, fromMs }) })
+  if ((yield* walkPeriods({ bucketSet: set.name, fromMs: at.fromMs, beforeMs: toMs }, step, record)) < toMs) return
   yield* store.noteProgress({ name: names.whole, value: begunAtMs })
   yield* store.noteProgress({ name: names.walk, value: encodeWalk({ walk: at.walk + 1, fromMs: 0 }) })
   if (parts === 0) return

@@ -11,22 +11,24 @@
  * Orphans are deleted one page at a time. Their rows in `missing_copies` are deleted first, because a row that outlived
  * all copies would report a lost segment forever. Every step may be interrupted and repeated.
  */
-import { Array as Arr, Effect, Schedule } from "effect"
+import { Array as Arr, Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
+import { type TokenBucket } from "#core/model/token-bucket.ts"
 import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError, type MissingCopy } from "#core/ports/metadata-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { type TokenBucket } from "#core/model/token-bucket.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { paced, withReserved } from "#core/runtime/limiting.ts"
-import { type CopyEngine, type CopyResult, copySegment, recordMissing } from "../copy-engine.ts"
-import { within } from "#replication/quorum/timeouts.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
+import { type CopyEngine, type CopyResult, recordMissing } from "../copy-engine.ts"
 import { replaceCopy, verifyCopy } from "../copy-replacement.ts"
-import { allBucketsOf, bucketsOf } from "#replication/quorum/expected-buckets.ts"
-import { type Expectations } from "./expectations.ts"
-import { scrubLimits } from "./limits.ts"
-import { type ExpectedSegment, type Finding, ObjectMerge } from "./scrub-plan.ts"
+import { type Expectations, type ExpectedSegment, shouldHave } from "../expected.ts"
+import { scrubLimits } from "../limits.ts"
+import { compareRange, type Finding, withRetries } from "../present.ts"
+import { type CopyTask, deleteCopies, type DueCopy, type Outcome, reconcile, rowOf } from "../reconcile.ts"
 
 export interface BucketScrubber {
   readonly engine: CopyEngine
@@ -99,34 +101,22 @@ export class ScrubCounters {
 export const scrubBucket = Effect.fnUntraced(function* (
   scrubber: BucketScrubber,
   bucket: Bucket,
-  { timeRange, expected, garbage, orphansToMs }: Expectations
+  expectations: Expectations
 ): Effect.fn.Return<ReadonlySet<Uuid>, ObjectStoreError | MetadataError> {
-  const { set, counters } = scrubber
+  const { set, counters, listRate } = scrubber
   const nowMs = scrubber.nowMs()
-  const merge = new ObjectMerge({
-    timeRange,
-    expected,
-    garbage,
-    orphansToMs,
-    isDue: ({ address }) => bucketsOf(set, address.createdAtMs, nowMs).should.includes(bucket.name)
-  })
+  const isDue = ({ address }: ExpectedSegment): boolean => shouldHave(set, bucket.name, address.createdAtMs, nowMs)
   const lacking = new Set<Uuid>()
-  for (let request = merge.request; request !== undefined; request = merge.request) {
-    yield* paced(scrubber.listRate, 1)
-    const list = bucket.store.list(request)
-    const heads = yield* withRetries(within(bucket, request.prefix, "list", scrubLimits.scrubCallMs, list))
+  yield* compareRange(bucket, { ...expectations, isDue, listRate }, (findings, heads) => {
     counters.objects += heads.length
     for (const { objectBytes } of heads) counters.objectBytes += objectBytes
-    yield* settlePage(scrubber, bucket, merge.page(heads), lacking)
-  }
+    return settlePage(scrubber, bucket, findings, lacking)
+  })
   return lacking
 })
 
-type Orphan = Extract<Finding, { kind: "orphan" }>
-
 /** A copy that is missing or damaged. Only a damaged copy has `why`. */
-interface Defect {
-  readonly segment: ExpectedSegment
+interface Defect extends ExpectedSegment, DueCopy {
   readonly why?: string
 }
 
@@ -140,22 +130,26 @@ const settlePage = Effect.fnUntraced(function* (
   const missing: Array<Defect> = []
   const damaged: Array<Defect> = []
   const present: Array<ExpectedSegment> = []
-  const orphans: Array<Orphan> = []
+  const orphans: Array<SegmentAddress> = []
   for (const finding of findings) {
     switch (finding.kind) {
       case "present":
         present.push(finding.segment)
         break
       case "missing":
-        missing.push(finding)
+        missing.push(finding.segment)
         break
       case "wrong-size": {
         const { segment, objectBytes } = finding
-        damaged.push({ segment, why: `it has ${objectBytes} bytes instead of ${segment.segmentBytes}` })
+        damaged.push({
+          ...segment,
+          isDamaged: true,
+          why: `it has ${objectBytes} bytes instead of ${segment.segmentBytes}`
+        })
         break
       }
       case "orphan":
-        orphans.push(finding)
+        orphans.push(finding.address)
         break
       case "undecided":
         counters.undecided++
@@ -175,7 +169,7 @@ const settlePage = Effect.fnUntraced(function* (
   counters.missing += missing.length
   counters.present += present.length - found.length
   counters.damaged += damaged.length
-  for (const { segment } of [...missing, ...damaged]) lacking.add(segment.address.segmentId)
+  for (const { address } of [...missing, ...damaged]) lacking.add(address.segmentId)
   yield* deleteOrphans(scrubber, bucket, orphans)
   yield* repairDefects(scrubber, bucket, { kind: "missing", defects: missing }, lacking)
   yield* repairDefects(scrubber, bucket, { kind: "damaged", defects: damaged }, lacking)
@@ -211,7 +205,7 @@ const readDeep = Effect.fnUntraced(function* (
   )
   return segments.flatMap((segment, index) => {
     const why = faults[index]
-    return why === undefined ? [] : [{ segment, why }]
+    return why === undefined ? [] : [{ ...segment, isDamaged: true, why }]
   })
 })
 
@@ -232,29 +226,28 @@ const findDamage = Effect.fnUntraced(function* (
 const deleteOrphans = Effect.fnUntraced(function* (
   scrubber: BucketScrubber,
   bucket: Bucket,
-  orphans: ReadonlyArray<Orphan>
+  orphans: ReadonlyArray<SegmentAddress>
 ): Effect.fn.Return<void, ObjectStoreError | MetadataError> {
   const { counters, set } = scrubber
   const { store } = scrubber.engine
   if (orphans.length === 0) return
   counters.orphans += orphans.length
   const afterMs = scrubber.deletesOrphansAfterMs()
-  const deletable = orphans.filter(({ address }) => address.createdAtMs > afterMs)
+  const deletable = orphans.filter(({ createdAtMs }) => createdAtMs > afterMs)
   if (scrubber.repairs === "nothing" || deletable.length === 0 || !(yield* scrubber.isOurs(bucket))) return
-  for (const batch of Arr.chunksOf(deletable, scrubLimits.scrubDeletesPerCall)) {
-    if (!(yield* scrubber.isNewest)) return
-    const rows = batch.flatMap(({ address: { segmentId } }) =>
-      allBucketsOf(set).map((bucket) => ({ segmentId, bucket, isDamaged: true as const }))
-    )
-    for (const some of Arr.chunksOf(rows, limits.missingCopiesPerBatch)) {
-      yield* store.forgetMissingCopies(some)
-    }
-    const keys = batch.map(({ head }) => head.key)
-    yield* withRetries(within(bucket, keys[0]!, "delete", scrubLimits.scrubCallMs, bucket.store.deleteMany(keys)))
-    counters.orphans -= batch.length
-    counters.orphansDeleted += batch.length
+  const confirm = Effect.fnUntraced(function* (batch: ReadonlyArray<SegmentAddress>) {
+    if (!(yield* scrubber.isNewest)) return undefined
+    const rows = batch.flatMap((address) => allBucketsOf(set).map((name) => rowOf(name, { address, isDamaged: true })))
+    for (const some of Arr.chunksOf(rows, limits.missingCopiesPerBatch)) yield* store.forgetMissingCopies(some)
+    return batch
+  })
+  const deleted = (count: number): void => {
+    counters.orphans -= count
+    counters.orphansDeleted += count
   }
-  yield* scrubber.report({ kind: "orphan", bucket: bucket.name, key: deletable[0]!.head.key, outcome: undefined })
+  const deletion = { bucket, batchSize: scrubLimits.scrubDeletesPerCall, confirm, isRetried: true, deleted }
+  if ((yield* deleteCopies(deletion, deletable)) === undefined) return
+  yield* scrubber.report({ kind: "orphan", bucket: bucket.name, key: segmentKey(deletable[0]!), outcome: undefined })
 })
 
 const repairDefects = Effect.fnUntraced(function* (
@@ -267,45 +260,24 @@ const repairDefects = Effect.fnUntraced(function* (
   if (defects.length === 0) return
   const isForeign = isForeignSet(set.name, engine.region)
   const isTried = !isForeign && (repairs === "now" || (repairs === "recorded" && kind === "damaged"))
-  const mayWrite = isTried && (yield* scrubber.isOurs(target))
+  const report = ({ objectKey: key, why }: Defect, { result }: Partial<Outcome> = {}): Effect.Effect<void> => {
+    if (result?.kind === "copied" || result?.kind === "found") counters.repaired++
+    if (result?.kind === "copied") counters.repairedBytes += result.bytes
+    return scrubber.report({ kind, bucket: target.name, key, outcome: result, why })
+  }
+  if (isTried && (yield* scrubber.isOurs(target))) {
+    const task: CopyTask<Defect> =
+      kind === "missing"
+        ? { engine, target, report, concurrency: limits.repairsPerBucket }
+        : { engine, target, report, concurrency: 1, replace: (defect) => replaceCopy(engine, defect, target) }
+    for (const { address } of yield* reconcile(task, defects)) lacking.delete(address.segmentId)
+    return
+  }
   // Recording a missing copy does not change the bucket, so it is done even if the bucket's identity cannot be read at
   // the moment.
-  if (!mayWrite && (repairs === "recorded" || (repairs === "now" && isForeign)))
-    yield* record(engine, target, kind, defects)
-  const repair = Effect.fnUntraced(function* ({ segment, why }: Defect) {
-    const copy =
-      kind === "missing" ? copySegment(engine, segment.address, target) : replaceCopy(engine, segment, target)
-    const outcome = mayWrite ? yield* copy : undefined
-    if (outcome?.kind === "copied" || outcome?.kind === "found") {
-      lacking.delete(segment.address.segmentId)
-      counters.repaired++
-      if (outcome.kind === "copied") counters.repairedBytes += outcome.bytes
-    }
-    yield* scrubber.report({ kind, bucket: target.name, key: segment.objectKey, outcome, why })
-  })
-  yield* Effect.forEach(defects, repair, {
-    concurrency: kind === "missing" ? limits.repairsPerBucket : 1,
-    discard: true
-  })
+  if (repairs === "recorded" || (repairs === "now" && isForeign)) {
+    const rows = defects.map((defect) => rowOf(target.name, defect))
+    yield* recordMissing(engine.store, rows)
+  }
+  for (const defect of defects) yield* report(defect)
 })
-
-const record = (
-  { store }: CopyEngine,
-  { name: bucket }: Bucket,
-  kind: "missing" | "damaged",
-  defects: ReadonlyArray<Defect>
-): Effect.Effect<void, MetadataError> => {
-  const rows = defects.map(({ segment: { address, objectKey } }): MissingCopy => {
-    const row = { segmentId: address.segmentId, objectKey, bucket }
-    return kind === "damaged" ? { ...row, isDamaged: true } : row
-  })
-  return recordMissing(store, rows)
-}
-
-/** Retries a request, because a long walk should not fail on one lost request. */
-export const withRetries = <A>(call: Effect.Effect<A, ObjectStoreError>): Effect.Effect<A, ObjectStoreError> =>
-  Effect.retry(call, {
-    while: ({ isRetryable }) => isRetryable,
-    times: scrubLimits.scrubAttemptsMax - 1,
-    schedule: Schedule.spaced(scrubLimits.scrubRetryMs)
-  })

@@ -9,22 +9,20 @@
 import { Effect, Result } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { plural } from "#core/model/text/formatting.ts"
-import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { portLimits } from "#core/ports/limits.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { paced } from "#core/runtime/limiting.ts"
-import { within } from "#replication/quorum/timeouts.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
 import { CLUSTER_KEY } from "#replication/buckets/bucket-identity.ts"
-import { allBucketsOf, bucketsOf } from "#replication/quorum/expected-buckets.ts"
+import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
 import { WRITE_CHECK_PREFIX } from "#replication/quorum/write-check.ts"
-import { type BucketScrubber, scrubBucket, ScrubCounters, type ScrubFinding, withRetries } from "./bucket-scrub.ts"
-import { type Expectations, type ScrubSource, readExpectations } from "./expectations.ts"
-import { scrubLimits } from "./limits.ts"
+import { type Expectations, readExpectations, type ScrubSource, shouldHave } from "../expected.ts"
+import { afterSetOf, listPage, withRetries } from "../present.ts"
+import { type BucketScrubber, scrubBucket, ScrubCounters, type ScrubFinding } from "./bucket-scrub.ts"
 import { laterLogText, readRestoreGuards, RESTORE_GUARD_PREFIX } from "./restore-guard.ts"
-import { afterSetOf } from "./scrub-plan.ts"
 
 export interface FullScrub extends Omit<BucketScrubber, "set" | "counters" | "listRate"> {
   readonly source: ScrubSource
@@ -113,9 +111,8 @@ const scrubTimeRange = Effect.fnUntraced(function* (
   report.segments += expectations.expected.length
   for (const segment of expectations.expected) {
     const { segmentId, createdAtMs } = segment.address
-    const due = bucketsOf(set, createdAtMs, nowMs).should
     const isWhole = report.buckets.every(({ bucket, failure }, index) => {
-      if (!due.includes(bucket)) return true
+      if (!shouldHave(set, bucket, createdAtMs, nowMs)) return true
       return failure === undefined && !scrubbed[index]!.has(segmentId)
     })
     if (isWhole) report.whole++
@@ -156,9 +153,7 @@ const findForeign = Effect.fnUntraced(function* (scrub: FullScrub, bucket: Bucke
   let after: string | undefined
   while (true) {
     yield* paced(scrub.listRateOf(name), 1)
-    const request = { prefix: "", limit: portLimits.listKeysMax, ...(after === undefined ? {} : { after }) }
-    const list = within(bucket, "", "list", scrubLimits.scrubCallMs, bucket.store.list(request))
-    const listed = yield* Effect.result(withRetries(list))
+    const listed = yield* Effect.result(withRetries(listPage(bucket, "", after)))
     if (Result.isFailure(listed)) return { bucket: name, objects, first, failure: listed.failure.message }
     const heads = listed.success
     let jump: string | undefined

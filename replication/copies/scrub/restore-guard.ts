@@ -21,12 +21,13 @@
  *   database and its copy, each must detect the other.
  */
 import { Array as Arr, Effect, Result } from "effect"
-import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { within } from "#replication/quorum/timeouts.ts"
-import { scrubLimits } from "./limits.ts"
+import { copyLimits, scrubLimits } from "../limits.ts"
+import { listPage } from "../present.ts"
 
 export const RESTORE_GUARD_PREFIX = "meridian-witness/"
 const PATTERN = /^meridian-witness\/([0-9a-f]{32})-(\d{15})$/
@@ -101,18 +102,9 @@ const listGuardKeys = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<string>, ObjectStoreError> {
   const keys: Array<string> = []
   while (true) {
-    const after = keys.at(-1)
-    const limit = portLimits.listKeysMax
-    const request = { prefix: RESTORE_GUARD_PREFIX, limit, ...(after === undefined ? {} : { after }) }
-    const heads = yield* within(
-      bucket,
-      RESTORE_GUARD_PREFIX,
-      "list",
-      scrubLimits.scrubCallMs,
-      bucket.store.list(request)
-    )
+    const heads = yield* listPage(bucket, RESTORE_GUARD_PREFIX, keys.at(-1))
     for (const { key } of heads) keys.push(key)
-    if (heads.length < limit) return keys
+    if (heads.length < portLimits.listKeysMax) return keys
   }
 })
 
@@ -144,12 +136,12 @@ export const writeRestoreGuard = Effect.fnUntraced(function* (
   writer.notedMs = atMs
   const key = restoreGuardKey(writer.id, atMs)
   const write = Effect.fnUntraced(function* (bucket: Bucket) {
-    const put = within(bucket, key, "put", scrubLimits.scrubCallMs, bucket.store.put(key, [Buffer.from("{}\n")]))
+    const put = within(bucket, key, "put", copyLimits.bucketCallMs, bucket.store.put(key, [Buffer.from("{}\n")]))
     if (Result.isFailure(yield* Effect.result(put))) return
     const old = new Set([...(known?.get(bucket.name) ?? []), ...last])
     old.delete(key)
     for (const some of Arr.chunksOf([...old], scrubLimits.scrubDeletesPerCall)) {
-      yield* Effect.ignore(within(bucket, some[0], "delete", scrubLimits.scrubCallMs, bucket.store.deleteMany(some)))
+      yield* Effect.ignore(within(bucket, some[0], "delete", copyLimits.bucketCallMs, bucket.store.deleteMany(some)))
     }
   })
   yield* Effect.forEach(buckets, write, { concurrency: "unbounded", discard: true })

@@ -1,165 +1,31 @@
 /**
- * Classifies the objects of a bucket: which are as expected, and which may be deleted [pure].
+ * Encodes the cursor of a full walk, and selects the copies that the walk reads and verifies [pure].
  *
- * A listing is sorted by segment key, and so are the expected segments. The two are merged one time range and one page
- * at a time, so any number of segments can be processed.
- *
- * Invariants:
- * - An expected segment is never an orphan, whatever its creation time.
- * - An object is an orphan only if its key is a segment key of this set, it is not expected, and it was created at or
- *   before `orphansToMs`. Up to that time, every segment that can ever be referenced is known (docs/internals/decisions/0018).
+ * The segments are divided into *parts* by their ids, and each walk verifies the next part. With the default settings,
+ * a weekly walk reads a quarter of the bucket, so every copy is verified once in four weeks.
  */
-import { limits } from "#core/model/limits.ts"
-import { portLimits } from "#core/ports/limits.ts"
+import { periodOf } from "#core/log/format/segment-list.ts"
 import { assert } from "#core/model/assert.ts"
-import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
-import { type Uuid } from "#core/model/uuid.ts"
-import { type ObjectHead } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { parseSegmentKey, segmentKey, segmentKeyFirst, segmentKeyPrefix } from "#core/segment/segment-key.ts"
+import { limits } from "#core/model/limits.ts"
+import { crc32c } from "#core/records/crc32c.ts"
+import { type Expectations, type ExpectedSegment } from "../expected.ts"
 
-/** A half-open range of creation times in one bucket set. It has no end if `beforeMs` is undefined. */
-export interface TimeRange {
-  readonly bucketSet: string
-  readonly fromMs: number
-  readonly beforeMs: number | undefined
-}
+export type Selection = (segment: ExpectedSegment) => boolean
 
-export interface ExpectedSegment {
-  readonly address: SegmentAddress
-  readonly objectKey: string
-  readonly segmentBytes: number
-}
+/** `finished` is the number of parts that all earlier walks have verified. */
+export const nextPartOf =
+  (finished: number, parts: number): Selection =>
+  ({ address }) =>
+    crc32c(Buffer.from(address.segmentId)) % parts === finished % parts
 
-export type Finding =
-  | { readonly kind: "missing"; readonly segment: ExpectedSegment }
-  /** The object exists and has the right size. */
-  | { readonly kind: "present"; readonly segment: ExpectedSegment }
-  /** The segment should exist, but need not be in this bucket. Tiering decides when it is deleted from this bucket. */
-  | { readonly kind: "extra"; readonly segment: ExpectedSegment }
-  | { readonly kind: "wrong-size"; readonly segment: ExpectedSegment; readonly objectBytes: number }
-  | { readonly kind: "orphan"; readonly address: SegmentAddress; readonly head: ObjectHead }
-  /**
-   * The scrub has found no reference to the segment, but cannot prove that it is an orphan. A reference may exist, or
-   * may have existed until recently.
-   */
-  | { readonly kind: "undecided"; readonly head: ObjectHead }
-  /** Garbage collection deletes the segment after `storage.free.delay.ms`. */
-  | { readonly kind: "garbage"; readonly head: ObjectHead }
-  /** The key is not a segment key, or belongs to another set. */
-  | { readonly kind: "foreign"; readonly head: ObjectHead }
-
-/** Returns the segments without duplicates, sorted by key. */
-export const expectedSegments = (
-  bucketSet: string,
-  segments: Iterable<ListedSegment>
-): ReadonlyArray<ExpectedSegment> => {
-  const byKey = new Map<string, ExpectedSegment>()
-  for (const { segmentId, createdAtMs, segmentBytes } of segments) {
-    const address = { segmentId, createdAtMs, bucketSet }
-    const objectKey = segmentKey(address)
-    byKey.set(objectKey, { address, objectKey, segmentBytes })
-  }
-  return [...byKey.values()].sort((left, right) => (left.objectKey < right.objectKey ? -1 : 1))
-}
-
-/**
- * Compares one bucket's objects in a time range with the expected segments. The pages of the listing must arrive in key
- * order.
- */
-export class ObjectMerge {
-  readonly #timeRange: TimeRange
-  readonly #expected: ReadonlyArray<ExpectedSegment>
-  readonly #garbage: ReadonlySet<Uuid> | undefined
-  readonly #orphansToMs: number
-  readonly #isDue: (segment: ExpectedSegment) => boolean
-  /** The exclusive upper end of the range's keys, or undefined if the range extends to the end of the set. */
-  readonly #endKey: string | undefined
-  #next = 0
-  #afterKey: string
-  #isOver = false
-
-  /**
-   * `orphansToMs` is -1 if no object may be classified as an orphan. `isDue` returns whether the bucket should have a
-   * segment.
-   */
-  constructor(options: {
-    readonly timeRange: TimeRange
-    readonly expected: ReadonlyArray<ExpectedSegment>
-    readonly garbage?: ReadonlySet<Uuid>
-    readonly orphansToMs: number
-    readonly isDue: (segment: ExpectedSegment) => boolean
-  }) {
-    const { bucketSet, fromMs, beforeMs } = options.timeRange
-    this.#timeRange = options.timeRange
-    this.#expected = options.expected
-    this.#garbage = options.garbage
-    this.#orphansToMs = options.orphansToMs
-    this.#isDue = options.isDue
-    this.#afterKey = fromMs === 0 ? segmentKeyPrefix(bucketSet) : segmentKeyFirst({ bucketSet, createdAtMs: fromMs })
-    this.#endKey = beforeMs === undefined ? undefined : segmentKeyFirst({ bucketSet, createdAtMs: beforeMs })
-  }
-
-  /** The next list request, or undefined if the range is finished. */
-  get request(): { readonly prefix: string; readonly after: string; readonly limit: number } | undefined {
-    if (this.#isOver) return undefined
-    return { prefix: segmentKeyPrefix(this.#timeRange.bucketSet), after: this.#afterKey, limit: portLimits.listKeysMax }
-  }
-
-  /** Processes the response to `request`. */
-  page(heads: ReadonlyArray<ObjectHead>): ReadonlyArray<Finding> {
-    assert(!this.#isOver, "a page arrives only after it was requested")
-    const findings: Array<Finding> = []
-    for (const head of heads) {
-      assert(head.key > this.#afterKey, "a list is in the order of its keys")
-      if (this.#endKey !== undefined && head.key >= this.#endKey) {
-        this.#isOver = true
-        break
-      }
-      this.#afterKey = head.key
-      this.#missingBefore(head.key, findings)
-      findings.push(this.#decide(head))
-    }
-    this.#isOver ||= heads.length < portLimits.listKeysMax
-    if (this.#isOver) this.#missingBefore(undefined, findings)
-    return findings
-  }
-
-  #missingBefore(key: string | undefined, findings: Array<Finding>): void {
-    for (let next = this.#expected[this.#next]; next !== undefined; next = this.#expected[this.#next]) {
-      if (key !== undefined && next.objectKey >= key) return
-      if (this.#isDue(next)) findings.push({ kind: "missing", segment: next })
-      this.#next++
-    }
-  }
-
-  #decide(head: ObjectHead): Finding {
-    const next = this.#expected[this.#next]
-    if (next?.objectKey === head.key) {
-      this.#next++
-      if (!this.#isDue(next)) return { kind: "extra", segment: next }
-      return next.segmentBytes === head.objectBytes
-        ? { kind: "present", segment: next }
-        : { kind: "wrong-size", segment: next, objectBytes: head.objectBytes }
-    }
-    const address = parseSegmentKey(head.key)
-    if (address?.bucketSet !== this.#timeRange.bucketSet) return { kind: "foreign", head }
-    if (this.#garbage?.has(address.segmentId) === true) return { kind: "garbage", head }
-    return address.createdAtMs <= this.#orphansToMs ? { kind: "orphan", address, head } : { kind: "undecided", head }
-  }
-}
-
-/**
- * If the key belongs to one of these sets, returns a key that sorts after all segments of that set. A listing that
- * continues after the returned key skips the set.
- */
-export const afterSetOf = (key: string, bucketSets: Iterable<string>): string | undefined => {
-  for (const bucketSet of bucketSets) {
-    const prefix = segmentKeyPrefix(bucketSet)
-    // This key sorts after all segment keys of the set, because none of them has a greater character or is longer.
-    if (key.startsWith(prefix)) return prefix.padEnd(limits.objectKeyBytesMax, "z")
-  }
-  return undefined
+/** Ends the range with the period in which the selected segments reach `bytesMax`, so that progress is stored often. */
+export const withinBytes = (all: Expectations, isRead: Selection, bytesMax: number): Expectations => {
+  let bytes = 0
+  const last = all.expected.find((segment) => isRead(segment) && (bytes += segment.segmentBytes) >= bytesMax)
+  if (last === undefined) return all
+  const beforeMs = periodOf(last.address.createdAtMs) + limits.segmentListPeriodMs
+  const expected = all.expected.filter(({ address }) => address.createdAtMs < beforeMs)
+  return { ...all, timeRange: { ...all.timeRange, beforeMs }, expected }
 }
 
 /** The cursor of a full walk. When a walk finishes, the next one starts from the beginning. */

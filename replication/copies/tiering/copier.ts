@@ -17,28 +17,36 @@
  * grows.
  */
 import { Effect } from "effect"
-import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
-import { assert } from "#core/model/assert.ts"
-import { pauseAfter } from "#core/model/backoff.ts"
+import { periodOf } from "#core/log/format/segment-list.ts"
+import { Budget } from "#core/model/budget.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
-import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { incarnationName } from "#replication/buckets/incarnation.ts"
-import { type CopyEngine, type CopyResult, copySegment, acceptsCopies, logOnce, noteResult } from "../copy-engine.ts"
-import { verifyCopy } from "../copy-replacement.ts"
-import { decodeList, listReader } from "#replication/garbage-collection/garbage-lists.ts"
-import { logEvent } from "#core/telemetry/log-events.ts"
-import { Budget } from "#core/model/budget.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
-import { areListsComplete } from "../scrub/expectations.ts"
-import { type ExpectedSegment } from "../scrub/scrub-plan.ts"
-import { tieringLimits } from "./limits.ts"
-import { findReferenced } from "./source-cleaner.ts"
-import { type MovingSet, emptiedName, movedName } from "./tiering-plan.ts"
-import { type Tiering } from "./tiering-parts.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { incarnationName } from "#replication/buckets/incarnation.ts"
+import { acceptsCopies, type CopyEngine, type CopyResult, logOnce, recordMissing } from "../copy-engine.ts"
+import { verifyCopy } from "../copy-replacement.ts"
+import {
+  areListsComplete,
+  type ExpectedSegment,
+  readSegments,
+  type ResidentSegment,
+  type TimeRange
+} from "../expected.ts"
+import { tieringLimits } from "../limits.ts"
+import { Pauses } from "../pauses.ts"
+import { type CopyTask, isDamagedIn, type Outcome, reconcile, rowOf, walkPeriods } from "../reconcile.ts"
+import { findReferenced, type Tiering } from "./tiering-parts.ts"
+import { emptiedName, movedName, type MovingSet } from "./tiering-plan.ts"
+
+const makeRetries = (): Pauses =>
+  new Pauses(
+    { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs },
+    tieringLimits.moveStuckMax + tieringLimits.movesPerBatch
+  )
 
 export class Copier {
   readonly engine: CopyEngine
@@ -50,14 +58,14 @@ export class Copier {
   movedMs = 0
   /** Every segment created before this time is in the target or is stuck. This time is never earlier than `movedMs`. */
   walkedMs = 0
-  readonly stuck = new StuckSegments()
+  /** The segments from `walkedMs` on that are in the target or are stuck, with their creation times. */
+  readonly walked = new Map<Uuid, number>()
   /**
-   * The segments that are known to be in the target. `residentDone` holds the segments that runs in memory refer to,
-   * and is cleared when the copier has read all segment lists. `listedDone` holds the segments of the period that the
-   * copier is reading.
+   * The segments that could not be moved and were skipped. They are tracked only in memory: after a crash, the copier
+   * restarts from the recorded progress, which is before all of them.
    */
-  readonly residentDone = new Set<Uuid>()
-  readonly listedDone = new Set<Uuid>()
+  readonly stuck = new Map<Uuid, ExpectedSegment>()
+  retries = makeRetries()
   /** The creation time before which segments are ready to be copied, as of the last check. */
   closedThroughMs = 0
   isOverdueLogged = false
@@ -93,8 +101,9 @@ export const copyClosed = Effect.fnUntraced(function* (
     restart(copier)
   }
   copier.movedMs = yield* store.progress(name)
-  copier.walkedMs = Math.max(copier.walkedMs, copier.movedMs)
-  stuck.movedBefore(copier.movedMs)
+  walkTo(copier, copier.movedMs)
+  // Another agent may have recorded that a stuck segment has moved or is no longer needed.
+  for (const [segmentId, { address }] of stuck) if (address.createdAtMs < copier.movedMs) stuck.delete(segmentId)
   if (!tiering.isMine(set, name)) {
     // Another agent owns the task now. This agent must not rely on its earlier results if it gets the task back.
     restart(copier)
@@ -108,97 +117,64 @@ export const copyClosed = Effect.fnUntraced(function* (
     if (!(yield* areListsComplete(store, tiering.shard))) {
       return yield* logOnce(engine, "lists begin later than the log", logEvent("tiering.waiting_for_lists"))
     }
-    if (!(yield* copyEach(tiering, copier, stuck.due(monotonicMsOf(engine.clock)))))
-      return yield* recordProgress(copier)
-    const resident = [...segments].filter(
-      ({ bucketSet, createdAtMs }) => bucketSet === set.name && createdAtMs >= copier.walkedMs && createdAtMs < beforeMs
+    yield* reconcile(taskOf(tiering, copier), [...stuck.values()])
+    yield* recordProgress(copier, copier.walkedMs)
+    const residents = [...segments]
+    yield* walkPeriods(
+      { bucketSet: set.name, fromMs: copier.walkedMs, beforeMs },
+      (rest) => copyRange(tiering, copier, { name, residents, rest }),
+      (walkedMs) => recordProgress(copier, walkedMs)
     )
-    resident.sort((left, right) => left.createdAtMs - right.createdAtMs)
-    if (yield* copyNew(tiering, copier, resident, copier.residentDone)) yield* copyListed(tiering, copier, beforeMs)
-    yield* recordProgress(copier)
   }
   yield* logOverdue(copier)
 })
 
 const restart = (copier: Copier): void => {
   copier.stuck.clear()
-  copier.residentDone.clear()
-  copier.listedDone.clear()
+  copier.walked.clear()
+  copier.retries = makeRetries()
   copier.walkedMs = copier.movedMs
 }
 
-const copyListed = Effect.fnUntraced(function* (tiering: Tiering, copier: Copier, beforeMs: number) {
-  const { set, name, engine, walkedMs: fromMs } = copier
-  const range = { shard: tiering.shard, bucketSet: set.name, fromMs, beforeMs }
-  const next = listReader(engine.store, { ...range, listsPerRead: tieringLimits.moveListsPerRead })
-  while (name !== undefined && tiering.isMine(set, name)) {
-    const lists = yield* next
-    for (const list of lists) {
-      if (!(yield* copyNew(tiering, copier, yield* decodeList(list), copier.listedDone))) return
-      // More lists of the same period may follow, so only the segments created before this period are done.
-      walkTo(copier, list.periodMs)
-    }
-    // Only an empty response marks the end, because the store returns fewer lists than requested if they are long.
-    if (lists.length === 0) {
-      walkTo(copier, beforeMs)
-      copier.residentDone.clear()
-      return
-    }
-    yield* recordProgress(copier)
-  }
-})
-
-const walkTo = (copier: Copier, walkedMs: number): void => {
-  if (walkedMs <= copier.walkedMs) return
-  copier.walkedMs = walkedMs
-  copier.listedDone.clear()
-}
-
-const copyNew = (tiering: Tiering, copier: Copier, segments: ReadonlyArray<ListedSegment>, done: Set<Uuid>) => {
-  const isNew = ({ segmentId }: ListedSegment): boolean =>
-    !copier.residentDone.has(segmentId) && !done.has(segmentId) && !copier.stuck.has(segmentId)
-  return copyEach(tiering, copier, segments.filter(isNew), done)
-}
-
 /**
- * Returns false if it stopped early, because the target accepts no writes or too many segments are stuck. `done` is
- * omitted when the stuck segments are retried.
+ * Copies the first segments of the range, and returns the time that it has reached. Returns undefined if it stopped
+ * early, because the target accepts no writes, too many segments are stuck, or another agent has taken over.
  */
-const copyEach = Effect.fnUntraced(function* (
+const copyRange = Effect.fnUntraced(function* (
   tiering: Tiering,
   copier: Copier,
-  segments: ReadonlyArray<ListedSegment>,
-  done?: Set<Uuid>
-): Effect.fn.Return<boolean, MetadataError> {
-  const { stuck } = copier
-  let isStopped = false
-  const copy = Effect.fnUntraced(function* (segment: ListedSegment) {
-    const isFull = done !== undefined && stuck.isFull
-    if (isStopped || isFull || !(yield* copyOne(tiering, copier, segment))) isStopped = true
-    else if (!stuck.has(segment.segmentId)) done?.add(segment.segmentId)
-  })
-  yield* Effect.forEach(segments, copy, { concurrency: tieringLimits.movesAtOnce, discard: true })
-  return !isStopped
+  work: { readonly name: string; readonly residents: ReadonlyArray<ResidentSegment>; readonly rest: TimeRange }
+): Effect.fn.Return<number | undefined, MetadataError> {
+  const { engine, set, target, stuck, walked } = copier
+  const mayContinue = (): boolean =>
+    acceptsCopies(engine, target) && stuck.size < tieringLimits.moveStuckMax && tiering.isMine(set, work.name)
+  if (!mayContinue()) return undefined
+  const { timeRange, expected } = yield* readSegments(tiering, work.residents, work.rest)
+  const isOpen = ({ address }: ExpectedSegment): boolean => !walked.has(address.segmentId)
+  const open = expected.filter(isOpen)
+  while (open.length > 0) {
+    const batch = open.splice(0, Math.min(tieringLimits.movesPerBatch, tieringLimits.moveStuckMax - stuck.size))
+    yield* reconcile(taskOf(tiering, copier), batch)
+    const firstOpen = batch.findIndex(isOpen)
+    const last = (firstOpen < 0 ? batch : batch.slice(0, firstOpen)).at(-1)
+    // More segments of the same period may follow, so only the segments created before this period are done.
+    if (last !== undefined) yield* recordProgress(copier, periodOf(last.address.createdAtMs))
+    if (firstOpen >= 0 || (open.length > 0 && !mayContinue())) return undefined
+  }
+  return timeRange.beforeMs
 })
 
-/** Returns false if the target accepts no writes. */
-const copyOne = Effect.fnUntraced(function* (
-  tiering: Tiering,
-  copier: Copier,
-  listed: ListedSegment
-): Effect.fn.Return<boolean, MetadataError> {
-  const { engine, target, set } = copier
-  if (!acceptsCopies(engine, target)) return false
-  const { segmentId, createdAtMs, segmentBytes } = listed
-  const address = { segmentId, createdAtMs, bucketSet: set.name }
-  if (tiering.isAbandoned(address)) {
-    copier.stuck.moved(segmentId)
-    return true
-  }
-  const segment = { address, objectKey: segmentKey(address), segmentBytes }
-  const copied = yield* copySegment(engine, address, target)
-  const result = copied.kind === "found" ? yield* verifyFound(copier, segment) : copied
-  return yield* settle(tiering, copier, { listed, key: segment.objectKey }, result)
+const taskOf = (tiering: Tiering, copier: Copier): CopyTask<ExpectedSegment> => ({
+  engine: copier.engine,
+  target: copier.target,
+  retries: copier.retries,
+  concurrency: tieringLimits.movesAtOnce,
+  isAbandoned: tiering.isAbandoned,
+  verify: (segment) => verifyFound(copier, segment),
+  // The segment may have been garbage collected since it was read from its list.
+  judge: ({ address }) =>
+    Effect.map(findReferenced(tiering, [address]), ({ size }) => (size === 0 ? "orphan" : "lost")),
+  report: (segment, outcome) => noteOutcome(tiering, copier, segment, outcome)
 })
 
 /**
@@ -217,46 +193,44 @@ const verifyFound = Effect.fnUntraced(function* (
   return { kind: "failed", role: "target", bucket, why }
 })
 
-/** Processes the result of one copy. Returns false if the target accepts no writes. */
-const settle = Effect.fnUntraced(function* (
+/** Marks the segment as moved or stuck. It stays open if the target accepts no writes. */
+const noteOutcome = Effect.fnUntraced(function* (
   tiering: Tiering,
   copier: Copier,
-  { listed, key }: { readonly listed: ListedSegment; readonly key: string },
-  result: CopyResult
-): Effect.fn.Return<boolean, MetadataError> {
-  const { engine, target, stuck } = copier
-  const { segmentId } = listed
+  segment: ExpectedSegment,
+  { isSettled, result, failures = 0 }: Outcome
+): Effect.fn.Return<void, MetadataError> {
+  const { engine, target, stuck, walked, retries } = copier
+  const { address, objectKey: key } = segment
+  const { segmentId, createdAtMs } = address
   const movesTo = target.name
-  noteResult(engine, target, result)
-  if (result.kind === "closed" || (result.kind === "failed" && result.role === "target")) return false
-  if (result.kind === "copied" || result.kind === "found") {
-    stuck.moved(segmentId)
-    return true
+  const pass = (): void => {
+    stuck.delete(segmentId)
+    if (createdAtMs >= copier.walkedMs) walked.set(segmentId, createdAtMs)
   }
-  // The segment may have been garbage collected since it was read from its list.
-  const address = { segmentId, createdAtMs: listed.createdAtMs, bucketSet: copier.set.name }
-  if (
-    result.kind !== "failed" &&
-    (yield* findReferenced(tiering, copier.set, new Map([[segmentId, address]]))).size === 0
-  ) {
-    stuck.moved(segmentId)
-    return true
+  if (isSettled) return pass()
+  if (result === undefined || result.kind === "closed") return
+  if (result.kind === "failed" && result.role === "target") {
+    // The segment is not to blame, so only the pause of the bucket applies.
+    if (!stuck.has(segmentId)) retries.ended(segmentId)
+    return
   }
-  if (result.kind === "no-copy" && listed.createdAtMs < (yield* readEmptiedBefore(tiering, copier, listed))) {
-    stuck.moved(segmentId)
+  if (result.kind === "no-copy" && createdAtMs < (yield* readEmptiedBefore(tiering, copier, address))) {
+    pass()
     const fix = "if a bucket was removed from movesTo, put it back"
-    yield* logOnce(engine, `lost with ${copier.name}`, logEvent("tiering.target_replaced", { movesTo, key, fix }))
-    return true
+    return yield* logOnce(
+      engine,
+      `lost with ${copier.name}`,
+      logEvent("tiering.target_replaced", { movesTo, key, fix })
+    )
   }
-  const isDamagedThere = result.kind === "damaged" && result.bucket === target.name
-  if (isDamagedThere) {
-    const row = { segmentId, objectKey: key, bucket: target.name, isDamaged: true } as const
-    yield* engine.store.recordMissingCopies([row])
-  }
-  const failures = stuck.failed(listed, monotonicMsOf(engine.clock))
+  const isDamagedThere = isDamagedIn(target, result)
+  if (isDamagedThere) yield* recordMissing(engine.store, [rowOf(movesTo, { address, isDamaged: true })])
+  pass()
+  stuck.set(segmentId, segment)
   // The first failures are not logged, because they may be temporary: a read returned wrong bytes, or this agent was
   // frozen while tiering deleted the segment from the source buckets.
-  if (result.kind === "failed" || failures < tieringLimits.moveDamagedLogged) return true
+  if (result.kind === "failed" || failures < tieringLimits.moveDamagedLogged) return
   const event = isDamagedThere
     ? "tiering.key_conflict"
     : result.kind === "damaged"
@@ -264,7 +238,6 @@ const settle = Effect.fnUntraced(function* (
       : "tiering.segment_lost"
   const why = result.kind === "damaged" ? { why: result.why } : {}
   yield* logOnce(engine, key, logEvent(event, { movesTo, key, ...why }))
-  return true
 })
 
 /**
@@ -275,16 +248,24 @@ const settle = Effect.fnUntraced(function* (
 const readEmptiedBefore = Effect.fnUntraced(function* (
   { incarnationOf }: Tiering,
   { engine, set, target, stuck }: Copier,
-  { segmentId }: ListedSegment
+  { segmentId }: SegmentAddress
 ): Effect.fn.Return<number, MetadataError> {
   if ((incarnationOf(target.name)?.emptySinceMs ?? 0) === 0 && !stuck.has(segmentId)) return 0
   const emptied = yield* Effect.forEach(set.buckets, (zone) => engine.store.progress(emptiedName(set.name, zone)))
   return Math.min(...emptied)
 })
 
-const recordProgress = Effect.fnUntraced(function* (copier: Copier) {
-  const { name, stuck, walkedMs } = copier
-  const value = stuck.size === 0 ? walkedMs : Math.min(walkedMs, periodOf(stuck.oldestMs))
+const walkTo = (copier: Copier, walkedMs: number): void => {
+  if (walkedMs <= copier.walkedMs) return
+  copier.walkedMs = walkedMs
+  for (const [segmentId, createdAtMs] of copier.walked) if (createdAtMs < walkedMs) copier.walked.delete(segmentId)
+}
+
+/** Advances the walk, and records the progress up to the oldest stuck segment. */
+const recordProgress = Effect.fnUntraced(function* (copier: Copier, walkedMs: number) {
+  const { name, stuck } = copier
+  walkTo(copier, walkedMs)
+  const value = stuck.values().reduce((ms, { address }) => Math.min(ms, periodOf(address.createdAtMs)), copier.walkedMs)
   if (name === undefined || value <= copier.movedMs) return
   yield* copier.engine.store.noteProgress({ name, value })
   copier.movedMs = value
@@ -298,67 +279,3 @@ const logOverdue = Effect.fnUntraced(function* (copier: Copier) {
   const fields = { bucketSet: set.name, movesTo: target.name, lagSeconds: Math.round(lagMs / 1_000), stuck: stuck.size }
   yield* isOverdue ? logEvent("tiering.overdue", fields) : logEvent("tiering.caught_up", fields)
 })
-
-const BACKOFF = { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs }
-
-/**
- * Tracks the segments that tiering could not move and has skipped. They hold back the recorded progress, and
- * each is retried with a growing backoff. They are tracked only in memory: after a crash, the copier restarts from the
- * recorded progress, which is before all of them.
- */
-export class StuckSegments {
-  readonly #byId = new Map<
-    Uuid,
-    { readonly segment: ListedSegment; readonly untilMs: number; readonly failures: number }
-  >()
-
-  get size(): number {
-    return this.#byId.size
-  }
-
-  /** True if no further segment may be skipped. */
-  get isFull(): boolean {
-    return this.#byId.size >= tieringLimits.moveStuckMax
-  }
-
-  has(segmentId: Uuid): boolean {
-    return this.#byId.has(segmentId)
-  }
-
-  /** Records a failure, and returns how often the segment has failed so far. `nowMs` is a monotonic time. */
-  failed(segment: ListedSegment, nowMs: number): number {
-    const known = this.#byId.get(segment.segmentId)
-    // Copies that were already in flight may fail after `moveStuckMax` has been reached, so the map may grow by
-    // `movesAtOnce` more.
-    const isFree = known !== undefined || this.#byId.size < tieringLimits.moveStuckMax + tieringLimits.movesAtOnce
-    assert(isFree, "nothing is added while it is full")
-    const failures = (known?.failures ?? 0) + 1
-    this.#byId.set(segment.segmentId, { segment, untilMs: nowMs + pauseAfter(failures, BACKOFF), failures })
-    return failures
-  }
-
-  moved(segmentId: Uuid): void {
-    this.#byId.delete(segmentId)
-  }
-
-  /**
-   * Forgets the segments created before `movedMs`. Another agent has recorded that they have moved or are no longer
-   * needed.
-   */
-  movedBefore(movedMs: number): void {
-    for (const [segmentId, { segment }] of this.#byId) if (segment.createdAtMs < movedMs) this.#byId.delete(segmentId)
-  }
-
-  clear(): void {
-    this.#byId.clear()
-  }
-
-  due(nowMs: number): ReadonlyArray<ListedSegment> {
-    return [...this.#byId.values()].filter(({ untilMs }) => untilMs <= nowMs).map(({ segment }) => segment)
-  }
-
-  /** The creation time of the oldest stuck segment, or Infinity if there is none. */
-  get oldestMs(): number {
-    return this.#byId.values().reduce((oldestMs, { segment }) => Math.min(oldestMs, segment.createdAtMs), Infinity)
-  }
-}

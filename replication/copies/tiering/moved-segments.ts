@@ -12,8 +12,8 @@ import { type Topology, type TopologyBucketSet } from "#regions/topology/topolog
 import { regionCountOf } from "#regions/topology/warnings.ts"
 import { incarnationName } from "#replication/buckets/incarnation.ts"
 import { membersOf } from "#replication/quorum/expected-buckets.ts"
-import { emptiedName, movedName, movingSets } from "./tiering-plan.ts"
 import { type Tiering } from "./tiering-parts.ts"
+import { emptiedName, movedName, movingSets } from "./tiering-plan.ts"
 
 export interface MovedSegments {
   /**

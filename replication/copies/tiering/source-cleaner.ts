@@ -20,27 +20,26 @@
  * that hour's segments have been deleted by key. Memory therefore holds only the keys of one time range, however many
  * segments there are.
  */
-import { Array as Arr, Effect } from "effect"
-import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
-import { limits } from "#core/model/limits.ts"
-import { type Uuid } from "#core/model/uuid.ts"
+import { Effect } from "effect"
+import { periodOf } from "#core/log/format/segment-list.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectHead, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { incarnationName } from "#replication/buckets/incarnation.ts"
-import { within } from "#replication/quorum/timeouts.ts"
-import { logOnce, recordMissing } from "../copy-engine.ts"
 import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
+import { within } from "#replication/quorum/timeouts.ts"
 import { ALL_GAP_KINDS, isInGap, readGaps } from "#replication/recovery/gap-notes.ts"
-import { readLists } from "../scrub/expectations.ts"
+import { logOnce, recordMissing } from "../copy-engine.ts"
+import { readSegments, type ResidentSegment, type TimeRange } from "../expected.ts"
+import { copyLimits, tieringLimits } from "../limits.ts"
+import { compareRange, listPage } from "../present.ts"
+import { deleteCopies, type Deletion, rowOf, walkPeriods } from "../reconcile.ts"
 import { isNewestLog } from "../scrub/restore-guard.ts"
-import { type ExpectedSegment, expectedSegments, ObjectMerge } from "../scrub/scrub-plan.ts"
-import { tieringLimits } from "./limits.ts"
+import { findReferenced, type Tiering } from "./tiering-parts.ts"
 import {
   emptiedName,
   HOUR_MS,
@@ -51,7 +50,6 @@ import {
   type OldKeys,
   oldKeysOf
 } from "./tiering-plan.ts"
-import { type Tiering } from "./tiering-parts.ts"
 
 export interface SourceCleaner {
   readonly set: MovingSet
@@ -112,38 +110,38 @@ const deleteMoved = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, CleanError> {
   const { store, clock } = tiering.engine
   const { set } = cleaner
-  const residents = yield* listResidentSegments(tiering, set, beforeMs)
-  for (let atMs = fromMs; atMs < beforeMs;) {
+  const residents = [...(yield* tiering.referenced).segments]
+  const step = Effect.fnUntraced(function* (rest: TimeRange) {
     const verifiedAtMs = monotonicMsOf(clock)
-    const verified = yield* verifyTimeRange(tiering, { set, residents, fromMs: atMs, beforeMs })
-    if ((yield* remove(tiering, cleaner, verified.movedKeys, verifiedAtMs)) === undefined) return
-    atMs = verified.beforeMs
-    // Any segment that was not deleted now is left to the periodic sweep.
-    yield* store.noteProgress({ name, value: atMs })
-  }
+    const { timeRange, moved } = yield* verifyTimeRange(tiering, set, residents, rest)
+    return (yield* remove(tiering, cleaner, moved, verifiedAtMs)) === undefined ? undefined : timeRange.beforeMs
+  })
+  // Any segment of a range that was not deleted is left to the periodic sweep.
+  yield* walkPeriods({ bucketSet: set.name, fromMs, beforeMs }, step, (value) => store.noteProgress({ name, value }))
 })
 
 /**
- * Deletes the keys, except for those whose copy in a target is damaged, and returns the number of deleted keys. Returns
- * undefined if the keys were verified more than `zoneCheckValidMs` ago. They must then be verified again.
+ * Deletes the source copies, except for those whose copy in a target is damaged, and returns their number. Returns
+ * undefined if the segments were verified more than `zoneCheckValidMs` ago. They must then be verified again.
  */
-const remove = Effect.fnUntraced(function* (
+const remove = (
   tiering: Tiering,
   { set, zone }: SourceCleaner,
-  keys: ReadonlyArray<string>,
+  segments: ReadonlyArray<SegmentAddress>,
   verifiedAtMs: number
-): Effect.fn.Return<number | undefined, CleanError> {
-  let removed = 0
-  for (const batch of Arr.chunksOf(keys, portLimits.deleteKeysMax)) {
-    const some = yield* filterUndamaged(tiering, set, batch)
-    if (monotonicMsOf(tiering.engine.clock) - verifiedAtMs > tieringLimits.zoneCheckValidMs) return undefined
-    if (some.length === 0) continue
-    yield* within(zone, some[0]!, "delete", tieringLimits.zoneCallMs, zone.store.deleteMany(some))
-    tiering.removed[zone.name] = (tiering.removed[zone.name] ?? 0) + some.length
-    removed += some.length
+): Effect.Effect<number | undefined, CleanError> => {
+  const isExpired = (): boolean => monotonicMsOf(tiering.engine.clock) - verifiedAtMs > tieringLimits.zoneCheckValidMs
+  const deletion: Deletion = {
+    bucket: zone,
+    batchSize: portLimits.deleteKeysMax,
+    confirm: (batch) => Effect.map(filterUndamaged(tiering, set, batch), (some) => (isExpired() ? undefined : some)),
+    isRetried: false,
+    deleted: (count) => {
+      tiering.removed[zone.name] = (tiering.removed[zone.name] ?? 0) + count
+    }
   }
-  return removed
-})
+  return deleteCopies(deletion, segments)
+}
 
 /**
  * Deletes leftovers, and returns the creation time at which the next sweep starts. An agent's first sweep covers all
@@ -196,28 +194,17 @@ const sweepHour = Effect.fnUntraced(function* (
   let isLeft = false
   let after: string | undefined
   while (true) {
-    const list = zone.store.list({ prefix, limit, ...(after === undefined ? {} : { after }) })
-    const heads: ReadonlyArray<ObjectHead> = yield* within(zone, prefix, "list", tieringLimits.zoneCallMs, list)
+    const heads: ReadonlyArray<ObjectHead> = yield* listPage(zone, prefix, after)
     const { old, isEnd } = oldKeysOf(set.name, heads, beforeMs)
     const verifiedAtMs = monotonicMsOf(tiering.engine.clock)
-    const keys = yield* verifyLeftovers(tiering, set, old)
-    const removed = yield* remove(tiering, cleaner, keys, verifiedAtMs)
+    const deletable = yield* verifyLeftovers(tiering, set, old)
+    const removed = yield* remove(tiering, cleaner, deletable, verifiedAtMs)
     if (removed === undefined) continue
     isLeft ||= removed < old.length
     if (isEnd || heads.length < limit) return isLeft
     after = heads.at(-1)!.key
   }
 })
-
-/** Returns the set's segments that runs in memory refer to. */
-const listResidentSegments = (
-  { referenced }: Tiering,
-  set: MovingSet,
-  beforeMs: number
-): Effect.Effect<ReadonlyArray<ListedSegment>> =>
-  Effect.map(referenced, ({ segments }) =>
-    [...segments].filter(({ bucketSet, createdAtMs }) => bucketSet === set.name && createdAtMs < beforeMs)
-  )
 
 /**
  * Verifies that the tiering targets have a segment, immediately before its source copies are deleted.
@@ -233,95 +220,64 @@ const listResidentSegments = (
  * - A segment that a recovery did not restore is not deleted, because a later recovery may still restore it.
  * - A copy that is recorded as damaged is treated as missing, even if it has the right size.
  *
- * Returns the keys of the segments that all targets have, and the time up to which it checked. It stops early when it
+ * Returns the segments that all targets have, and the range that it checked. It stops early when it
  * has read as many segments as may be held in memory.
  */
 const verifyTimeRange = Effect.fnUntraced(function* (
   tiering: Tiering,
-  timeRange: {
-    readonly set: MovingSet
-    readonly residents: ReadonlyArray<ListedSegment>
-    readonly fromMs: number
-    readonly beforeMs: number
-  }
-): Effect.fn.Return<
-  { readonly beforeMs: number; readonly movedKeys: ReadonlyArray<string> },
-  MetadataError | ObjectStoreError
-> {
-  const { set, residents, fromMs } = timeRange
-  const wanted = { bucketSet: set.name, fromMs, beforeMs: timeRange.beforeMs }
-  const lists = yield* readLists(tiering.engine.store, tiering.shard, wanted)
-  const beforeMs = lists.beforeMs ?? timeRange.beforeMs
-  const resident = residents.filter(({ createdAtMs }) => createdAtMs >= fromMs && createdAtMs < beforeMs)
-  const expected = expectedSegments(set.name, [...lists.listed, ...resident]).filter(
-    ({ address }) => !tiering.isAbandoned(address)
-  )
-  const lacking = new Set<Uuid>()
+  set: MovingSet,
+  residents: ReadonlyArray<ResidentSegment>,
+  from: TimeRange
+): Effect.fn.Return<{ readonly timeRange: TimeRange; readonly moved: ReadonlyArray<SegmentAddress> }, CleanError> {
+  const { timeRange, expected: all } = yield* readSegments(tiering, residents, from)
+  const expected = all.filter(({ address }) => !tiering.isAbandoned(address))
   const rows: Array<MissingCopy> = []
-  for (const target of targetsOf(tiering, set)) {
-    for (const { address, objectKey } of yield* findMissing(target, { ...wanted, beforeMs }, expected)) {
-      lacking.add(address.segmentId)
-      rows.push({ segmentId: address.segmentId, objectKey, bucket: target.name })
-    }
+  for (const target of expected.length === 0 ? [] : targetsOf(tiering, set)) {
+    yield* compareRange(target, { timeRange, expected, orphansToMs: -1, isDue: () => true }, (findings) =>
+      Effect.sync(() => {
+        for (const finding of findings) {
+          if (finding.kind === "missing" || finding.kind === "wrong-size")
+            rows.push(rowOf(target.name, finding.segment))
+        }
+      })
+    )
   }
   yield* record(tiering, rows)
-  const moved = expected.filter(({ address }) => !lacking.has(address.segmentId))
-  return { beforeMs, movedKeys: moved.map(({ objectKey }) => objectKey) }
+  const lacking = new Set(rows.map(({ segmentId }) => segmentId))
+  return { timeRange, moved: expected.map(({ address }) => address).filter(({ segmentId }) => !lacking.has(segmentId)) }
 })
 
 const targetsOf = ({ buckets }: Tiering, { moves }: MovingSet): ReadonlyArray<Bucket> =>
   buckets.filter(({ name }) => moves.to.includes(name))
 
 /**
- * Returns the keys whose copies in the targets are not recorded as damaged. It accepts at most
- * `portLimits.deleteKeysMax` keys. It must be called immediately before a deletion, because damage is reported late:
+ * Returns the segments whose copies in the targets are not recorded as damaged. It accepts at most
+ * `portLimits.deleteKeysMax` of them. It must be called immediately before a deletion, because damage is reported late:
  * readers start to read the targets only a minute before the source copies are deleted. It queries by segment id
  * instead of scanning `missing_copies`, because an outage leaves a row for every missed copy.
  */
 const filterUndamaged = Effect.fnUntraced(function* (
   { engine }: Tiering,
   { moves }: MovingSet,
-  keys: ReadonlyArray<string>
-): Effect.fn.Return<ReadonlyArray<string>, MetadataError> {
-  const ids = keys.map((key) => parseSegmentKey(key)!.segmentId)
-  const rows = yield* engine.store.damagedCopies(ids)
+  segments: ReadonlyArray<SegmentAddress>
+): Effect.fn.Return<ReadonlyArray<SegmentAddress>, MetadataError> {
+  const rows = yield* engine.store.damagedCopies(segments.map(({ segmentId }) => segmentId))
   const damaged = new Set(rows.filter(({ bucket }) => moves.to.includes(bucket)).map(({ segmentId }) => segmentId))
-  return keys.filter((_, index) => !damaged.has(ids[index]!))
+  return segments.filter(({ segmentId }) => !damaged.has(segmentId))
 })
 
-/** Returns the expected segments that a listing of the bucket omits or shows with a different size. */
-const findMissing = Effect.fnUntraced(function* (
-  target: Bucket,
-  timeRange: { readonly bucketSet: string; readonly fromMs: number; readonly beforeMs: number },
-  expected: ReadonlyArray<ExpectedSegment>
-): Effect.fn.Return<ReadonlyArray<ExpectedSegment>, ObjectStoreError> {
-  if (expected.length === 0) return []
-  const merge = new ObjectMerge({ timeRange, expected, orphansToMs: -1, isDue: () => true })
-  const lacking: Array<ExpectedSegment> = []
-  for (let request = merge.request; request !== undefined; request = merge.request) {
-    const heads = yield* within(target, request.prefix, "list", tieringLimits.zoneCallMs, target.store.list(request))
-    for (const finding of merge.page(heads)) {
-      if (finding.kind === "missing" || finding.kind === "wrong-size") lacking.push(finding.segment)
-    }
-  }
-  return lacking
-})
-
-/**
- * Returns the keys of the leftovers that may be deleted. There are few leftovers, so each one is checked with its own
- * request.
- */
+/** Returns the leftovers that may be deleted. There are few of them, so each one is checked with its own request. */
 const verifyLeftovers = Effect.fnUntraced(function* (
   tiering: Tiering,
   set: MovingSet,
   leftovers: OldKeys["old"]
-): Effect.fn.Return<ReadonlyArray<string>, MetadataError | ObjectStoreError> {
+): Effect.fn.Return<ReadonlyArray<SegmentAddress>, CleanError> {
   const rows = new Map<string, ReadonlyArray<MissingCopy>>()
   const verify = Effect.fnUntraced(function* ({ address, head }: OldKeys["old"][number]) {
     const lacking: Array<MissingCopy> = []
     for (const target of targetsOf(tiering, set)) {
       if (yield* hasObject(target, head)) continue
-      lacking.push({ segmentId: address.segmentId, objectKey: head.key, bucket: target.name })
+      lacking.push(rowOf(target.name, { address }))
     }
     if (lacking.length > 0) rows.set(head.key, lacking)
   })
@@ -329,8 +285,7 @@ const verifyLeftovers = Effect.fnUntraced(function* (
   const doubtful = leftovers.filter(({ head }) => rows.has(head.key))
   const referred = yield* findReferenced(
     tiering,
-    set,
-    new Map(doubtful.map((each) => [each.address.segmentId, each.address]))
+    doubtful.map(({ address }) => address)
   )
   const staying = doubtful.filter(({ address }) => referred.has(address.segmentId))
   const lost = staying.flatMap(({ head }) => rows.get(head.key) ?? [])
@@ -352,43 +307,21 @@ const verifyLeftovers = Effect.fnUntraced(function* (
     }
     if ((yield* readGarbageIds(tiering.engine.store, range)).has(segmentId)) remaining.add(leftover)
   }
-  return leftovers.flatMap((leftover) => (remaining.has(leftover) ? [] : [leftover.head.key]))
+  return leftovers.flatMap((leftover) => (remaining.has(leftover) ? [] : [leftover.address]))
 })
 
 /** A lost bucket must not use up `zoneCheckValidMs`, because the other leftovers would then be verified again and again. */
 const hasNewestLog = (tiering: Tiering): Effect.Effect<boolean> =>
   Effect.timeoutOrElse(isNewestLog(tiering.engine.store, withoutEvacuated(tiering)), {
-    duration: tieringLimits.zoneCallMs,
+    duration: copyLimits.bucketCallMs,
     orElse: () => Effect.succeed(false)
   })
 
 const hasObject = (target: Bucket, { key, objectBytes }: ObjectHead): Effect.Effect<boolean, ObjectStoreError> =>
-  within(target, key, "head", tieringLimits.zoneCallMs, target.store.head(key)).pipe(
+  within(target, key, "head", copyLimits.bucketCallMs, target.store.head(key)).pipe(
     Effect.map((head) => head.objectBytes === objectBytes),
     Effect.catch((error) => (error.reason === "NotFound" ? Effect.succeed(false) : Effect.fail(error)))
   )
-
-/** Returns those of the given segments that may be referenced. */
-export const findReferenced = Effect.fnUntraced(function* (
-  tiering: Tiering,
-  set: MovingSet,
-  wanted: ReadonlyMap<Uuid, SegmentAddress>
-): Effect.fn.Return<ReadonlySet<Uuid>, MetadataError> {
-  if (wanted.size === 0) return new Set()
-  const found = new Set<Uuid>()
-  const keep = (referred: ReadonlyArray<ListedSegment>): void => {
-    for (const { segmentId } of referred) {
-      const address = wanted.get(segmentId)
-      if (address !== undefined && !tiering.isAbandoned(address)) found.add(segmentId)
-    }
-  }
-  keep(yield* listResidentSegments(tiering, set, Infinity))
-  for (const fromMs of new Set([...wanted.values()].map(({ createdAtMs }) => periodOf(createdAtMs)))) {
-    const timeRange = { bucketSet: set.name, fromMs, beforeMs: fromMs + limits.segmentListPeriodMs }
-    keep((yield* readLists(tiering.engine.store, tiering.shard, timeRange)).listed)
-  }
-  return found
-})
 
 const record = Effect.fnUntraced(function* (
   { engine }: Tiering,

@@ -1,9 +1,11 @@
 /** What the copiers and source cleaners of an agent work with (tiering.ts). */
-import { type Effect } from "effect"
-import { type ListedSegment } from "#core/log/format/segment-list.ts"
+import { Effect } from "effect"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type IncarnationOf } from "#replication/buckets/incarnation.ts"
 import { type CopyEngine, type CopyPlace } from "../copy-engine.ts"
+import { periodRangeOf, readSegments, type ResidentSegment } from "../expected.ts"
 import { type MovingSet } from "./tiering-plan.ts"
 
 /** The segments that may be referenced, according to one log state. */
@@ -15,7 +17,7 @@ export interface ReferencedSegments {
   /**
    * The segments that runs in memory refer to. Any later read of the segment lists finds all other referenced segments.
    */
-  readonly segments: Iterable<ListedSegment & { readonly bucketSet: string }>
+  readonly segments: Iterable<ResidentSegment>
 }
 
 export interface MoveOptions extends CopyPlace {
@@ -39,7 +41,24 @@ export interface MoveOptions extends CopyPlace {
 /** The state that copiers and source cleaners share. */
 export interface Tiering extends MoveOptions {
   readonly engine: CopyEngine
+  readonly store: MetadataStore["Service"]
   readonly removed: Record<string, number>
   /** Returns whether this agent owns the given task of the set. */
   readonly isMine: (set: MovingSet, task: string) => boolean
 }
+
+/** Returns those of the set's given segments that may be referenced, and that no operator has given up. */
+export const findReferenced = Effect.fnUntraced(function* (
+  tiering: Tiering,
+  segments: ReadonlyArray<SegmentAddress>
+): Effect.fn.Return<ReadonlySet<Uuid>, MetadataError> {
+  const found = new Set<Uuid>()
+  if (segments.length === 0) return found
+  const wanted = new Set(segments.filter((each) => !tiering.isAbandoned(each)).map(({ segmentId }) => segmentId))
+  const residents = [...(yield* tiering.referenced).segments].filter(({ segmentId }) => wanted.has(segmentId))
+  for (const period of new Map(segments.map(periodRangeOf).map((range) => [range.fromMs, range])).values()) {
+    const { expected } = yield* readSegments(tiering, residents, period)
+    for (const { address } of expected) if (wanted.has(address.segmentId)) found.add(address.segmentId)
+  }
+  return found
+})

@@ -1,5 +1,5 @@
 /**
- * Decides which agents move the segments of a set, how their progress is named, and which keys may be deleted [pure].
+ * Decides how the progress of tiering is named, and which keys may be deleted [pure].
  *
  * Progress is a time, stored for each set and bucket:
  * - `moved/SET/BUCKET`: the target has every segment of the set that was created before this time and can ever be
@@ -8,12 +8,9 @@
  * - `emptied/SET/BUCKET`: the segments created before this time have been deleted from the source bucket. This value
  *   saves the cleaner from checking them again.
  */
-import { agentsForRole } from "#core/model/agent-profile.ts"
-import { limits } from "#core/model/limits.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
-import { isForeignSet } from "#core/model/topic-placement.ts"
-import { type AgentRecord } from "#core/ports/metadata-store.ts"
-import { type Bucket, type ObjectHead } from "#core/ports/object-store.ts"
+import { limits } from "#core/model/limits.ts"
+import { type ObjectHead } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { parseSegmentKey, segmentKeyFirst } from "#core/segment/segment-key.ts"
 import { type BucketSetMoves, type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -25,24 +22,6 @@ export const movingSets = (sets: Iterable<TopologyBucketSet>): ReadonlyArray<Mov
 
 export const movedName = (set: string, bucket: string): string => `moved/${set}/${bucket}`
 export const emptiedName = (set: string, bucket: string): string => `emptied/${set}/${bucket}`
-
-/**
- * Returns the agents that move a set's segments. The candidates are the agents in the regions of the set's buckets. If
- * there are none, they are the agents in the regions of its targets, and failing that, all agents. The role only selects
- * among these candidates, so it never makes bytes cross regions. A local set waits while its region has no agents.
- */
-export const tieringAgentsOf = (
-  set: MovingSet,
-  buckets: ReadonlyArray<Pick<Bucket, "name" | "region">>,
-  agents: ReadonlyArray<AgentRecord>
-): ReadonlyArray<AgentRecord> => {
-  const within = (names: ReadonlyArray<string>): ReadonlyArray<AgentRecord> => {
-    const regions = new Set(buckets.flatMap(({ name, region }) => (names.includes(name) ? [region] : [])))
-    return agents.filter(({ region }) => regions.has(region))
-  }
-  const nearest = [within(set.buckets), within(set.moves.to)].find(({ length }) => length > 0)
-  return agentsForRole("background", nearest ?? agents.filter(({ region }) => !isForeignSet(set.name, region)))
-}
 
 /**
  * Returns the creation time before which segments may be deleted from the source buckets. `movedMs` is the lowest

@@ -15,24 +15,26 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
+import { isOwner } from "#core/model/rendezvous.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { inBackground } from "#core/ports/workers.ts"
-import { logEvent } from "#core/telemetry/log-events.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { isOwner } from "#core/model/rendezvous.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { topologyAgreement } from "#regions/topology/other-topologies.ts"
-import { type CopyCounters, makeCopyEngine } from "../copy-engine.ts"
-import { type Stay, bucketsOf } from "#replication/quorum/expected-buckets.ts"
+import { type Stay } from "#replication/quorum/expected-buckets.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
+import { type CopyCounters, makeCopyEngine } from "../copy-engine.ts"
+import { stayOf } from "../expected.ts"
+import { tieringLimits } from "../limits.ts"
+import { tieringAgentsOf } from "../owners.ts"
 import { Copier, copyClosed } from "./copier.ts"
-import { tieringLimits } from "./limits.ts"
-import { type MovedSegments, checkMovedSegments } from "./moved-segments.ts"
-import { type SourceCleaner, cleanSource } from "./source-cleaner.ts"
-import { type MovingSet, movingSets, tieringAgentsOf } from "./tiering-plan.ts"
+import { checkMovedSegments, type MovedSegments } from "./moved-segments.ts"
+import { cleanSource, type SourceCleaner } from "./source-cleaner.ts"
 import { type MoveOptions, type ReferencedSegments, type Tiering } from "./tiering-parts.ts"
+import { type MovingSet, movingSets } from "./tiering-plan.ts"
 
 /** The progress for one set and one of its targets, as far as this agent knows it. */
 export interface MoveProgress {
@@ -114,6 +116,7 @@ export const make = Effect.fnUntraced(function* (
   const tiering: Tiering = {
     ...options,
     engine,
+    store: engine.store,
     removed: {},
     isMine: (set, task) => isOwner(peers.self, tieringAgentsOf(set, options.buckets, peers.members()), task)
   }
@@ -214,12 +217,9 @@ const statusOf = (tiering: Tiering, { copiers, copied, moved }: Tasks): MoveStat
         })),
     stayIn: (bucket, { bucketSet, createdAtMs }) => {
       const set = tiering.bucketSets.get(bucketSet)
-      if (set?.leaving?.includes(bucket) === true) return "left"
-      if (set?.moves === undefined || !set.buckets.includes(bucket)) return "stays"
-      if (bucketsOf(set, createdAtMs, tiering.nowMs()).should.includes(bucket)) return "stays"
       const targets = copiers.filter((copier) => copier.set.name === bucketSet)
       // A bucket that could not be opened has no copier, so its progress is unknown.
-      const isThere = targets.length === set.moves.to.length && targets.every(({ movedMs }) => createdAtMs < movedMs)
-      return isThere ? "left" : "leaving"
+      const movedMs = targets.length === set?.moves?.to.length ? Math.min(...targets.map((each) => each.movedMs)) : 0
+      return stayOf(set, bucket, { createdAtMs, nowMs: tiering.nowMs(), movedMs })
     }
   })

@@ -7,7 +7,7 @@
  *   not list the bucket as acknowledged. An author that is still alive must have recorded the copy.
  * - The copy was written to a bucket that has since been replaced.
  */
-import { repairLimits } from "#replication/copies/repair/limits.ts"
+import { repairLimits } from "#replication/copies/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"

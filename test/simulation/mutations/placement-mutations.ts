@@ -147,7 +147,7 @@ const ASYNC: ReadonlyArray<Mutation> = [
   {
     name: "risk-ended-by-trying",
     doc: "repair confirms a segment that it could not copy",
-    edits: [{ file: AT_RISK_REPAIR, find: "if (domains.size < set.writes) {", replace: "if (false) {" }],
+    edits: [{ file: AT_RISK_REPAIR, find: "risks.filter(hasQuorum)", replace: "risks" }],
     scenario: "placements-outage",
     caughtBy: ["at-risk"]
   },

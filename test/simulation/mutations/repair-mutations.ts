@@ -2,6 +2,7 @@
 import { type Mutation } from "./mutation.ts"
 
 const REPAIRER = "replication/copies/repair/repairer.ts"
+const RECONCILE = "replication/copies/reconcile.ts"
 const SEGMENT_WRITER = "replication/quorum/segment-writer.ts"
 
 export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -10,9 +11,9 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "the row of a missing copy is forgotten though its bucket failed",
     edits: [
       {
-        file: REPAIRER,
-        find: "  return false\n})\n\nconst logLost",
-        replace: '  return result.kind === "failed"\n})\n\nconst logLost'
+        file: RECONCILE,
+        find: "    return outcome.isSettled\n",
+        replace: '    return outcome.isSettled || outcome.result?.kind === "failed"\n'
       }
     ],
     scenario: "buckets",
@@ -49,9 +50,14 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "repair is content with size and footer of a copy of which a reader was given wrong bytes",
     edits: [
       {
-        file: REPAIRER,
-        find: "  const copied = row.isDamaged ? undefined : yield* copySegment(engine, address, target)\n",
-        replace: "  const copied = yield* copySegment(engine, address, target)\n"
+        file: RECONCILE,
+        find: "if (due.isDamaged === true && replace !== undefined)",
+        replace: "if (due.isDamaged === true && replace !== undefined && retries === undefined)"
+      },
+      {
+        file: RECONCILE,
+        find: "{ engine, target, verify, replace }",
+        replace: "{ engine, target, verify, replace, retries }"
       }
     ],
     scenario: "scrub",

@@ -27,9 +27,10 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "all agents of a bucket's region repair and scrub it",
     edits: [
       {
-        file: "replication/copies/repair/repair-plan.ts",
-        find: 'return agentsForRole("background", near)',
-        replace: "return near"
+        file: "replication/copies/owners.ts",
+        find: "  return nearestAgents(agents, [[target.region], ",
+        replace:
+          "  const near = agents.filter(({ region }) => region === target.region)\n  if (near.length > 0) return near\n  return nearestAgents(agents, [[target.region], "
       }
     ],
     scenario: "pools",

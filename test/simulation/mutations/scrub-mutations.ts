@@ -2,7 +2,7 @@
 import { amplifier, THROUGHOUT, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
-const EXPECTATIONS = "replication/copies/scrub/expectations.ts"
+const EXPECTATIONS = "replication/copies/expected.ts"
 const REPLACEMENT = "replication/copies/copy-replacement.ts"
 const BACKGROUND_SCRUB = "replication/copies/scrub/background-scrub.ts"
 
@@ -15,7 +15,7 @@ const SWEEP_TO_NOW: Mutation["edits"] = [
     find: "  const toMs = periodOf(Math.max(0, closedThroughMs + 1))\n",
     replace: "  const toMs = periodOf(Math.max(0, closedThroughMs, scrub.nowMs()))\n"
   },
-  { file: BACKGROUND_SCRUB, find: "    if (expected.closedThroughMs < beforeMs - 1) break\n", replace: "" }
+  { file: BACKGROUND_SCRUB, find: "    if (expected.closedThroughMs < beforeMs - 1) return undefined\n", replace: "" }
 ]
 
 export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -37,8 +37,8 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: EXPECTATIONS, find: DECIDED, replace: "orphansToMs: isListed ? source.nowMs() - 2_000 : -1" },
       {
         file: EXPECTATIONS,
-        find: "  for (const segment of residents.segments.values()) {\n",
-        replace: "  for (const segment of [...residents.segments.values()].slice(0, 0)) {\n"
+        find: "readSegments(source, residents.segments.values(), from)",
+        replace: "readSegments(source, [], from)"
       }
     ],
     scenario: "scrub",
@@ -86,8 +86,8 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: BACKGROUND_SCRUB,
-        find: "    yield* scrub.store.noteProgress({ name: names.new, value: beforeMs })\n    doneMs = beforeMs\n",
-        replace: "    yield* scrub.store.noteProgress({ name: names.new, value: toMs })\n    doneMs = toMs\n"
+        find: "    return beforeMs\n",
+        replace: "    return toMs\n"
       },
       {
         file: BACKGROUND_SCRUB,

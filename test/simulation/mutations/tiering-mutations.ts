@@ -3,7 +3,7 @@ import { type Mutation } from "./mutation.ts"
 
 const COPIER = "replication/copies/tiering/copier.ts"
 const SOURCE_CLEANER = "replication/copies/tiering/source-cleaner.ts"
-const TIERING = "replication/copies/tiering/tiering.ts"
+const EXPECTED = "replication/copies/expected.ts"
 
 /** Without it a wrong note does no harm, and would not be noticed. */
 const NO_VERIFY_COPIES: Mutation["edits"] = [
@@ -52,8 +52,8 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       ...NO_VERIFY_COPIES,
       {
         file: COPIER,
-        find: "  const failures = stuck.failed(listed, monotonicMsOf(engine.clock))\n",
-        replace: '  const failures = result.kind === "failed" ? 0 : stuck.failed(listed, monotonicMsOf(engine.clock))\n'
+        find: "  stuck.set(segmentId, segment)\n",
+        replace: '  if (result.kind !== "failed") stuck.set(segmentId, segment)\n'
       }
     ],
     scenario: "zones",
@@ -66,8 +66,8 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       ...NO_VERIFY_COPIES,
       {
         file: COPIER,
-        find: "copyNew(tiering, copier, resident, copier.residentDone)",
-        replace: "copyNew(tiering, copier, [], copier.residentDone)"
+        find: "const residents = [...segments]",
+        replace: "const residents = [...segments].slice(0, 0)"
       }
     ],
     scenario: "zones",
@@ -100,7 +100,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "rows-forgotten-by-age",
     doc: "a missing copy is forgotten when its segment is old, whether it has moved or not",
-    edits: [{ file: TIERING, find: "createdAtMs < movedMs)", replace: "createdAtMs < movedMs || movedMs >= 0)" }],
+    edits: [{ file: EXPECTED, find: "return createdAtMs < movedMs ?", replace: "return movedMs >= 0 ?" }],
     scenario: "zones",
     caughtBy: ["healed"]
   },

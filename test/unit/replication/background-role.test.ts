@@ -1,7 +1,6 @@
 /** Tests that repair, scrub and tiering use background agents, but only among the agents near their buckets. */
 import { assert, describe, it } from "vitest"
-import { repairersOf } from "#replication/copies/repair/repair-plan.ts"
-import { tieringAgentsOf } from "#replication/copies/tiering/tiering-plan.ts"
+import { repairersOf, tieringAgentsOf } from "#replication/copies/owners.ts"
 import { memberOf, nodeIdsOf } from "../../samples/profiles.ts"
 
 const buckets = ["east", "west"].map((region) => ({ name: region, region }))

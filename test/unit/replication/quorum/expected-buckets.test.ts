@@ -5,18 +5,11 @@
 import { assert, describe, it } from "vitest"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { StuckSegments } from "#replication/copies/tiering/copier.ts"
-import { tieringLimits } from "#replication/copies/tiering/limits.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import {
-  hoursOf,
-  leavesBefore,
-  movedName,
-  tieringAgentsOf,
-  oldKeysOf
-} from "#replication/copies/tiering/tiering-plan.ts"
+import { hoursOf, leavesBefore, movedName, oldKeysOf } from "#replication/copies/tiering/tiering-plan.ts"
+import { tieringAgentsOf } from "#replication/copies/owners.ts"
 import { allBucketsOf, bucketsOf, isUnexpectedAbsence } from "#replication/quorum/expected-buckets.ts"
 
 const HOLD_MS = 900_000
@@ -104,32 +97,5 @@ describe("agents that move segments", () => {
 
   it("notes what it did under names that the database takes", () => {
     assert.isAtMost(movedName("s".repeat(64), "b".repeat(64)).length, portLimits.progressNameLengthMax)
-  })
-})
-
-describe("segments that are stuck", () => {
-  it("are tried again ever more seldom, and say which is the oldest", () => {
-    const stuck = new StuckSegments()
-    const segment = { segmentId: "1".repeat(32), createdAtMs: 7, segmentBytes: 1 }
-    stuck.failed(segment, 0)
-    stuck.failed({ ...segment, segmentId: "2".repeat(32), createdAtMs: 5 }, 0)
-    assert.strictEqual(stuck.oldestMs, 5)
-    assert.strictEqual(stuck.due(limits.repairRowPauseMs - 1).length, 0)
-    assert.strictEqual(stuck.due(limits.repairRowPauseMs).length, 2)
-    stuck.failed(segment, 0)
-    assert.strictEqual(stuck.due(limits.repairRowPauseMs).length, 1)
-    for (let count = 0; count < 20; count++) stuck.failed(segment, 0)
-    assert.strictEqual(stuck.due(limits.repairRowPauseMaxMs).length, 2)
-    stuck.moved("2".repeat(32))
-    assert.strictEqual(stuck.oldestMs, 7)
-  })
-
-  it("are so many at most", () => {
-    const stuck = new StuckSegments()
-    for (let number = 0; number < tieringLimits.moveStuckMax; number++) {
-      assert.isFalse(stuck.isFull)
-      stuck.failed({ segmentId: number.toString(16).padStart(32, "0"), createdAtMs: number, segmentBytes: 1 }, 0)
-    }
-    assert.isTrue(stuck.isFull)
   })
 })

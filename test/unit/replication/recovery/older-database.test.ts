@@ -12,7 +12,7 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { refuseOlderDatabase } from "#replication/recovery/older-database.ts"
-import { scrubLimits } from "#replication/copies/scrub/limits.ts"
+import { scrubLimits } from "#replication/copies/limits.ts"
 import { adoptRestoreGuards, restoreGuardKey } from "#replication/copies/scrub/restore-guard.ts"
 import { ScrubLog } from "../copies/scrub/scrub-world.ts"
 

@@ -6,13 +6,9 @@ import { assert, describe, it } from "@effect/vitest"
 import { type ObjectHead } from "#core/ports/object-store.ts"
 import { limits } from "#core/model/limits.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import {
-  ObjectMerge,
-  afterSetOf,
-  expectedSegments,
-  decodeWalk,
-  encodeWalk
-} from "#replication/copies/scrub/scrub-plan.ts"
+import { ObjectMerge, afterSetOf } from "#replication/copies/present.ts"
+import { expectedSegments } from "#replication/copies/expected.ts"
+import { decodeWalk, encodeWalk } from "#replication/copies/scrub/scrub-plan.ts"
 import { changeLimits } from "../../../../support/limits.ts"
 import { idOf, randomOf } from "../../../log/log-builders.ts"
 

@@ -8,7 +8,7 @@ import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
-import { tieringLimits } from "#replication/copies/tiering/limits.ts"
+import { tieringLimits } from "#replication/copies/limits.ts"
 import {
   begin,
   confirmNow,

@@ -10,7 +10,7 @@ import { listsBegin, periodOf } from "#core/log/format/segment-list.ts"
 import { openLoss } from "#core/log/tail/log-history.ts"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { tieringLimits } from "#replication/copies/tiering/limits.ts"
+import { tieringLimits } from "#replication/copies/limits.ts"
 import { HOUR_MS, emptiedName, movedName } from "#replication/copies/tiering/tiering-plan.ts"
 import { incarnationName } from "#replication/buckets/incarnation.ts"
 import { noteGap } from "#replication/recovery/gap-notes.ts"
@@ -153,11 +153,11 @@ describe("segments", () => {
     })
   )
 
-  it.effect("of one period in several lists, and more lists than are read at a time, all move", () =>
+  it.effect("of one period in several lists, and more than are copied in one batch, all move", () =>
     Effect.gen(function* () {
       const bench = yield* startBench()
       const laid: Array<Laid> = []
-      for (let number = 0; number < tieringLimits.moveListsPerRead + 5; number++) {
+      for (let number = 0; number < tieringLimits.movesPerBatch + 5; number++) {
         const each = yield* lay(bench, ["b1"])
         laid.push(each)
         yield* list(bench, [each], number + 1)

@@ -1,6 +1,7 @@
 /**
- * Determines which segments should exist in a range of creation times, and up to which time all other segments are
- * orphans (docs/internals/decisions/0018). A creation time is closed when no segment of that time can be committed any more, and
+ * Defines the expected copies: which segments should exist in a range of creation times (`readSegments`), whether a
+ * bucket should have one of them (`stayOf`), and up to which time all other segments are orphans
+ * (docs/internals/decisions/0018). A creation time is closed when no segment of that time can be committed any more, and
  * all its committed segments are in the segment lists.
  *
  * Invariants:
@@ -13,16 +14,34 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type ResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
+import { type ResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { decodeList, garbageSetOf, listReader } from "#replication/garbage-collection/garbage-lists.ts"
+import { bucketsOf, type Stay } from "#replication/quorum/expected-buckets.ts"
 import { scrubLimits } from "./limits.ts"
-import { type ExpectedSegment, type TimeRange, expectedSegments } from "./scrub-plan.ts"
+
+/** A half-open range of creation times in one bucket set. It has no end if `beforeMs` is undefined. */
+export interface TimeRange {
+  readonly bucketSet: string
+  readonly fromMs: number
+  readonly beforeMs: number | undefined
+}
+
+export interface ExpectedSegment {
+  readonly address: SegmentAddress
+  readonly objectKey: string
+  readonly segmentBytes: number
+}
+
+/** A segment that a run in memory refers to. */
+export type ResidentSegment = ListedSegment & { readonly bucketSet: string }
 
 export interface ScrubSource {
   readonly store: MetadataStore["Service"]
@@ -54,6 +73,60 @@ export interface Expectations {
 }
 
 /**
+ * Returns whether a segment stays in a bucket that was meant to have it. `movedMs` is the time before which all
+ * tiering targets have the set's segments.
+ */
+export const stayOf = (
+  set: TopologyBucketSet | undefined,
+  bucket: string,
+  { createdAtMs, nowMs, movedMs }: { readonly createdAtMs: number; readonly nowMs: number; readonly movedMs: number }
+): Stay => {
+  if (set?.leaving?.includes(bucket) === true) return "left"
+  if (set === undefined || !set.buckets.includes(bucket) || shouldHave(set, bucket, createdAtMs, nowMs)) return "stays"
+  return createdAtMs < movedMs ? "left" : "leaving"
+}
+
+export const shouldHave = (set: TopologyBucketSet, bucket: string, createdAtMs: number, nowMs: number): boolean =>
+  bucketsOf(set, createdAtMs, nowMs).should.includes(bucket)
+
+/**
+ * Reads the segments of the range that may be referenced: those in the segment lists, and the `residents`, which the
+ * caller must have read before. The returned range ends earlier if there are too many segments.
+ */
+export const readSegments = Effect.fnUntraced(function* (
+  { store, shard }: Pick<ScrubSource, "store" | "shard">,
+  residents: Iterable<ResidentSegment>,
+  from: TimeRange
+): Effect.fn.Return<Pick<Expectations, "timeRange" | "expected">, MetadataError> {
+  const { listed, beforeMs } = yield* readLists(store, shard, from)
+  const timeRange = { ...from, beforeMs }
+  for (const segment of residents) {
+    if (segment.bucketSet === from.bucketSet && isWithin(timeRange, segment.createdAtMs)) listed.push(segment)
+  }
+  return { timeRange, expected: expectedSegments(from.bucketSet, listed) }
+})
+
+/** Returns the segments without duplicates, sorted by key. */
+export const expectedSegments = (
+  bucketSet: string,
+  segments: Iterable<ListedSegment>
+): ReadonlyArray<ExpectedSegment> => {
+  const byKey = new Map<string, ExpectedSegment>()
+  for (const { segmentId, createdAtMs, segmentBytes } of segments) {
+    const address = { segmentId, createdAtMs, bucketSet }
+    const objectKey = segmentKey(address)
+    byKey.set(objectKey, { address, objectKey, segmentBytes })
+  }
+  return [...byKey.values()].sort((left, right) => (left.objectKey < right.objectKey ? -1 : 1))
+}
+
+/** Returns the period in which a segment was created. */
+export const periodRangeOf = ({ bucketSet, createdAtMs }: Omit<SegmentAddress, "segmentId">): TimeRange => {
+  const fromMs = periodOf(createdAtMs)
+  return { bucketSet, fromMs, beforeMs: fromMs + limits.segmentListPeriodMs }
+}
+
+/**
  * Reads the expectations from `fromMs` to `beforeMs`. The returned range ends earlier if there are too many segments.
  */
 export const readExpectations = Effect.fnUntraced(function* (
@@ -64,21 +137,12 @@ export const readExpectations = Effect.fnUntraced(function* (
   const residents = yield* source.residents
   const closedThroughMs = Math.min(residents.closedThroughMs, yield* readClosedPastGrace(source))
   const isListed = residents.isAll || (yield* areListsComplete(store, shard))
-  const lists = yield* readLists(store, shard, from)
-  const found = yield* readLists(store, shard, {
-    ...from,
-    bucketSet: garbageSetOf(from.bucketSet),
-    beforeMs: lists.beforeMs
-  })
+  const all = yield* readSegments(source, residents.segments.values(), from)
+  const found = yield* readLists(store, shard, { ...all.timeRange, bucketSet: garbageSetOf(from.bucketSet) })
   const garbage = new Set(found.listed.map(({ segmentId }) => segmentId))
   const timeRange = { ...from, beforeMs: found.beforeMs }
-  const listed = lists.listed.filter(({ createdAtMs }) => createdAtMs < (found.beforeMs ?? Infinity))
-  for (const segment of residents.segments.values()) {
-    const { bucketSet, createdAtMs } = segment
-    if (bucketSet === timeRange.bucketSet && isWithin(timeRange, createdAtMs)) listed.push(segment)
-  }
   const expected: Array<ExpectedSegment> = []
-  for (const segment of expectedSegments(from.bucketSet, listed)) {
+  for (const segment of all.expected.filter(({ address }) => isWithin(timeRange, address.createdAtMs))) {
     if (residents.abandoned.has(segment.address)) garbage.add(segment.address.segmentId)
     else expected.push(segment)
   }
@@ -93,27 +157,10 @@ export const lookUpSegment = Effect.fnUntraced(function* (
   source: ScrubSource,
   { segmentId, createdAtMs, bucketSet }: SegmentAddress
 ): Effect.fn.Return<ExpectedSegment | "orphan" | undefined, MetadataError | CommitLogError> {
-  const fromMs = periodOf(createdAtMs)
-  const timeRange = { bucketSet, fromMs, beforeMs: fromMs + limits.segmentListPeriodMs }
-  const { expected, garbage, orphansToMs } = yield* readExpectations(source, timeRange)
+  const { expected, garbage, orphansToMs } = yield* readExpectations(source, periodRangeOf({ bucketSet, createdAtMs }))
   const segment = expected.find(({ address }) => address.segmentId === segmentId)
   if (segment === undefined && garbage.has(segmentId)) return "orphan"
   return segment ?? (createdAtMs <= orphansToMs ? "orphan" : undefined)
-})
-
-/**
- * Decides whether a segment that no bucket has is an orphan. No grace period is needed for such a segment. `isSettled`
- * means that the segment cannot be committed in the future. That is also true of a segment that was committed and then
- * garbage collected.
- */
-export const isProvenOrphan = Effect.fnUntraced(function* (
-  source: ScrubSource,
-  address: SegmentAddress,
-  isSettled: boolean
-): Effect.fn.Return<boolean, MetadataError | CommitLogError> {
-  const segment = yield* lookUpSegment(source, address)
-  if (segment !== undefined) return segment === "orphan"
-  return isSettled && (yield* areListsComplete(source.store, source.shard))
 })
 
 const isWithin = ({ fromMs, beforeMs }: TimeRange, createdAtMs: number): boolean =>
@@ -129,7 +176,7 @@ export const areListsComplete = Effect.fnUntraced(function* (store: MetadataStor
  * Reads the segment lists of the range. After `scrubLimits.scrubRangeSegments` segments, it stops at the next period,
  * whose start it returns as `beforeMs`.
  */
-export const readLists = Effect.fnUntraced(function* (store: MetadataStore["Service"], shard: number, from: TimeRange) {
+const readLists = Effect.fnUntraced(function* (store: MetadataStore["Service"], shard: number, from: TimeRange) {
   const listed: Array<ListedSegment> = []
   let last: SegmentList | undefined
   const next = listReader(store, { ...from, shard, listsPerRead: portLimits.segmentListsPerRead })
