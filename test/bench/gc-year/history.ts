@@ -99,7 +99,6 @@ export class HistoryState {
   readonly topics
   seq = 1_000_000
   readonly indexedSeq = 1
-  readonly formatLevel = 5
   readonly timeMs = EPOCH_MS
   readonly rewrites = NO_REWRITES
   readonly unpacked = new UnpackedEntries()
@@ -124,6 +123,7 @@ export class HistoryState {
 
   readonly storedTopics = () => [...this.topics.values()]
   readonly storedTopicById = (topicId: Uuid) => this.topics.get(Number.parseInt(topicId, 16) - 1)
+  readonly configsOf = () => new Map<string, string>()
   readonly asLogState = () => this as unknown as LogState
 }
 
