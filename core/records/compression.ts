@@ -1,7 +1,7 @@
 /**
  * Synchronous compression and decompression of whole buffers with Kafka's codecs [pure].
  *
- * Decompression never returns more than the caller's limit, and never allocates more than that limit plus 1 MiB,
+ * Decompression never returns more than the caller's limit, and never allocates more than twice that limit plus 4 MiB,
  * whatever the input claims. Invalid input throws RecordError.
  *
  * These functions block the event loop. Decompression takes 0.4 to 1 ms per MiB of output, and gzip compression up to
@@ -17,7 +17,7 @@ import { loadNativeModule } from "./native-module.ts"
 import { RecordError, tooLarge } from "./record-error.ts"
 import { ScratchBuffer } from "./scratch-buffer.ts"
 import { compressSnappy, decompressSnappy, type SnappyBlocks } from "./snappy-frame.ts"
-import { ZlibDecoder } from "./zlib-decoder.ts"
+import { decompressZlib } from "./zlib-decoder.ts"
 
 interface Lz4Frames {
   readonly compressFrameSync: (bytes: Buffer) => Buffer
@@ -78,7 +78,7 @@ export const decompress = (codec: number, bytes: Buffer, bytesMax: number, lz4He
   return codec === CODEC_NONE ? plain : copyChunks([plain], (size) => Buffer.allocUnsafe(size))
 }
 
-/** Works like `decompress`, but allocates nothing. The next decompression on this thread overwrites the result. */
+/** Works like `decompress`, but avoids garbage. The next decompression on this thread overwrites the result. */
 export const decompressToScratch = (
   codec: number,
   bytes: Buffer,
@@ -86,10 +86,10 @@ export const decompressToScratch = (
   lz4Header: Lz4Header = "checked"
 ): Buffer => {
   assertCount(bytesMax, "bytesMax")
-  const memory = keptMemory?.deref() ?? keepNewMemory()
+  const scratch = keptScratch?.deref() ?? keepNewScratch()
   const allowed = Math.max(0, Math.min(bytesMax, allowance))
   try {
-    const plain = decompressWith(memory, codec, bytes, allowed, lz4Header)
+    const plain = decompressWith(scratch, codec, bytes, allowed, lz4Header)
     if (plain.length > allowed) throw tooLarge(allowed)
     allowance -= plain.length
     return plain
@@ -100,34 +100,21 @@ export const decompressToScratch = (
     throw new RecordError("corrupt-compression", `cannot decompress: ${(cause as Error).message}`)
   } finally {
     // The fields are replaced, because a weak reference keeps its target alive until the current task ends.
-    if (memory.scratch.capacity > recordLimits.scratchBytesMax) Object.assign(memory, makeMemory())
+    if (scratch.capacity > recordLimits.scratchBytesMax) Object.assign(scratch, new ScratchBuffer())
   }
 }
 
-/** The memory that a thread reuses from one batch to the next. */
-interface Memory {
-  readonly scratch: ScratchBuffer
-  readonly gzip: ZlibDecoder
-  readonly zstd: ZlibDecoder
-}
-
 /** The reference is weak, so that the garbage collector frees the memory of a thread that has stopped using it. */
-let keptMemory: WeakRef<Memory> | undefined
+let keptScratch: WeakRef<ScratchBuffer> | undefined
 
-const makeMemory = (): Memory => ({
-  scratch: new ScratchBuffer(),
-  gzip: new ZlibDecoder("gzip"),
-  zstd: new ZlibDecoder("zstd")
-})
-
-const keepNewMemory = (): Memory => {
-  const memory = makeMemory()
-  keptMemory = new WeakRef(memory)
-  return memory
+const keepNewScratch = (): ScratchBuffer => {
+  const scratch = new ScratchBuffer()
+  keptScratch = new WeakRef(scratch)
+  return scratch
 }
 
 const decompressWith = (
-  { scratch, gzip, zstd }: Memory,
+  scratch: ScratchBuffer,
   codec: number,
   bytes: Buffer,
   bytesMax: number,
@@ -137,13 +124,13 @@ const decompressWith = (
     case CODEC_NONE:
       return bytes
     case CODEC_GZIP:
-      return gzip.decompress(bytes, scratch, bytesMax)
+      return decompressZlib("gzip", bytes, scratch, bytesMax)
     case CODEC_SNAPPY:
       return decompressSnappy(bytes, scratch, bytesMax)
     case CODEC_LZ4:
       return decompressLz4Frame(bytes, scratch, bytesMax, lz4Header)
     case CODEC_ZSTD:
-      return zstd.decompress(bytes, scratch, bytesMax)
+      return decompressZlib("zstd", bytes, scratch, bytesMax)
     default:
       throw unknownCodec(codec)
   }

@@ -11,6 +11,6 @@ export const recordLimits = {
   mainThreadBytesMax: 256 * 1024,
   /** A job that converts batches ends with the batch that reaches this uncompressed size. Its caller reads the rest again. */
   conversionBytesMax: 8 * 1024 * 1024,
-  /** A thread discards its scratch buffer and its codec contexts after a batch that has grown the buffer beyond this. */
+  /** A thread discards its scratch buffer after a batch that has grown it beyond this. */
   scratchBytesMax: 16 * 1024 * 1024
 } as const

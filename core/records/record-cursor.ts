@@ -60,7 +60,7 @@ export class RecordCursor {
   readonly #decompress: typeof decompress
 
   /**
-   * With `"scratch"`, the cursor allocates no memory, but the next decompression on this thread overwrites `bytes`. The
+   * With `"scratch"`, the cursor reuses its memory, but the next decompression on this thread overwrites `bytes`. The
    * caller must then finish with each batch synchronously, and copy what it keeps.
    */
   constructor(memory: "own" | "scratch" = "own") {

@@ -1,11 +1,11 @@
 /**
- * Goal: the kept gzip and zstd streams return what Node's public functions return, and no input affects a later one.
- * Method: one decoder gets valid, truncated and damaged inputs in turns, and is compared with `decompressOnce`.
+ * Goal: gzip and zstd return the whole output within the limit, and leave no garbage for a usual batch.
+ * Method: outputs around the size of Node's chunks, bombs, and every cut of several zstd frames.
  */
 import zlib from "node:zlib"
 import { afterEach, assert, describe, it, vi } from "vitest"
 import { ScratchBuffer } from "#core/records/scratch-buffer.ts"
-import { decompressOnce, ZlibDecoder } from "#core/records/zlib-decoder.ts"
+import { decompressZlib } from "#core/records/zlib-decoder.ts"
 import { zstdFrameBytes } from "#core/records/zstd-frame.ts"
 
 const BYTES_MAX = 1_000_000
@@ -25,51 +25,29 @@ afterEach(() => void vi.restoreAllMocks())
 describe.each(["gzip", "zstd"] as const)("the %s decoder", (format) => {
   const packed = COMPRESS[format](TEXT)
 
-  it("writes into the scratch buffer, which needs a private API of Node", () => {
+  it("moves a small output to the scratch buffer, and frees Node's chunk", () => {
+    const call = vi.spyOn(zlib, format === "gzip" ? "gunzipSync" : "zstdDecompressSync")
     const scratch = new ScratchBuffer()
-    const plain = new ZlibDecoder(format).decompress(packed, scratch, BYTES_MAX)
+    const plain = decompressZlib(format, packed, scratch, BYTES_MAX)
     assert.deepEqual(plain, TEXT)
     assert.strictEqual(plain.buffer, scratch.bytes.buffer)
+    assert.isTrue(call.mock.results[0]!.value.buffer.detached)
   })
 
-  it("returns outputs that end at or next to the end of a step", () => {
-    const decoder = new ZlibDecoder(format)
-    for (const length of [16_383, 16_384, 16_385, 32_768, 131_072]) {
+  it("returns outputs that end at or next to the end of a chunk", () => {
+    const chunkBytes = Buffer.poolSize + 1_024
+    for (const length of [0, chunkBytes - 1, chunkBytes, chunkBytes + 1, 2 * chunkBytes]) {
       const plain = Buffer.alloc(length, TEXT)
-      assert.isTrue(decoder.decompress(COMPRESS[format](plain), new ScratchBuffer(), length).equals(plain), `${length}`)
-    }
-  })
-
-  it("agrees with Node's public functions on truncated and damaged inputs, and decodes the next input correctly", () => {
-    const [decoder, scratch] = [new ZlibDecoder(format), new ScratchBuffer()]
-    const twice = Buffer.concat([packed, packed])
-    const cuts = Array.from({ length: twice.length + 1 }, (_, length) => twice.subarray(0, length))
-    const changes = Array.from(packed, (byte, at) => Buffer.from(packed).fill(byte ^ 0x21, at, at + 1))
-    for (const input of [...cuts, ...changes]) {
-      assert.strictEqual(
-        outcomeOf(() => decoder.decompress(input, scratch, BYTES_MAX)),
-        outcomeOf(() => decompressOnce(format, input, BYTES_MAX)),
-        input.toString("hex")
+      assert.isTrue(
+        decompressZlib(format, COMPRESS[format](plain), new ScratchBuffer(), length).equals(plain),
+        `${length}`
       )
-      assert.deepEqual(decoder.decompress(packed, scratch, BYTES_MAX), TEXT)
     }
   })
 
-  it("stops a bomb at the limit, and decodes the next input correctly", () => {
-    const [decoder, scratch] = [new ZlibDecoder(format), new ScratchBuffer()]
+  it("stops a bomb at the limit", () => {
     const bomb = COMPRESS[format](Buffer.alloc(BYTES_MAX))
-    assert.throws(() => decoder.decompress(bomb, scratch, 100_000), "more than 100000 bytes")
-    assert.isAtMost(scratch.capacity, 100_000 + 16_384)
-    assert.deepEqual(decoder.decompress(packed, scratch, BYTES_MAX), TEXT)
-  })
-
-  it("uses the public functions if the stream has no private handle", () => {
-    const open = format === "gzip" ? "createGunzip" : "createZstdDecompress"
-    const stream = Object.assign(zlib[open](), { _writeState: undefined })
-    vi.spyOn(zlib, open).mockReturnValue(stream)
-    const scratch = new ScratchBuffer()
-    assert.deepEqual(new ZlibDecoder(format).decompress(packed, scratch, BYTES_MAX), TEXT)
-    assert.strictEqual(scratch.capacity, 0)
+    assert.throws(() => decompressZlib(format, bomb, new ScratchBuffer(), 100_000), "more than 100000 bytes")
   })
 })
 
@@ -93,8 +71,7 @@ describe("several zstd frames", () => {
   const skippable = Buffer.from("5f2a4d1803000000010203", "hex")
   const checked = zlib.zstdCompressSync(TEXT, { params: { [zlib.constants.ZSTD_c_checksumFlag]: 1 } })
   const frames = Buffer.concat([plain, skippable, checked])
-  const decompress = (input: Buffer): Buffer =>
-    new ZlibDecoder("zstd").decompress(input, new ScratchBuffer(), BYTES_MAX)
+  const decompress = (input: Buffer): Buffer => decompressZlib("zstd", input, new ScratchBuffer(), BYTES_MAX)
 
   it("are all decoded, except for skippable frames", () => {
     assert.deepEqual(decompress(frames), Buffer.concat([TEXT, TEXT]))
