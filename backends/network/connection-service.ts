@@ -8,7 +8,6 @@ import { receiveMessageOnPort } from "node:worker_threads"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import type { AcceptedTransport, TlsIdentity } from "#core/ports/network.ts"
 import type { ChannelHandler, ServedChannel, ThreadService } from "../threads/serve.ts"
-import { reopen, SinkReads } from "./accepted-socket.ts"
 import type { ConnectionRequest, FromConnection, ToConnection } from "./connection-messages.ts"
 import { HandshakeTurns, makeHandshake } from "./tls-server.ts"
 import { ReadAhead, type ReadAheadOptions } from "./read-ahead.ts"
@@ -21,11 +20,11 @@ export const makeConnectionService = (): ThreadService<ConnectionRequest, ToConn
     // Each request has its own copy of the identity, but the TLS context is cached by object.
     const cached = current !== undefined && isDeepStrictEqual(current, identity) ? current : identity
     current = cached
-    const reads = new SinkReads()
-    const socket = reopen(receiveMessageOnPort(port)!.message as Socket, reads).pause()
+    const socket = receiveMessageOnPort(port)!.message as Socket
+    socket.on("error", () => socket.destroy()).pause()
     port.close()
     let served: Required<ChannelHandler<ToConnection>> | undefined
-    const handshake = makeHandshake(socket, reads, { ...settings, identity: () => cached }, turns)
+    const handshake = makeHandshake(socket, { ...settings, identity: () => cached }, turns)
     handshake((outcome) => {
       if ("problem" in outcome) {
         socket.destroy()

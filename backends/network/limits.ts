@@ -19,14 +19,16 @@ export const networkLimits = {
   handshakeEachMs: 8,
   handshakesInTurnMax: 8,
   /**
-   * The maximum number of bytes that are encrypted at a time. Node encrypts each write into a new buffer, and the
-   * allocator reuses the memory of small buffers.
+   * The maximum number of bytes that an accepted socket gets at a time. Node encrypts each write into a new buffer, and
+   * the allocator reuses the memory of small buffers.
    */
-  tlsSliceBytes: 512 * 1024,
-  /** A TLS connection reports back pressure at this many unsent bytes, as Node's own sockets do. */
-  tlsUnsentBytesFull: 64 * 1024,
-  /** The time that a closing TLS connection has to send its last bytes. */
-  tlsEndMs: 1_000,
+  sliceBytes: 512 * 1024,
+  /** An accepted connection reports back pressure at this many unsent bytes, as Node's own sockets do. */
+  unsentBytesFull: 64 * 1024,
+  /** The `highWaterMark` of accepted sockets. A paused socket reads until it holds this many bytes. */
+  pausedReadBytes: 1,
+  /** The time that a closing connection has to send its last bytes. */
+  lastBytesMs: 1_000,
   /** The connection timeout for outgoing connections. */
   clientConnectTimeoutMs: 10_000
 } as const

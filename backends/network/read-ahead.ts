@@ -4,8 +4,8 @@
  * copied.
  *
  * Invariants:
- * - The socket is paused while the copies of the connection or of the whole thread are at their limit. Node still
- *   delivers the rest of the socket read that is in progress, which is at most 64 KiB.
+ * - The socket is paused while the copies of the connection or of the whole thread are at their limit. It still
+ *   delivers the rest of the current chunk, which is at most 64 KiB.
  * - A copy counts until the main thread replies, and a paused connection gets no reply. Only the first
  *   `unconfirmedBytesMax` after each reply are exempt, so that small requests need no reply.
  * - A connection that holds no copy can always read, so the clients that have used up the thread's limit block nobody.
@@ -35,8 +35,6 @@ export class ReadAhead implements ByteSink {
   #filledBytes = 0
   #copy = EMPTY
   #copiedBytes = 0
-  /** The buffer for the next read. Node requests it in advance, so it may be SCRATCH although there is a target. */
-  #buffer: Buffer = SCRATCH
   /** The bytes that were reported since the last reply. */
   #unconfirmedBytes = 0
   /** The copied bytes in the report that is waiting for its reply, or undefined if there is no such report. */
@@ -52,14 +50,13 @@ export class ReadAhead implements ByteSink {
   }
 
   nextBuffer(): Buffer {
-    this.#buffer = this.#target.length > 0 ? this.#target : SCRATCH
-    return this.#buffer
+    return this.#target.length > 0 ? this.#target : SCRATCH
   }
 
   received(bytes: number): void {
-    const chunk = this.#buffer.subarray(0, bytes)
+    const chunk = this.nextBuffer().subarray(0, bytes)
     if (this.#frames.advance(chunk)) this.#isComplete = true
-    if (this.#buffer === SCRATCH) this.#store(chunk)
+    if (this.#target.length === 0) this.#store(chunk)
     else this.#markFilled(bytes)
     this.#update()
   }
@@ -132,7 +129,7 @@ export class ReadAhead implements ByteSink {
     if (!isFull && this.#isPaused) this.#options.socket.resume()
     this.#isPaused = isFull
     if (this.#waitingBytes !== undefined || this.#filledBytes + this.#copiedBytes === 0) return
-    // An immediate runs after all reads of this iteration, when Node no longer has a pointer into a full target.
+    // An immediate runs after all reads of this iteration, so one report covers them.
     if (this.#isComplete || isFull) this.#soon ??= setImmediate(this.#flush)
     else this.#later ??= setTimeout(this.#flush, readAheadLimits.progressMs)
   }

@@ -4,7 +4,7 @@ import { Effect, Layer } from "effect"
 import { type AcceptedTransport, type ListenError, Network, type ServerTls } from "#core/ports/network.ts"
 import type { ThreadPool } from "../threads/thread-pool.ts"
 import { Threads } from "../threads/threads.ts"
-import { makeAcceptedTransport, reopen, SinkReads } from "./accepted-socket.ts"
+import { makeAcceptedTransport } from "./accepted-transport.ts"
 import { HandshakeTurns, makeHandshake } from "./tls-server.ts"
 import { networkLimits } from "./limits.ts"
 import { listenErrorOf } from "./listen-error.ts"
@@ -12,11 +12,11 @@ import { withThreadHandshake } from "./thread-transport.ts"
 
 /** Returns the transport for a new connection, or undefined if the connection must be dropped. */
 const accept = (
-  accepted: net.Socket,
+  socket: net.Socket,
   { tls, turns, pool }: { tls: ServerTls | undefined; turns: HandshakeTurns; pool: ThreadPool | undefined }
 ): AcceptedTransport | undefined => {
-  const reads = new SinkReads()
-  const socket = reopen(accepted, reads)
+  // Resets and broken pipes are normal. Each of them is followed by "close".
+  socket.on("error", () => socket.destroy())
   // If the peer resets the connection early, its address is unknown but its requests can still be read. The connection
   // is dropped, because those requests would bypass an ACL that denies the peer's host.
   if (socket.remoteAddress === undefined) return void socket.destroy()
@@ -24,9 +24,9 @@ const accept = (
   // Without keepalive, the connections of clients that a network partition has cut off would stay open for hours. Those
   // stale connections would keep the clients from reconnecting.
   socket.setKeepAlive(true, networkLimits.keepAliveIdleMs)
-  const transport = makeAcceptedTransport(socket, reads)
+  const transport = makeAcceptedTransport(socket)
   if (tls === undefined) return transport
-  const local = { ...transport, handshake: makeHandshake(socket.pause(), reads, tls, turns) }
+  const local = { ...transport, handshake: makeHandshake(socket, tls, turns) }
   return pool === undefined ? local : withThreadHandshake(local, { socket, tls, pool })
 }
 
@@ -35,20 +35,21 @@ const listen: Network["Service"]["listen"] = Effect.fn("Network.listen")(functio
   const transports = new Set<AcceptedTransport>()
   const turns = new HandshakeTurns()
   const pool = options.tlsOnThreads === true ? yield* Threads : undefined
-  const server = net.createServer({ pauseOnConnect: true }, (accepted) => {
-    // Node's own `maxConnections` cannot be used, because it counts only the sockets that Node created.
-    if (transports.size >= options.connectionsMax) {
-      accepted.destroy()
-      return options.onRefused?.()
+  const server = net.createServer(
+    { pauseOnConnect: true, highWaterMark: networkLimits.pausedReadBytes },
+    (accepted) => {
+      // Node's own `maxConnections` cannot be used, because it does not count the sockets that have moved to threads.
+      if (transports.size >= options.connectionsMax) {
+        accepted.destroy()
+        return options.onRefused?.()
+      }
+      const transport = accept(accepted, { tls, turns, pool })
+      if (transport === undefined) return
+      transports.add(transport)
+      transport.onClose(() => transports.delete(transport))
+      options.onConnection(transport)
     }
-    const transport = accept(accepted, { tls, turns, pool })
-    if (transport === undefined) return
-    transports.add(transport)
-    transport.onClose(() => transports.delete(transport))
-    options.onConnection(transport)
-  })
-  // `server.close` is not awaited, because Node would wait for the sockets that the server created. Their handles have
-  // been moved to other sockets (`reopen`).
+  )
   const close = Effect.sync(() => {
     server.close()
     for (const transport of transports) transport.destroy()

@@ -7,14 +7,17 @@
  * - The thread may see the end of the stream while the connection is paused. As with a socket, the owner learns of it
  *   only after `resume`, so it still processes the requests that the client sent before it closed.
  */
+import { closeSync, openSync } from "node:fs"
 import type { Socket } from "node:net"
+import { devNull } from "node:os"
+import { MessageChannel, type MessagePort, type Transferable } from "node:worker_threads"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
 import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
 import type { AcceptedTransport, ByteSink, Handshake, ServerTls } from "#core/ports/network.ts"
 import type { ThreadPool } from "../threads/thread-pool.ts"
 import type { Channel, WorkerThread } from "../threads/worker-thread.ts"
-import { postSocket, SinkReads } from "./accepted-socket.ts"
+import { copyToSink } from "./accepted-transport.ts"
 import {
   CONNECTION_SERVICE,
   type ConnectionRequest,
@@ -59,6 +62,26 @@ export const withThreadHandshake = (
   }
 }
 
+/**
+ * Moves a socket that has not read anything into a new port, from which another thread can receive it. The socket is not
+ * sent to that thread directly, because a failure would lose the messages of the thread's other channels.
+ *
+ * Returns undefined if the socket cannot move, because it has closed or the process has no file descriptor left.
+ */
+export const postSocket = (socket: Socket): MessagePort | undefined => {
+  const { port1, port2 } = new MessageChannel()
+  try {
+    // The transfer duplicates the descriptor. If that fails, Node reports no error, and never closes the connection.
+    closeSync(openSync(devNull, "r"))
+    port1.postMessage(socket, [socket as unknown as Transferable])
+    return port2
+  } catch {
+    return undefined
+  } finally {
+    port1.close()
+  }
+}
+
 interface Write {
   readonly release: () => void
   readonly taken: () => void
@@ -67,7 +90,6 @@ interface Write {
 class ThreadConnection {
   readonly transport: AcceptedTransport
   readonly #channel: Channel<ToConnection>
-  readonly #reads = new SinkReads()
   readonly #writes: Array<Write> = []
   readonly #drainListeners: Array<() => void> = []
   readonly #closeListeners: Array<(why?: string) => void> = []
@@ -100,10 +122,7 @@ class ThreadConnection {
     )
     this.transport = {
       peer,
-      readInto: (sink) => {
-        this.#sink = sink
-        this.#reads.into(sink)
-      },
+      readInto: (sink) => void (this.#sink = sink),
       onClose: (listener) => void this.#closeListeners.push(listener),
       onDrain: (listener) => void this.#drainListeners.push(listener),
       write: (chunks, taken) => this.#write(chunks, taken),
@@ -139,7 +158,7 @@ class ThreadConnection {
   #receive({ filledBytes, copied, isWaiting }: Received): void {
     if (filledBytes > 0) this.#receiveFilled(filledBytes)
     if (copied !== undefined) {
-      this.#reads.push(copied)
+      copyToSink(copied, () => this.#sink)
       // This frees the memory now. Otherwise it would add up until it causes a full garbage collection.
       copied.buffer.transfer(0)
     }
@@ -183,7 +202,7 @@ class ThreadConnection {
     }
     this.#writes.push({ release: sendChunks(this.#channel, chunks), taken })
     this.#writtenBytes += bytesOf(chunks)
-    this.#isFull ||= this.#writtenBytes - this.#sentBytes >= networkLimits.tlsUnsentBytesFull
+    this.#isFull ||= this.#writtenBytes - this.#sentBytes >= networkLimits.unsentBytesFull
     return this.#isFull ? "full" : "more"
   }
 
@@ -207,7 +226,6 @@ class ThreadConnection {
     if (this.#isDestroyed) return
     this.#isDestroyed = true
     this.#sink = undefined
-    this.#reads.stop()
     this.#channel.close()
     this.#notifyClosed()
   }

@@ -6,13 +6,12 @@
  * renegotiated, so each client's certificate is verified exactly once, against the current CAs.
  */
 import { constants, type X509Certificate } from "node:crypto"
-import type { Socket } from "node:net"
+import type { ServerOpts, Socket } from "node:net"
 import * as tls from "node:tls"
 import type { Handshake, ServerTls, TlsIdentity, TlsSession } from "#core/ports/network.ts"
 import { certificateNames } from "#core/security/rules/certificate-names.ts"
 import { distinguishedName, subjectOf } from "#core/security/rules/distinguished-name.ts"
-import { makeAcceptedTransport, readInPlace, SinkReads } from "./accepted-socket.ts"
-import { makeTlsTransport } from "./tls-writes.ts"
+import { makeAcceptedTransport } from "./accepted-transport.ts"
 import { networkLimits } from "./limits.ts"
 
 /**
@@ -59,24 +58,23 @@ export const getSecureContext = (identity: TlsIdentity): tls.SecureContext => {
 
 type Done = Parameters<Handshake>[0]
 
-/** `socket` must be paused, and must read through `reads`. */
+/** `socket` must be paused. */
 export const makeHandshake =
-  (socket: Socket, reads: SinkReads, settings: ServerTls, turns: HandshakeTurns): Handshake =>
+  (socket: Socket, settings: ServerTls, turns: HandshakeTurns): Handshake =>
   (done) => {
     // Health checks connect and then disconnect without sending anything, which is not an error.
     const onGone = (): void => done({ problem: undefined })
     socket.once("close", onGone)
-    reads.peek((first) => {
-      socket.pause()
+    socket.once("data", (first: Buffer) => {
+      // The bytes are put back. A TLS socket first reads the bytes that are buffered in the underlying socket.
+      socket.pause().unshift(first)
       if (first[0] !== HANDSHAKE_RECORD) {
         socket.off("close", onGone)
-        return done(settings.allowsPlaintext === true ? makeAcceptedTransport(socket, reads) : { problem: NO_TLS })
+        return done(settings.allowsPlaintext === true ? makeAcceptedTransport(socket) : { problem: NO_TLS })
       }
       turns.add(() => {
         if (socket.destroyed) return
         socket.off("close", onGone)
-        // Put the peeked bytes back. The TLS socket first reads the bytes that are buffered in the underlying socket.
-        socket.unshift(first)
         negotiate(socket, settings, done)
       })
     })
@@ -84,30 +82,30 @@ export const makeHandshake =
   }
 
 const negotiate = (socket: Socket, { identity, clientAuth, sharedKey }: ServerTls, done: Done): void => {
-  const reads = new SinkReads()
-  const secure = new tls.TLSSocket(socket, {
+  const options: tls.TLSSocketOptions & Pick<ServerOpts, "highWaterMark"> = {
     isServer: true,
     secureContext: getSecureContext(identity()),
+    highWaterMark: networkLimits.pausedReadBytes,
     requestCert: clientAuth !== "none",
     // This option only makes OpenSSL reject clients that send no certificate. If a client sends one, `verifyClient`
     // checks it.
     rejectUnauthorized: clientAuth === "required",
     ...(sharedKey === undefined ? {} : { pskCallback: sharedKey })
-  })
-  readInPlace(secure, reads)
+  }
+  const secure = new tls.TLSSocket(socket, options)
   let code: string | undefined
   const onError = (error: NodeJS.ErrnoException): void => {
     code ??= error.code
     secure.destroy()
   }
-  // Outside Node's own TLS server, OpenSSL errors after the handshake are emitted only as `_tlsError`.
+  // Node 26.10 emits OpenSSL errors after the handshake only as `_tlsError`. Node 26.15 emits them as `error`.
   secure.on("error", onError).on("_tlsError", onError)
   const onClose = (): void => done({ problem: handshakeProblem(code) })
   secure.once("close", onClose)
   secure.once("secure", () => {
     secure.off("close", onClose)
     const verdict = verifyClient(secure)
-    done("problem" in verdict ? verdict : { ...makeTlsTransport(secure, reads), tls: verdict })
+    done("problem" in verdict ? verdict : { ...makeAcceptedTransport(secure), tls: verdict })
   })
 }
 
@@ -116,8 +114,8 @@ const verifyClient = (secure: tls.TLSSocket): TlsSession | { readonly problem: s
   // No session is ever resumed, so OpenSSL reports a reuse only if the client has proved the pre-shared key.
   if (certificate === undefined) return secure.isSessionReused() ? { hasSharedKey: true } : {}
   try {
-    // Only Node's own TLS server sets `authorized`. Meridian does not use that server, because it cannot delay a
-    // handshake. So the verification result is read directly from OpenSSL.
+    // Only Node's own TLS server sets `authorized`, and it cannot trust an intermediate CA without its root. So the result
+    // is read from the undocumented `ssl`. If a version of Node lacks it, clients with certificates are refused.
     const error = (secure as unknown as { ssl: { verifyError: () => NodeJS.ErrnoException | null } }).ssl.verifyError()
     const subject = distinguishedName(subjectOf(certificate.raw))
     if (error === null) return { subject, names: certificateNames(certificate) }

@@ -43,7 +43,7 @@ export interface Transport extends Connected {
 }
 
 /**
- * The receiver's memory, into which the kernel copies the bytes of a connection. The sink is not called after `destroy`
+ * The receiver's memory, into which a transport copies the bytes of a connection. The sink is not called after `destroy`
  * or `onClose`. The transport retains a pooled buffer while it may write to it, so the receiver can release it then.
  */
 export interface ByteSink {

@@ -1,8 +1,8 @@
 /**
  * Splits a byte stream into request frames [pure].
  *
- * The socket reads into the buffer that `nextBuffer` returns, so a large frame is copied only once, from the kernel to
- * its own buffer. Between frames, all readers share one buffer, so an idle connection uses no memory. Bytes are copied
+ * The transport fills the buffer that `nextBuffer` returns, so most of a large frame goes straight to its own
+ * buffer. Between frames, all readers share one buffer, so an idle connection uses no memory. Bytes are copied
  * out of the shared buffer before the next read.
  *
  * A client that announces 100 MiB and sends ten bytes costs little. `admit` is called only once the first 16 KiB

@@ -2,8 +2,8 @@
  * Copies the body of a response from the socket straight into its target. Worker threads load this file.
  *
  * Node allocates two buffers for each TLS record of a response: one in the socket and one in the HTTP parser. With
- * their garbage collection, they double the cost of a download. Our sockets therefore read into a buffer that they
- * reuse, and a successful response of known length bypasses the parser:
+ * their garbage collection, they make a download expensive (decision 5). Our sockets therefore read into a buffer that
+ * they reuse, and a successful response of known length bypasses the parser:
  *
  *     from the server    HTTP/1.1 206 … content-length: 4194304 … ⏎ body
  *     to the target                                                  body

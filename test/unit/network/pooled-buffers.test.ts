@@ -87,7 +87,7 @@ describe.each(["plaintext", "TLS", "TLS on a worker thread"])("a connection with
     })
   )
 
-  it.live("keeps the frame that it reads into until it has closed, and does not call its sink after destroy", () =>
+  it.live("does not call its sink after destroy, and keeps the frame only while a thread may write to it", () =>
     Effect.gen(function* () {
       const { client, server, state, allocatedBytes, allReleased } = yield* connect(kind)
       state.frame = bufferPool.allocate(1 << 20)
@@ -96,7 +96,8 @@ describe.each(["plaintext", "TLS", "TLS on a worker thread"])("a connection with
       client.write(Buffer.alloc(100_000))
       server.destroy()
       bufferPool.release(state.frame)
-      assert.equal(allocatedBytes(), 1 << 20)
+      assert.equal(allocatedBytes(), kind === "TLS on a worker thread" ? 1 << 20 : 0)
+      yield* untilEffect("the client is disconnected", () => client.resume().closed)
       yield* allReleased
       assert.equal(state.bytes, 100_000)
     })

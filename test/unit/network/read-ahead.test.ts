@@ -20,14 +20,11 @@ const connect = (total = { bytes: 0 }) => {
   const reports: Array<Received> = []
   const socket = { isPaused: false, pause: () => (socket.isPaused = true), resume: () => (socket.isPaused = false) }
   const readAhead = new ReadAhead({ socket, total, report: (received) => reports.push(received) })
-  // Like Node, the test requests the next buffer right after each read.
-  let buffer = readAhead.nextBuffer()
   /** Delivers TLS records until the socket is paused, ends the iteration of the event loop, and returns the rest. */
   const send = (bytes: Buffer): Buffer => {
     while (bytes.length > 0 && !socket.isPaused) {
-      const count = bytes.copy(buffer, 0, 0, RECORD_BYTES)
+      const count = bytes.copy(readAhead.nextBuffer(), 0, 0, RECORD_BYTES)
       readAhead.received(count)
-      buffer = readAhead.nextBuffer()
       bytes = bytes.subarray(count)
     }
     vi.advanceTimersByTime(0)

@@ -17,7 +17,6 @@ const collector = () => {
   const rooms: Array<Buffer> = []
   let bytes = Buffer.alloc(0)
   return {
-    rooms,
     sink: {
       nextBuffer: () => {
         const room = Buffer.alloc(ROOM_BYTES)
@@ -72,13 +71,12 @@ describe("tcp", () => {
       const { accepted, connect } = yield* listen()
       const client = yield* connect
       client.write("early ")
-      const { sink, received, rooms, receives } = collector()
+      const { sink, received, receives } = collector()
       accepted[0]!.readInto(sink)
       const large = Buffer.alloc(1_000_000, "x")
       client.write(large)
       yield* receives(6 + large.length)
       assert.isTrue(received().equals(Buffer.concat([Buffer.from("early "), large])))
-      assert.isAbove(rooms.length, large.length / ROOM_BYTES - 1, "Node still reads into the rooms")
       client.destroy()
     }).pipe(Effect.provide(tcp.layer), Effect.scoped)
   )
@@ -114,6 +112,45 @@ describe("tcp", () => {
       accepted[0]!.resume()
       yield* receives(3_000_001)
       client.destroy()
+    }).pipe(Effect.provide(tcp.layer), Effect.scoped)
+  )
+
+  it.live("stays open while it is paused, so that the last requests of a client that has left are not dropped", () =>
+    Effect.gen(function* () {
+      const { accepted, connect } = yield* listen()
+      const [client, later] = [yield* connect, yield* connect]
+      const [own, other] = [collector(), collector()]
+      let isClosed = false
+      accepted[0]!.onClose(() => (isClosed = true))
+      accepted[0]!.readInto(own.sink)
+      client.write("a")
+      yield* own.receives(1)
+      accepted[0]!.pause()
+      client.end()
+      // Each byte on the other connection gives the event loop a chance to close this one.
+      accepted[1]!.readInto(other.sink)
+      for (let bytes = 1; bytes <= 5; bytes++) {
+        later.write("b")
+        yield* other.receives(bytes)
+      }
+      assert.isFalse(isClosed)
+      accepted[0]!.resume()
+      yield* untilEffect("the connection closes", () => isClosed)
+    }).pipe(Effect.provide(tcp.layer), Effect.scoped)
+  )
+
+  it.live("reports progress within a large write, and completes it before it closes its output", () =>
+    Effect.gen(function* () {
+      const { accepted, connect } = yield* listen()
+      const client = yield* connect
+      const bytes = 64 << 20
+      accepted[0]!.readInto(collector().sink)
+      accepted[0]!.write([Buffer.alloc(bytes)], () => {})
+      accepted[0]!.halfClose!()
+      yield* untilEffect("some bytes are sent", () => accepted[0]!.unsentBytes() < bytes)
+      assert.isAbove(accepted[0]!.unsentBytes(), 0)
+      yield* closed(client.resume())
+      assert.strictEqual(client.bytesRead, bytes)
     }).pipe(Effect.provide(tcp.layer), Effect.scoped)
   )
 

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import * as net from "node:net"
 import * as tls from "node:tls"
-import { MessagePort, Worker } from "node:worker_threads"
+import { Worker } from "node:worker_threads"
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { afterAll, onTestFinished, vi } from "vitest"
@@ -153,28 +153,17 @@ it.live("stays on the main thread if the listener does not ask for threads, or t
   })
 )
 
-it.live("stays on the main thread if Node cannot transfer the socket", () =>
-  Effect.gen(function* () {
-    const pool = makeOwnPool()
-    const post = Reflect.get(MessagePort.prototype, "postMessage")
-    using _ = vi.spyOn(MessagePort.prototype, "postMessage").mockImplementation(function (value, transfer) {
-      if (value instanceof net.Socket) throw new DOMException("the socket cannot be transferred", "DataCloneError")
-      post.call(this, value, transfer)
-    })
-    const { client } = yield* (yield* listen(pool)).connect
-    yield* assertEchoes(client, [makeFrame(100)])
-    assert.equal(pool.threads[0]!.channelCount(), 0)
-  })
-)
-
-it("closes a connection that cannot move because the process has no file descriptor left", () => {
+it("leaves a socket usable if it cannot move because the process has no file descriptor left", () => {
   const script = `
-    const { postSocket } = await import("#backends/network/accepted-socket.ts")
+    const { postSocket } = await import("#backends/network/thread-transport.ts")
     const server = net.createServer({ pauseOnConnect: true }, (socket) => {
       try { for (;;) fs.openSync("/dev/null") } catch {}
-      fs.writeSync(1, String(postSocket(socket)))
+      socket.end(String(postSocket(socket)))
     })
-    server.listen(0, "${HOST}", () => net.connect(server.address().port, "${HOST}").on("close", () => process.exit()))`
+    server.listen(0, "${HOST}", () => net.connect(server.address().port, "${HOST}").on("data", (data) => {
+      fs.writeSync(1, data)
+      process.exit()
+    }))`
   const args = ["-c", 'ulimit -n 100 && exec "$0" --eval "$1"', process.execPath, script]
   assert.equal(execFileSync("sh", args, { cwd: import.meta.dirname, encoding: "utf8", timeout: 30_000 }), "undefined")
 })

@@ -9,8 +9,7 @@ import * as tls from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { afterAll, beforeEach, vi } from "vitest"
-import { SinkReads } from "#backends/network/accepted-socket.ts"
+import { afterAll, beforeEach } from "vitest"
 import * as tcp from "#backends/network/tcp.ts"
 import type { ThreadPool } from "#backends/threads/thread-pool.ts"
 import { Threads } from "#backends/threads/threads.ts"
@@ -226,12 +225,9 @@ describe.each(THREADS)("a TLS connection on %s", (thread) => {
       const ends = yield* connected(memory)
       ends.client.write("first")
       yield* untilEffect("five bytes arrive", () => ends.receivedBytes === 5)
-      using copying = vi.spyOn(SinkReads.prototype, "push")
       ends.client.end("second")
       yield* untilEffect("the connection closes", () => ends.isClosed)
       assert.equal(memory.toString("utf8", 0, 6), "second")
-      // A worker thread copies small requests. thread-transport.test.ts checks that it does not copy large ones.
-      assert.lengthOf(copying.mock.calls, threads === undefined ? 0 : 1)
     })
   )
 
