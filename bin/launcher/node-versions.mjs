@@ -1,24 +1,23 @@
 /**
  * The versions of Node that may run Meridian. The launcher itself runs on Node 20 or later.
  *
- * Sockets and codecs depend on details of Node that have changed in minor releases, so the range also has an upper end.
- * To extend the range, change it here and run `npm run test:system -- "Node versions"`, which tests both ends.
+ * The launcher accepts the oldest version, and every later one with the same major version.
+ * `npm run test:system -- "Node versions"` tests the oldest one and the included one.
  */
-export const TESTED = { oldest: "26.10.0", newest: "26.15.1" }
+export const OLDEST_NODE = "26.10.0"
 
-const withoutPatch = (version) => version.split(".").slice(0, 2).join(".")
+const partsOf = (version) => version.split(".").map(Number)
 
-/** Patch releases count as equal, so that a security update is never refused. */
-const isBefore = (version, other) => {
-  const [[major, minor], [otherMajor, otherMinor]] = [version, other].map((text) => text.split(".").map(Number))
-  return major < otherMajor || (major === otherMajor && minor < otherMinor)
+const [MAJOR, OLDEST_MINOR] = partsOf(OLDEST_NODE)
+
+export const isTooOld = (version) => {
+  const [major, minor] = partsOf(version)
+  return major < MAJOR || (major === MAJOR && minor < OLDEST_MINOR)
 }
 
-export const isTooOld = (version) => isBefore(version, TESTED.oldest)
+export const isSupported = (version) => !isTooOld(version) && partsOf(version)[0] === MAJOR
 
-export const isTested = (version) => !isTooOld(version) && !isBefore(TESTED.newest, version)
-
-export const TESTED_TEXT = `${withoutPatch(TESTED.oldest)} to ${withoutPatch(TESTED.newest)}`
+export const SUPPORTED_TEXT = `${MAJOR}.${OLDEST_MINOR} or a later ${MAJOR}.x`
 
 /** The optional dependency that provides Node for each platform. */
 export const NODE_PACKAGES = {

@@ -1,4 +1,4 @@
-/** Runs the built program on a tested Node, in the same way for a clone and for an installed package. */
+/** Runs the built program on a supported Node, in the same way for a clone and for an installed package. */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { runChild } from "./child.mjs"

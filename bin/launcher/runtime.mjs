@@ -1,10 +1,10 @@
 /**
  * Finds the Node that runs Meridian. It prefers the binary that npm installed as an optional dependency. Without one, it
- * uses the binary that runs this file, if that version is tested (node-versions.mjs).
+ * uses the binary that runs this file, if that version is supported (node-versions.mjs).
  */
 import { existsSync } from "node:fs"
 import { createRequire } from "node:module"
-import { NODE_PACKAGES, TESTED_TEXT, isTested, isTooOld } from "./node-versions.mjs"
+import { NODE_PACKAGES, SUPPORTED_TEXT, isSupported, isTooOld } from "./node-versions.mjs"
 import { SetupFailed } from "./setup-failed.mjs"
 
 const ALLOW_UNTESTED = "MERIDIAN_ALLOW_UNTESTED_NODE"
@@ -15,13 +15,13 @@ export const findRuntime = (host = inspectHost()) => {
   const name = NODE_PACKAGES[platform]
   const packaged = name === undefined ? undefined : host.findPackaged(name)
   if (packaged !== undefined) return packaged
-  if (isTested(version) || (env[ALLOW_UNTESTED] === "1" && !isTooOld(version))) return process.execPath
+  if (isSupported(version) || (env[ALLOW_UNTESTED] === "1" && !isTooOld(version))) return process.execPath
   const fix =
     name === undefined
       ? `There is no packaged Node for ${platform}, so install one of those versions.`
       : `Install one of those versions, or repeat the npm installation with --include=optional to get ${name}.`
   const override = isTooOld(version) ? "" : ` To use this untested version anyway, set ${ALLOW_UNTESTED}=1.`
-  throw new SetupFailed(`needs Node ${TESTED_TEXT}, and this is ${version}. ${fix}${override}`, 2)
+  throw new SetupFailed(`needs Node ${SUPPORTED_TEXT}, and this is ${version}. ${fix}${override}`, 2)
 }
 
 const inspectHost = () => ({

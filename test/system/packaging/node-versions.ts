@@ -1,5 +1,5 @@
 /**
- * Goal: an agent works on the oldest and the newest Node that the launcher accepts.
+ * Goal: an agent works on the oldest Node that the launcher accepts, and on the included one.
  * Method: the launcher of a package without its own Node starts an agent. kcat writes small and large records with each
  * codec, with and without TLS, and reads them back. TLS connections run on worker threads, and the others on the main
  * thread.
@@ -8,7 +8,7 @@ import { strict as assert } from "node:assert"
 import { createHash } from "node:crypto"
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
-import { TESTED } from "../../../bin/launcher/node-versions.mjs"
+import { OLDEST_NODE } from "../../../bin/launcher/node-versions.mjs"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { run, start, stop } from "../../peers/child-process.ts"
 import { installNode } from "../../peers/node.ts"
@@ -24,12 +24,12 @@ const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 const RECORD_BYTES = [8, 20_000, 100_000, 900_000]
 
 export const nodeVersions: SystemTest = {
-  name: "Node versions: the oldest and the newest carry large and compressed records, with and without TLS",
+  name: "Node versions: the oldest and the included one carry large and compressed records, with and without TLS",
   needs: ["kcat", "meridian"],
   deadlineMs: 900_000,
   run: async (context) => {
     const launcher = await installWithoutNode(join(context.dir, "package"))
-    for (const version of [TESTED.oldest, TESTED.newest]) {
+    for (const version of [OLDEST_NODE, process.versions.node]) {
       await checkAgent(context, launcher, version)
       context.say(`Node ${version} works`)
     }
