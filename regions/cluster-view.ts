@@ -130,11 +130,12 @@ const followAddresses = Effect.fnUntraced(function* (
   // minutes. If their first response were incomplete, they might know no working broker when their region failed.
   yield* directory.readMembers
   yield* askNew
-  const somethingNew = Effect.raceFirst(
-    Effect.sleep(regionLimits.addressCheckMs),
-    Effect.andThen(directory.meeting, directory.readMembers)
-  )
-  yield* somethingNew.pipe(Effect.andThen(askNew), Effect.forever, Effect.forkScoped)
+  yield* startBackgroundTask({
+    work: askNew,
+    pauseMs: regionLimits.addressCheckMs,
+    wakeOn: Effect.andThen(directory.meeting, directory.readMembers),
+    pausesFirst: true
+  })
   // Monotonic clocks drift, and stand still on a paused machine. So the agent compares epochs with each member in turn.
   let turn = self.nodeId
   const compareEpochs = Effect.suspend(() => {

@@ -29,6 +29,7 @@ import { ClusterView } from "#core/ports/cluster-view.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { drainedRegions } from "./drained-regions.ts"
@@ -102,7 +103,7 @@ export const layer: Layer.Layer<
   never,
   never,
   Membership | PeerDirectory | PeerLinks | ClusterView | WriteCheck | CommitLog | LogCheck
-> = Layer.effectDiscard(Effect.suspend(() => Effect.andThen(servePinnedTopics, Effect.forkScoped(watch))))
+> = Layer.effectDiscard(Effect.suspend(() => Effect.andThen(servePinnedTopics, startWatching)))
 
 const servePinnedTopics = Effect.gen(function* () {
   const { self, servePinnedWhile } = yield* Membership
@@ -168,7 +169,7 @@ const makeHelperSearch = Effect.gen(function* () {
   return { helpers, silentRegions: (): ReadonlySet<string> => silent }
 })
 
-const watch = Effect.gen(function* () {
+const startWatching = Effect.gen(function* () {
   const { self, setFenced } = yield* Membership
   const { writeOverdueMs } = yield* PeerDirectory
   const writes = yield* WriteCheck
@@ -193,7 +194,7 @@ const watch = Effect.gen(function* () {
     lead()
     yield* logEvent(event)
   })
-  while (true) {
+  const check = Effect.gen(function* () {
     const nowMs = yield* monotonicMs
     state = observed(
       state,
@@ -219,8 +220,9 @@ const watch = Effect.gen(function* () {
       checksAlone = found === "nobody" ? checksAlone + 1 : 0
       if (state.isFenced && checksAlone >= 2) yield* send("nobody", EVENTS.nobody)
     }
-    // Check more often if no other agent seems to work, because this agent may have to serve clients again soon.
-    const isSettled = state.isFenced && checksAlone === 0
-    yield* Effect.sleep(isSettled ? regionLimits.fencedCheckMs : limits.writeCheckIntervalMs)
-  }
+  })
+  // Check more often if no other agent seems to work, because this agent may have to serve clients again soon.
+  const pauseMs = (): number =>
+    state.isFenced && checksAlone === 0 ? regionLimits.fencedCheckMs : limits.writeCheckIntervalMs
+  yield* startBackgroundTask({ work: check, pauseMs })
 })

@@ -31,6 +31,7 @@ import {
 } from "#core/ports/metadata-store.ts"
 import { type Fenced, PeerDirectory } from "#core/ports/peer-directory.ts"
 import { RENEWAL_STEP, WriteTimes } from "#core/produce/write-times.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { registerAgent, type NameTaken } from "./agent-name.ts"
@@ -309,7 +310,6 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
     ),
     renewals.withPermitsIfAvailable(1)
   )
-  const pause = Effect.sleep(intervalMsOf(ttlMs))
   // A failure needs no report of its own, because `refresh` reports that the database is unavailable.
   const writeWhileFenced = (write: Effect.Effect<unknown, MetadataError>) =>
     timedWrite(state, write).pipe(Effect.timeoutOption(ttlMs), Effect.ignore, renewals.withPermitsIfAvailable(1))
@@ -319,9 +319,12 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
     const hasExpired = state.stage === "member" && nowMs >= state.memberUntilMs
     return hasExpired ? writeWhileFenced(store.renew(state.self, 0)) : Effect.void
   })
-  const renewalPause = Effect.sleep(Math.min(intervalMsOf(ttlMs), regionLimits.renewalIntervalMaxMs))
-  yield* renewalPause.pipe(Effect.andThen(Effect.forkChild(renewalUnlessFenced)), Effect.forever, Effect.forkChild)
-  yield* pause.pipe(Effect.andThen(refresh(store, state, ttlMs)), Effect.forever, Effect.forkChild)
+  yield* startBackgroundTask({
+    work: Effect.forkChild(renewalUnlessFenced),
+    pauseMs: Math.min(intervalMsOf(ttlMs), regionLimits.renewalIntervalMaxMs),
+    pausesFirst: true
+  })
+  yield* startBackgroundTask({ work: refresh(store, state, ttlMs), pauseMs: intervalMsOf(ttlMs), pausesFirst: true })
   yield* Deferred.await(taken)
   yield* logEvent("agent.name_taken_over", {
     agent: state.self.name,
@@ -329,7 +332,7 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
     session: state.self.session
   })
   yield* Deferred.succeed(superseded, undefined)
-})
+}, Effect.scoped)
 
 /** Returns how often an agent reads the list of agents. It renews its membership at least as often. */
 export const intervalMsOf = (ttlMs: number): number => Math.max(1, Math.floor(ttlMs / 3))

@@ -25,7 +25,7 @@ import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
-import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { runUntilDefect, startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import {
   assertCommand,
@@ -49,7 +49,6 @@ import { type ResidentLimits, residentLimitsOf } from "./sequencer/resident-limi
 import { makeRetention } from "./upkeep/retention.ts"
 import { expireSnapshots, settleSnapshots } from "./upkeep/snapshot-upkeep.ts"
 import { purgeTopics } from "./upkeep/topic-purger.ts"
-import { watchLosses } from "./tail/history-guard.ts"
 import {
   type IncomingStream,
   LogPeers,
@@ -286,13 +285,14 @@ const upkeep = (
     runsMax: () => parts.residentLimits().flushAt,
     delegation: new Delegation({ peers, clock, state: () => tail.state })
   })
+  const checkMs = options.retentionCheckMs ?? limits.retentionCheckMs
   const retention = makeRetention({
     store,
     state: () => tail.state,
     submit: log.submit,
     barrier: tail.ownBarrier,
     steadyMs: log.steadyMs,
-    intervalMs: options.retentionCheckMs ?? limits.retentionCheckMs
+    intervalMs: checkMs
   })
   const format = raiseFormat({
     store,
@@ -304,13 +304,10 @@ const upkeep = (
   })
   // Failures can be ignored, because the next check repeats the work.
   const periodically = (check: Effect.Effect<void, CommitLogError>): Effect.Effect<never> =>
-    Effect.forever(Effect.delay(Effect.ignore(check), options.retentionCheckMs ?? limits.retentionCheckMs))
-  const losses = watchLosses(tail)
+    runUntilDefect({ work: Effect.ignore(check), pauseMs: checkMs, pausesFirst: true })
   const loops = [
     indexFlusher.run,
-    Effect.forever(
-      Effect.andThen(Effect.ignore(noteClockDoubt(log, logClock)), Effect.sleep(logLimits.logClockReadMs / 2))
-    ),
+    runUntilDefect({ work: Effect.ignore(noteClockDoubt(log, logClock)), pauseMs: logLimits.logClockReadMs / 2 }),
     retention.run,
     periodically(purgeTopics(log)),
     periodically(expireTransactionalIds(log)),
@@ -318,7 +315,8 @@ const upkeep = (
     periodically(expireSnapshots(log)),
     settleSnapshots(log),
     backPressure.watch,
-    losses,
+    // This check stops the log when another agent has recorded a loss.
+    runUntilDefect({ work: Effect.ignore(tail.checkLosses), pauseMs: logLimits.lossCheckMs }),
     Effect.andThen(format, Effect.never)
   ]
   return Effect.andThen(noteEpoch(parts, store), Effect.raceAllFirst(loops))

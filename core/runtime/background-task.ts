@@ -19,8 +19,13 @@ import { monotonicMs } from "./monotonic.ts"
 type BackgroundTask<A, R> = TaskTiming<A> & (ReportedWork<A, R> | QuietWork<A, R>)
 
 interface TaskTiming<A> {
-  /** The pause after a pass that took `passMs`. `result` is undefined if the pass failed or was skipped. */
-  readonly pauseMs: number | ((passMs: number, result: A | undefined) => number)
+  /**
+   * The pause after a pass that took `passMs`. `result` is undefined if the pass failed or was skipped. `failures` is the
+   * number of passes that have failed since the last success.
+   */
+  readonly pauseMs: number | ((passMs: number, result: A | undefined, failures: number) => number)
+  /** Runs during each pause. The pause ends early if this effect completes. */
+  readonly wakeOn?: Effect.Effect<unknown> | undefined
   /** Whether the task also pauses before its first pass. */
   readonly pausesFirst?: boolean
   /** Without an owner, every agent does the work. */
@@ -30,6 +35,8 @@ interface TaskTiming<A> {
 interface ReportedWork<A, R> {
   readonly work: Effect.Effect<A, { readonly message: string }, R>
   readonly failureEvent: EventName
+  /** The event that reports the end of the failure. The default is `task.recovered`. */
+  readonly recoveryEvent?: EventName
   readonly fields?: object
   /**
    * Tracks how long the task has been failing. Tasks that fail together share one tracker, so that their failure is
@@ -39,7 +46,7 @@ interface ReportedWork<A, R> {
 }
 
 /** Work that handles its own failures needs no event. Only its defects are logged. */
-interface QuietWork<A, R> extends Partial<Record<"failureEvent" | "fields" | "failure", undefined>> {
+interface QuietWork<A, R> extends Partial<Record<"failureEvent" | "recoveryEvent" | "fields" | "failure", undefined>> {
   readonly work: Effect.Effect<A, never, R>
 }
 
@@ -50,7 +57,14 @@ interface TaskOwner {
 }
 
 export const startBackgroundTask = <A, R>(task: BackgroundTask<A, R>): Effect.Effect<void, never, R | Scope.Scope> =>
-  Effect.asVoid(Effect.forkScoped(repeat(task)))
+  Effect.asVoid(Effect.forkScoped(repeat(task, "never")))
+
+/**
+ * Runs the task in the caller's fiber, and does not catch its defects. This is for a task whose defect must stop its
+ * owner, such as the sequencer or a mirror, because the owner's state may be inconsistent afterwards.
+ */
+export const runUntilDefect = <A, R>(task: BackgroundTask<A, R>): Effect.Effect<never, never, R> =>
+  Effect.andThen(repeat(task, "defect"), Effect.never)
 
 /** Repeats the work until it succeeds, and logs its failures like those of a background task. */
 export const retryUntilDone = <A>({
@@ -58,20 +72,19 @@ export const retryUntilDone = <A>({
   work,
   ...reporting
 }: ReportedWork<A, never> & { readonly backoff: Backoff }): Effect.Effect<A> =>
-  Effect.suspend(() => {
-    let failures = 0
-    const task = { ...reporting, work: Effect.map(work, (value) => ({ value })) }
-    const done = repeat({ ...task, pauseMs: () => pauseAfter((failures += 1), backoff) }, true)
-    return Effect.map(done, ({ value }) => value)
-  })
+  repeat({ ...reporting, work, pauseMs: (_passMs, _result, failures) => pauseAfter(failures, backoff) }, "success")
 
 const repeat = Effect.fnUntraced(function* <A, R>(
   task: BackgroundTask<A, R>,
-  stopsAtSuccess = false
+  endsAt: "success" | "defect" | "never"
 ): Effect.fn.Return<A, never, R> {
-  const { pauseMs, failureEvent, fields, failure = new PersistentFailure() } = task
-  const pause = (passMs: number, result?: A): Effect.Effect<void> =>
-    Effect.sleep(typeof pauseMs === "number" ? pauseMs : pauseMs(passMs, result))
+  const { pauseMs, wakeOn, failureEvent, recoveryEvent = "task.recovered", fields } = task
+  const failure = task.failure ?? new PersistentFailure()
+  let failures = 0
+  const pause = (passMs: number, result?: A): Effect.Effect<unknown> => {
+    const ms = typeof pauseMs === "number" ? pauseMs : pauseMs(passMs, result, failures)
+    return wakeOn === undefined ? Effect.sleep(ms) : Effect.timeoutOption(wakeOn, ms)
+  }
   let isDefectLogged = false
   const failWithDefect = Effect.fnUntraced(function* (defect: unknown) {
     if (!isDefectLogged) yield* logEvent("task.internal_error", { failureEvent, ...fields, cause: Cause.die(defect) })
@@ -81,16 +94,18 @@ const repeat = Effect.fnUntraced(function* <A, R>(
   if (task.pausesFirst === true) yield* pause(0)
   while (true) {
     const startedAtMs = yield* monotonicMs
-    const pass = yield* Effect.result(Effect.catchDefect(workIfOwner(task), failWithDefect))
+    const work = workIfOwner(task)
+    const pass = yield* Effect.result(endsAt === "defect" ? work : Effect.catchDefect(work, failWithDefect))
+    failures = Result.isSuccess(pass) ? 0 : failures + 1
     if (Result.isSuccess(pass)) isDefectLogged = false
     const nowMs = yield* monotonicMs
     const lastedMs = Result.isFailure(pass) ? failure.failed(nowMs) : failure.ended(nowMs)
     if (failureEvent !== undefined && lastedMs !== undefined) {
       yield* Result.isFailure(pass)
         ? logEvent(failureEvent, { ...fields, lastedMs, why: pass.failure.message })
-        : logEvent("task.recovered", { failureEvent, ...fields, lastedMs })
+        : logEvent(recoveryEvent, { failureEvent, ...fields, lastedMs })
     }
-    if (stopsAtSuccess && Result.isSuccess(pass)) return pass.success!
+    if (endsAt === "success" && Result.isSuccess(pass)) return pass.success!
     yield* pause(nowMs - startedAtMs, Result.getOrUndefined(pass))
   }
 })

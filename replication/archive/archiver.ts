@@ -15,10 +15,11 @@ import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
+import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { WriteHold } from "#core/ports/write-hold.ts"
-import { retryUntilDone } from "#core/runtime/background-task.ts"
+import { retryUntilDone, startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -133,7 +134,7 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
     archiver.failures.clear()
     yield* Effect.raceFirst(term.hasEnded.await, term.name === false ? Effect.never : Effect.scoped(lead(archiver)))
   })
-  yield* Effect.forkScoped(Effect.forever(runTerm))
+  yield* repeat(archiver, "term", runTerm, 0)
   yield* repeat(archiver, "claim", checkClaim(archiver, isHolder), archiveLimits.claimCheckMs)
   const failure = (): string | undefined => archiver.failures.values().next().value ?? archiver.keeper?.repairFailure
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
@@ -224,25 +225,35 @@ const archive = Effect.fnUntraced(function* (archiver: Archiver, timeline: Timel
     if (needsBase) pace.note("change")
   })
   pace.note("change")
-  const forever = (work: Effect.Effect<unknown>) => Effect.forkScoped(Effect.forever(work))
-  yield* forever(Effect.all([pace.nextTurn, untilDone(archiver, "log", flush), announce]))
-  yield* forever(Effect.all([hasAdvanced.await, hasAdvanced.close, untilDone(archiver, "note", note)]))
+  yield* repeat(archiver, "turn", Effect.all([pace.nextTurn, untilDone(archiver, "log", flush), announce]), 0)
+  yield* repeat(
+    archiver,
+    "progress",
+    Effect.all([hasAdvanced.await, hasAdvanced.close, untilDone(archiver, "note", note)]),
+    0
+  )
   yield* repeat(archiver, "base", keepBases, archiveLimits.checkMs)
 })
 
 type Work<A> = Effect.Effect<A, { readonly message: string }>
 
-const repeat = (archiver: Archiver, task: string, work: Work<unknown>, pauseMs: number) =>
-  Effect.forkScoped(Effect.forever(Effect.andThen(untilDone(archiver, task, work), Effect.sleep(pauseMs))))
+const BACKOFF: Backoff = { firstMs: archiveLimits.retryMs, maxMs: archiveLimits.retryMaxMs }
 
-/** Repeats the work until it succeeds. The status shows the failure meanwhile, and it is logged if it persists. */
-const untilDone = <A>({ failures }: Archiver, task: string, work: Work<A>): Effect.Effect<A> =>
-  retryUntilDone({
-    work: work.pipe(
-      Effect.tapError(({ message }) => Effect.sync(() => failures.set(task, message))),
-      Effect.tap(() => Effect.sync(() => failures.delete(task)))
-    ),
-    backoff: { firstMs: archiveLimits.retryMs, maxMs: archiveLimits.retryMaxMs },
-    failureEvent: "archive.failed",
-    fields: { task }
+const repeat = (archiver: Archiver, task: string, work: Work<unknown>, pauseMs: number) =>
+  startBackgroundTask({
+    ...reported(archiver, task, work),
+    pauseMs: (_passMs, _result, failures) => (failures === 0 ? pauseMs : pauseAfter(failures, BACKOFF))
   })
+
+const untilDone = <A>(archiver: Archiver, task: string, work: Work<A>): Effect.Effect<A> =>
+  retryUntilDone({ ...reported(archiver, task, work), backoff: BACKOFF })
+
+/** The status shows a failure of the work until it succeeds, and the failure is logged if it persists. */
+const reported = <A>({ failures }: Archiver, task: string, work: Work<A>) => ({
+  work: work.pipe(
+    Effect.tapError(({ message }) => Effect.sync(() => failures.set(task, message))),
+    Effect.tap(() => Effect.sync(() => failures.delete(task)))
+  ),
+  failureEvent: "archive.failed" as const,
+  fields: { task }
+})

@@ -29,16 +29,16 @@ export const watchEffects = Effect.fnUntraced(function* (
   return applied
 })
 
-/** Runs until it is interrupted. */
-export const repeatOnChanges = Effect.fnUntraced(function* <R>(
+/** Returns a task for the runner (core/runtime/background-task.ts). The task watches the log until the scope closes. */
+export const makeChangeTask = Effect.fnUntraced(function* <R>(
   log: CommitLog["Service"],
   check: Effect.Effect<void, never, R>
-): Effect.fn.Return<never, never, R | Scope.Scope> {
+) {
+  const { mirrorWorkCheckMs, mirrorGatherMs } = mirrorLimits
   const changed = yield* watchEffects(log, isChange)
-  while (true) {
-    changed.closeUnsafe()
-    yield* check
-    yield* Effect.timeoutOption(changed.await, mirrorLimits.mirrorWorkCheckMs)
-    yield* Effect.sleep(mirrorLimits.mirrorGatherMs)
+  return {
+    work: Effect.andThen(changed.close, check),
+    pauseMs: mirrorWorkCheckMs + mirrorGatherMs,
+    wakeOn: Effect.andThen(changed.await, Effect.sleep(mirrorGatherMs))
   }
-}, Effect.scoped)
+})

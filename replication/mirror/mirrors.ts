@@ -22,7 +22,7 @@ import { WriteHold } from "#core/ports/write-hold.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Forwarding } from "./forward/forwarding.ts"
-import { repeatOnChanges } from "./config-watch.ts"
+import { makeChangeTask } from "./config-watch.ts"
 import { CopyBuffer } from "./copy/copy-buffer.ts"
 import { mirrorLimits } from "./limits.ts"
 import { makeController } from "./sync/mirror-controller.ts"
@@ -39,6 +39,7 @@ import { endExpiredHolds } from "./promotion/promotion.ts"
 import { makeFeeder } from "./reverse/feeder.ts"
 import { brokersOfSource } from "./source/source-identity.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 export class Mirrors extends Context.Service<
   Mirrors,
@@ -138,8 +139,8 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     for (const document of wanted) yield* keep(document)
   })
   // A mirror writes to its source, so it must not run on a database that may be replaced.
-  const keepAll = Effect.andThen((yield* WriteHold).ended, repeatOnChanges(services.log, check))
-  if (isProduction(services.directory.self)) yield* Effect.forkScoped(keepAll)
+  const keepAll = Effect.andThen((yield* WriteHold).ended, check)
+  if (isProduction(services.directory.self)) yield* startBackgroundTask(yield* makeChangeTask(services.log, keepAll))
   return Mirrors.of({
     services,
     open: (document, purpose, brokerCheck) =>

@@ -8,6 +8,7 @@
 import { Effect, Queue, Schedule, type Scope } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type QuorumCounters } from "./bucket-state.ts"
 import { quorumLimits } from "./limits.ts"
@@ -19,28 +20,21 @@ export const makeMissingCopies = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReportMissing, never, MetadataStore | Scope.Scope> {
   const store = yield* MetadataStore
   const queue = yield* Queue.dropping<MissingCopy>(limits.missingCopiesQueue)
-  yield* Effect.forkScoped(record(store, queue, counters))
+  let isDropLogged = false
+  const work = Effect.gen(function* () {
+    const copies = yield* Queue.takeBetween(queue, 1, limits.missingCopiesPerBatch)
+    yield* recordBatch(store, copies)
+    counters.missingQueued -= copies.length
+    if (counters.missingDropped === 0 || isDropLogged) return
+    isDropLogged = true
+    yield* logEvent("repair.queue_overflowed", { dropped: counters.missingDropped })
+  })
+  yield* startBackgroundTask({ work, pauseMs: 0 })
   return (copy) => {
     const bucket = counters.buckets[copy.bucket]
     if (bucket !== undefined) bucket.missingCopies++
     if (Queue.offerUnsafe(queue, copy)) counters.missingQueued++
     else counters.missingDropped++
-  }
-})
-
-const record = Effect.fnUntraced(function* (
-  store: MetadataStore["Service"],
-  queue: Queue.Queue<MissingCopy>,
-  counters: QuorumCounters
-) {
-  let isDropLogged = false
-  while (true) {
-    const copies = yield* Queue.takeBetween(queue, 1, limits.missingCopiesPerBatch)
-    yield* recordBatch(store, copies)
-    counters.missingQueued -= copies.length
-    if (counters.missingDropped === 0 || isDropLogged) continue
-    isDropLogged = true
-    yield* logEvent("repair.queue_overflowed", { dropped: counters.missingDropped })
   }
 })
 

@@ -39,10 +39,11 @@ import { type CoordinatorSettings } from "./coordinator-settings.ts"
 import { type CoordinatorPeerError, CoordinatorPeers, type ProxiedRequest } from "./coordinator-peers.ts"
 import { type GroupApi, type GroupClient } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
-import { expireOffsets } from "./offset-expiry.ts"
+import { startOffsetExpiry } from "./offset-expiry.ts"
 import { type Authorizer } from "#core/security/authorization/authorizer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { makeOutageResponder, type OutageResponder } from "./outage-responses.ts"
 
 interface GroupCoordinatorOptions {
@@ -161,7 +162,7 @@ export const make = Effect.fnUntraced(function* (
   )
   yield* observe(state)
   yield* Effect.forkScoped(coordinate(state))
-  yield* Effect.forkScoped(watchPeer(state))
+  yield* startBackgroundTask({ work: watchPeer(state), pauseMs: 0 })
   return GroupCoordinator.of({
     submit: (groupApi, request, client, park) => submit(state, { groupApi, request, client, park }),
     groups: () => actingNow(state)?.groups.all(),
@@ -358,7 +359,7 @@ const coordinateEpoch = Effect.fnUntraced(function* (state: State, confirmedAtMs
   const { groups } = acting
   yield* logEvent("group.coordinator_started", { epoch: acting.epoch, groups: groups.size })
   yield* Effect.forkScoped(acting.wakeGroups)
-  yield* Effect.forkScoped(expireOffsets(acting))
+  yield* startOffsetExpiry(acting)
   // During an outage, heartbeats no longer reach this coordinator, so it would expire members that are alive.
   yield* Effect.raceFirst(keepConfirming(state, acting), state.outage.confirmed)
   if (!acting.isOver) yield* logEvent("group.coordinator_resigned")
@@ -491,13 +492,11 @@ const routeOnce = (
 
 /** Pings the coordinator while proxied requests are outstanding, so that they fail if it is down. */
 const watchPeer = Effect.fnUntraced(function* (state: State) {
-  while (true) {
-    if (state.proxiedInFlight === 0) state.passing.closeUnsafe()
-    yield* state.passing.await
-    yield* Effect.sleep(coordinatorLimits.groupPeerRequestMs)
-    const { proxiedTo } = state
-    if (proxiedTo !== undefined) yield* Effect.ignore(state.peers.check(proxiedTo.member))
-  }
+  if (state.proxiedInFlight === 0) state.passing.closeUnsafe()
+  yield* state.passing.await
+  yield* Effect.sleep(coordinatorLimits.groupPeerRequestMs)
+  const { proxiedTo } = state
+  if (proxiedTo !== undefined) yield* Effect.ignore(state.peers.check(proxiedTo.member))
 })
 
 const observe = Effect.fnUntraced(function* (state: State) {

@@ -5,7 +5,7 @@
  * clock has no reading yet, nothing expires. An offset that is committed again during the removal is not removed.
  * Neither is an offset for which an open transaction has staged a new value, or a group that is in an open transaction.
  */
-import { Effect } from "effect"
+import { Effect, type Scope } from "effect"
 import { type Group } from "#core/groups/rules/groups.ts"
 import { offsetExpiry } from "#core/groups/rules/group-views.ts"
 import { type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
@@ -15,12 +15,12 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { coordinatorLimits } from "./limits.ts"
 import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
-/** Runs until the coordinator ends. */
-export const expireOffsets = Effect.fnUntraced(function* (coordinator: ActingCoordinator) {
+/** Runs until the coordinator's scope closes. */
+export const startOffsetExpiry = (coordinator: ActingCoordinator): Effect.Effect<void, never, Scope.Scope> => {
   const { offsetsRetentionMs, offsetsRetentionCheckMs } = coordinator.settings
-  while (!coordinator.isOver) {
-    yield* Effect.sleep(offsetsRetentionCheckMs)
+  const work = Effect.gen(function* () {
     let checked = 0
     const known = Array.from(coordinator.groups.all(), ({ groupId }) => groupId)
     for (const groupId of known) {
@@ -32,8 +32,9 @@ export const expireOffsets = Effect.fnUntraced(function* (coordinator: ActingCoo
       checked += 1
       if (checked % coordinatorLimits.groupsLoadedPerTurn === 0) yield* Effect.yieldNow
     }
-  }
-})
+  })
+  return startBackgroundTask({ work, pauseMs: offsetsRetentionCheckMs, pausesFirst: true })
+}
 
 const expireGroupOffsets = Effect.fnUntraced(function* (
   coordinator: ActingCoordinator,

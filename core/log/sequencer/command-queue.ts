@@ -26,6 +26,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { isCommitBatches } from "#core/log/features/segments/format.ts"
+import { runUntilDefect } from "#core/runtime/background-task.ts"
 
 export type Outcome =
   /** The command was decided, and the entry at `seq` is in the log. */
@@ -257,9 +258,9 @@ export class SegmentBackPressure {
   }
 
   /** Logs when back-pressure starts and when it ends. */
-  readonly watch: Effect.Effect<never> = Effect.gen({ self: this }, function* () {
+  readonly watch: Effect.Effect<never> = Effect.suspend(() => {
     const failure = new PersistentFailure()
-    for (;;) {
+    const work = Effect.gen({ self: this }, function* () {
       const { shard, residentRuns } = this.state
       const nowMs = yield* monotonicMs
       if (this.isClosed) {
@@ -272,7 +273,7 @@ export class SegmentBackPressure {
         const afterMs = failure.ended(nowMs)
         if (afterMs !== undefined) yield* logEvent("produce.unblocked", { shard, residentRuns, afterMs })
       }
-      yield* Effect.sleep(logLimits.segmentBackPressureCheckMs)
-    }
+    })
+    return runUntilDefect({ work, pauseMs: logLimits.segmentBackPressureCheckMs })
   })
 }

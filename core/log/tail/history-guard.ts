@@ -93,16 +93,6 @@ const lacksReportedRow = (tail: LogTail): Effect.Effect<boolean, MetadataError> 
   })
 
 /**
- * Stops the sequencer's log when another agent has recorded a loss. The sequencer runs this until it is interrupted.
- */
-export const watchLosses = Effect.fnUntraced(function* (tail: LogTail): Effect.fn.Return<never> {
-  for (;;) {
-    yield* Effect.ignore(tail.checkLosses)
-    yield* Effect.sleep(logLimits.lossCheckMs)
-  }
-})
-
-/**
  * Returns whether it is safe for this agent to become the sequencer. There are two unsafe cases:
  * - Another agent has applied more rows than the log in the database now has. Rows have been lost, and this agent stops.
  * - Another agent has a different last row at the same seq. That agent will detect the problem itself.

@@ -10,12 +10,12 @@
  * Invariant: every step of these jobs is idempotent, and may be interrupted at any point. Every step is also safe on a
  * deposed sequencer, because an older log state only causes less to be deleted.
  */
-import { Effect } from "effect"
+import { Effect, type Scope } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { pauseAfter } from "#core/model/backoff.ts"
+import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
+import { type EventName } from "#core/telemetry/log-events.ts"
 import { Checkpointer } from "./checkpointer.ts"
 import { type Delegation } from "./delegation.ts"
 import { LogTrimmer, makeInlineRowExpiry } from "./log-trimmer.ts"
@@ -23,6 +23,7 @@ import { PagePurger } from "./page-purger.ts"
 import { WindowFlusher } from "./window-flusher.ts"
 import { type UpkeepParts } from "./window.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 export interface IndexFlusherOptions {
   /** The sequencer's home region, which is recorded in the `shards` table. */
@@ -96,10 +97,10 @@ export const makeIndexFlusher = (given: IndexFlusherParts): IndexFlusher => {
     { step: purger.purgeIfDue, failureEvent: "index.purge_failed" }
   ]
   const { shard, settlingMs } = parts
-  const loops = jobs.map((job) => repeatForever(job, { shard, intervalMs: options.intervalMs, settlingMs }))
+  const starts = jobs.map((job) => startJob(job, { shard, intervalMs: options.intervalMs, settlingMs }))
   return {
     run: Effect.ensuring(
-      Effect.raceAllFirst(loops),
+      Effect.scoped(Effect.andThen(Effect.all(starts, { concurrency: "unbounded" }), Effect.never)),
       Effect.sync(() => checkpointer.reset())
     ),
     runOnce: Effect.forEach(jobs, ({ step }) => step, { discard: true }),
@@ -114,33 +115,26 @@ interface Job {
   readonly isUrgent?: () => boolean
 }
 
-/** A warning is logged once per this many consecutive failures, which is about every four minutes. */
-const FAILURES_PER_WARNING = 10
-
-const repeatForever = Effect.fnUntraced(function* (
+const startJob = Effect.fnUntraced(function* (
   { step, failureEvent, isUrgent }: Job,
   { shard, intervalMs, settlingMs }: Record<"shard" | "intervalMs", number> & { settlingMs: (() => number) | undefined }
-) {
+): Effect.fn.Return<void, never, Scope.Scope> {
+  // A backoff can be longer than memory takes to fill, so a pause ends early if the job becomes urgent.
+  const wakeOn = isUrgent && Effect.suspend(() => (isUrgent() ? Effect.never : untilUrgent(isUrgent)))
   const delayMs = settlingMs?.() ?? 0
-  if (delayMs > 0 && isUrgent?.() !== true) yield* sleepUnlessUrgent(delayMs, isUrgent)
-  for (let failures = 0; ;) {
-    const cause = yield* Effect.matchCause(step, { onSuccess: () => undefined, onFailure: (failed) => failed })
-    failures = cause === undefined ? 0 : failures + 1
-    if (cause !== undefined) {
-      const level = failures % FAILURES_PER_WARNING === 1 ? "Warn" : "Debug"
-      yield* logEvent(failureEvent, { shard, failures, cause }, level)
-    }
-    const backoff = isUrgent?.()
+  if (delayMs > 0 && isUrgent?.() !== true) yield* Effect.timeoutOption(wakeOn ?? Effect.never, delayMs)
+  const backoff = (): Backoff =>
+    isUrgent?.()
       ? { firstMs: Math.min(intervalMs, logLimits.indexFlushIntervalFullMs), maxMs: logLimits.indexFlushBackoffFullMs }
       : { firstMs: intervalMs, maxMs: logLimits.indexFlushBackoffMaxMs }
-    yield* sleepUnlessUrgent(pauseAfter(failures + 1, backoff), isUrgent)
-  }
+  yield* startBackgroundTask({
+    work: step,
+    pauseMs: (_passMs, _result, failures) => pauseAfter(failures + 1, backoff()),
+    wakeOn,
+    failureEvent,
+    fields: { shard }
+  })
 })
 
-/** Sleeps, but wakes up early if the job becomes urgent. A backoff can be longer than memory takes to fill. */
-const sleepUnlessUrgent = Effect.fnUntraced(function* (pauseMs: number, isUrgent: Job["isUrgent"]) {
-  if (isUrgent === undefined || isUrgent()) return yield* Effect.sleep(pauseMs)
-  for (let leftMs = pauseMs; leftMs > 0 && !isUrgent(); leftMs -= logLimits.indexFlushIntervalMs) {
-    yield* Effect.sleep(Math.min(leftMs, logLimits.indexFlushIntervalMs))
-  }
-})
+const untilUrgent = (isUrgent: () => boolean): Effect.Effect<void> =>
+  Effect.repeat(Effect.sleep(logLimits.indexFlushIntervalMs), { until: isUrgent })

@@ -33,6 +33,7 @@ import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages
 import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../features/topics/topic-rules.ts"
 import { expiryTimeOf } from "./clock-doubts.ts"
 
@@ -59,7 +60,9 @@ export interface Retention {
 
 export const makeRetention = (parts: RetentionParts): Retention => {
   const state: State = { ...parts, seen: new WeakMap(), skipped: 0 }
-  return { run: runForever(state), runOnce: Effect.suspend(() => runOnce(state)) }
+  const check = Effect.suspend(() => runOnce(state))
+  const work = Effect.catch(check, ({ message }) => logEvent("retention.check_failed", { error: message }))
+  return { run: runUntilDefect({ work, pauseMs: parts.intervalMs, pausesFirst: true }), runOnce: check }
 }
 
 interface State extends RetentionParts {
@@ -87,14 +90,6 @@ interface RetentionLimits {
   /** The size limit, or -1 for no limit. */
   readonly retentionBytes: number
 }
-
-const runForever = Effect.fnUntraced(function* (state: State) {
-  for (;;) {
-    yield* Effect.sleep(state.intervalMs)
-    const done = yield* Effect.result(runOnce(state))
-    if (Result.isFailure(done)) yield* logEvent("retention.check_failed", { error: done.failure.message })
-  }
-})
 
 const PARTITIONS_PER_SLICE = 4_096
 

@@ -21,6 +21,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
+import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { buildEvictionFence } from "../features/transactions/evicted-producers.ts"
@@ -39,13 +40,11 @@ interface Sighting {
 }
 
 /** Runs forever. Failed commands are ignored, because the next check repeats them. */
-export const abortTimedOutTransactions = Effect.fnUntraced(function* (parts: ExpiryParts): Effect.fn.Return<never> {
+export const abortTimedOutTransactions = (parts: ExpiryParts): Effect.Effect<never> => {
   const { state, clock } = parts
   const limiter = new LogLimiter({ pauseMs: logLimits.transactionTimeoutLogMs, keysMax: logLimits.abortsPerCheck })
   let sightings = new Map<string, Sighting>()
-  let pauseMs: number = logLimits.transactionTimeoutCheckMs
-  while (true) {
-    yield* Effect.sleep(pauseMs)
+  const check = Effect.gen(function* () {
     const [nowMs, databaseMs, seenSeq] = [monotonicMsOf(clock), parts.databaseMs(), state.seq]
     const before = sightings
     sightings = new Map()
@@ -63,10 +62,15 @@ export const abortTimedOutTransactions = Effect.fnUntraced(function* (parts: Exp
       (producer) => abort(parts, limiter, producer, seenSeq),
       { concurrency: "unbounded" }
     )
-    const isBehind = aborted.length === logLimits.abortsPerCheck && aborted.includes(true)
-    pauseMs = isBehind ? logLimits.transactionBacklogPauseMs : logLimits.transactionTimeoutCheckMs
-  }
-})
+    return { isBehind: aborted.length === logLimits.abortsPerCheck && aborted.includes(true) }
+  })
+  return runUntilDefect({
+    work: check,
+    pauseMs: (_passMs, result) =>
+      result?.isBehind === true ? logLimits.transactionBacklogPauseMs : logLimits.transactionTimeoutCheckMs,
+    pausesFirst: true
+  })
+}
 
 /** Returns whether the transaction was aborted. */
 const abort = Effect.fnUntraced(function* (

@@ -9,7 +9,7 @@ import { randomBytes } from "node:crypto"
 import { Effect, Result } from "effect"
 import { auditCredentials } from "./credential-changes.ts"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
-import { pauseAfter } from "#core/model/backoff.ts"
+import { retryUntilDone } from "#core/runtime/background-task.ts"
 import {
   credentialIdsIn,
   credentialProblem,
@@ -18,8 +18,6 @@ import {
   DECOY_KEY
 } from "../authentication/credentials.ts"
 import { saslLimits } from "#core/security/rules/sasl/limits.ts"
-import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
-import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { accessLimits } from "./limits.ts"
 
@@ -31,17 +29,19 @@ export interface FirstUser {
 }
 
 /** Retries until the cluster has a user. */
-export const makeFirstUser = Effect.fnUntraced(function* (log: SecurityLog, user: FirstUser) {
-  const failure = new PersistentFailure()
-  for (let attempts = 1; !hasUser(log); attempts++) {
-    const outcome = yield* Effect.result(attempt(log, user))
-    if (hasUser(log)) return
-    if (Result.isFailure(outcome) && failure.failed(yield* monotonicMs) !== undefined) {
-      yield* logEvent("user.first_delayed", { user: user.name, why: outcome.failure })
-    }
-    yield* Effect.sleep(pauseAfter(attempts, accessLimits.firstUserBackoff))
-  }
-})
+export const makeFirstUser = (log: SecurityLog, user: FirstUser): Effect.Effect<void> =>
+  retryUntilDone({
+    work: Effect.gen(function* () {
+      if (hasUser(log)) return
+      const outcome = yield* Effect.result(attempt(log, user))
+      if (hasUser(log)) return
+      const message = Result.isFailure(outcome) ? outcome.failure : "another command has changed the credentials"
+      return yield* Effect.fail({ message })
+    }),
+    backoff: accessLimits.firstUserBackoff,
+    failureEvent: "user.first_delayed",
+    fields: { user: user.name }
+  })
 
 const hasUser = ({ state }: SecurityLog): boolean =>
   credentialIdsIn(state.security.credentials.rows).next().done !== true

@@ -18,9 +18,9 @@ import { isOwner } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { logEvent } from "#core/telemetry/log-events.ts"
+import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { makeByteLimit } from "./byte-limit.ts"
-import { repeatOnChanges } from "../config-watch.ts"
+import { makeChangeTask } from "../config-watch.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { type MirrorReport } from "../status/mirror-report.ts"
@@ -109,16 +109,9 @@ export const makeWorker = Effect.fnUntraced(function* (
     bytesCopied: 0,
     assignedBy: ""
   }
-  // Errors of `check` are ignored, because its next execution repeats the work.
-  const checks = repeatOnChanges(log, Effect.ignore(check(worker)))
-  const probes = Effect.forever(
-    Effect.flatMap(Effect.sleep(mirrorLimits.mirrorWorkCheckMs), () => probeEnds(worker, followers.values()))
-  )
-  const refreshes = Effect.forever(
-    Effect.delay(Effect.ignore(worker.restrictions.refresh), mirrorLimits.mirrorSourceCheckMs)
-  )
+  const tasks = yield* makeTasks(worker)
   return {
-    run: Effect.raceAllFirst([reader.ended, checks, probes, refreshes, confirmStartsForever(worker)]),
+    run: Effect.raceAllFirst([reader.ended, ...tasks]),
     report: () => ({
       partitions: Array.from(followers.values(), (follower) => reportOf(worker, follower)),
       bytesCopied: worker.bytesCopied,
@@ -126,6 +119,29 @@ export const makeWorker = Effect.fnUntraced(function* (
     }),
     directLoads: () => copiedLoadsOf(worker)
   }
+})
+
+const makeTasks = Effect.fnUntraced(function* (worker: Worker) {
+  const { mirrorWorkCheckMs, mirrorSourceCheckMs, mirrorQueryMs } = mirrorLimits
+  const probe = Effect.suspend(() => probeEnds(worker, worker.followers.values()))
+  return [
+    // Errors of `check` are ignored, because its next execution repeats the work.
+    runUntilDefect(yield* makeChangeTask(worker.log, Effect.ignore(check(worker)))),
+    runUntilDefect({ work: probe, pauseMs: mirrorWorkCheckMs, pausesFirst: true }),
+    runUntilDefect({
+      work: Effect.ignore(worker.restrictions.refresh),
+      pauseMs: mirrorSourceCheckMs,
+      pausesFirst: true
+    }),
+    runUntilDefect({
+      work: confirmStarts(worker),
+      pauseMs: (_passMs, _result, failures) => mirrorWorkCheckMs + (failures === 0 ? 0 : mirrorQueryMs),
+      pausesFirst: true,
+      failureEvent: "mirror.task_failed",
+      recoveryEvent: "mirror.task_recovered",
+      fields: { mirror: worker.document.name }
+    })
+  ]
 })
 
 const copiedLoadsOf = (worker: Worker): CopiedLoads => {
@@ -193,20 +209,17 @@ const assign = (worker: Worker): void => {
   }
 }
 
-/** This loop is separate from `check`, which must not wait for the source. The next round repeats a failed comparison. */
-const confirmStartsForever = Effect.fnUntraced(function* (worker: Worker): Effect.fn.Return<never> {
-  for (;;) {
-    yield* Effect.sleep(mirrorLimits.mirrorWorkCheckMs)
-    const due = [...worker.followers.values()].filter(hasUnconfirmedStart)
-    const results = yield* Effect.forEach(due, (follower) => Effect.result(confirmStart(worker, follower)), {
-      concurrency: mirrorLimits.mirrorCommandsAtOnce
-    })
-    const failed = results.find((result) => result._tag === "Failure")
-    if (failed === undefined) continue
-    const why = `could not follow the source's log start offset: ${failureText(failed.failure)}`
-    yield* logEvent("mirror.task_failed", { mirror: worker.document.name, why })
-    yield* Effect.sleep(mirrorLimits.mirrorQueryMs)
-  }
+/** This task is separate from `check`, which must not wait for the source. The next round repeats a failed comparison. */
+const confirmStarts = Effect.fnUntraced(function* (worker: Worker) {
+  const due = [...worker.followers.values()].filter(hasUnconfirmedStart)
+  const results = yield* Effect.forEach(due, (follower) => Effect.result(confirmStart(worker, follower)), {
+    concurrency: mirrorLimits.mirrorCommandsAtOnce
+  })
+  const failed = results.find((result) => result._tag === "Failure")
+  if (failed === undefined) return
+  return yield* Effect.fail({
+    message: `could not follow the source's log start offset: ${failureText(failed.failure)}`
+  })
 })
 
 /**

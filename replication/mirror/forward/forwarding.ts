@@ -24,7 +24,7 @@ import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type ProducerClaim } from "#core/log/state/producer-states.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
-import { repeatOnChanges } from "../config-watch.ts"
+import { makeChangeTask } from "../config-watch.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type ForwardReport } from "../status/mirror-report.ts"
 import { clientKeyOf, openSource, resolveCredentials, SourceSecurity } from "../source/mirror-source.ts"
@@ -44,6 +44,7 @@ import { mirrorLimits } from "../limits.ts"
 import { MirrorError } from "../mirror-error.ts"
 import { untranslatedIdOf } from "../source/source-producer-ids.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 export class Forwarding extends Context.Service<
   Forwarding,
@@ -112,9 +113,9 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
     bytesMax: settings.requestBytesInFlight * forwardLimits.forwardBudgetPart
   })
   const keepClients = yield* makeClientKeeper(settings, forwarders, lane.wake)
-  fork(repeatOnChanges(log, Effect.map(keepClients, lane.wake)))
+  yield* startBackgroundTask(yield* makeChangeTask(log, Effect.map(keepClients, lane.wake)))
   fork(lease.run(log, lane.wake))
-  fork(claims.run(log))
+  yield* claims.start(log)
   yield* (yield* Metrics).observe("mirrorWaitingBytes", () =>
     forwarders.size + lane.bytes === 0 ? [] : [{ value: lane.bytes }]
   )
@@ -232,14 +233,14 @@ export class ProducerClaims {
     this.#notEmpty.openUnsafe()
   }
 
-  run(log: Pick<CommitLog["Service"], "submit">): Effect.Effect<never> {
+  start(log: Pick<CommitLog["Service"], "submit">): Effect.Effect<void, never, Scope.Scope> {
     const submit = Effect.suspend(() => {
       const claims = [...this.#due.values()]
       this.#due.clear()
       this.#notEmpty.closeUnsafe()
       return Effect.ignore(log.submit({ kind: "claim-producers", claims }))
     })
-    return Effect.forever(Effect.andThen(this.#notEmpty.await, submit))
+    return startBackgroundTask({ work: Effect.andThen(this.#notEmpty.await, submit), pauseMs: 0 })
   }
 }
 

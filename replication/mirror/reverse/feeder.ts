@@ -21,7 +21,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { feedIdOf, IDS_PER_TERM } from "#replication/mirror/source/source-producer-ids.ts"
 import { type ByteLimit, makeByteLimit } from "../copy/byte-limit.ts"
-import { repeatOnChanges } from "../config-watch.ts"
+import { makeChangeTask } from "../config-watch.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type FeedReport } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
@@ -32,6 +32,7 @@ import { FedPartition } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
 import { feedLimits } from "./limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { runRecordJob } from "#core/runtime/record-jobs.ts"
 import { type Outgoing, outgoingJob } from "./outgoing-batches.ts"
 import { sendForever } from "./sender.ts"
@@ -77,11 +78,11 @@ export const makeFeeder = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(() => Effect.timeoutOption(Effect.interruptible(store(feeding)), feedLimits.storeMs))
   const loops = [
     FiberSet.join(fibers),
-    repeatOnChanges(log, Effect.sync(makeAssigner(feeding, byState))),
+    runUntilDefect(yield* makeChangeTask(log, Effect.sync(makeAssigner(feeding, byState)))),
     checkForever(feeding),
     sendForever(feeding),
     storeForever(feeding),
-    Effect.forever(Effect.andThen(Effect.sleep(feedLimits.checkMs), measureLags(feeding))),
+    runUntilDefect({ work: measureLags(feeding), pauseMs: feedLimits.checkMs, pausesFirst: true }),
     ...Array.from({ length: feedLimits.readers }, () => readForever(feeding, limit))
   ]
   return {

@@ -12,6 +12,7 @@ import { truncate } from "#core/model/text/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
+import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { pageOffsetMaps } from "../offsets/translation.ts"
 import { observeAbandoned } from "../ownership/abandoned-copies.ts"
 import { watchEffects } from "../config-watch.ts"
@@ -144,29 +145,31 @@ const isMine = ({ directory, document }: OpenMirror): boolean =>
   isOwner(directory.self, agentsForRole("mirror", directory.members()), `mirror ${document.name}`)
 
 const repeat = Effect.fnUntraced(function* (controller: Controller, { name, everyMs, isUrgent, round }: Task) {
-  const facts = { mirror: controller.document.name, task: name }
+  const { findings } = controller
   const urged = isUrgent && (yield* watchEffects(controller.log, isUrgent))
-  const pause = urged === undefined ? Effect.sleep(everyMs) : Effect.timeoutOption(urged.await, everyMs)
-  for (let hasFailed = false; ; yield* pause) {
+  const work = Effect.gen(function* () {
     urged?.closeUnsafe()
     if (!isMine(controller)) {
       // Another agent is the controller now. These findings would be outdated when this agent becomes the controller
       // again.
-      controller.findings.delete(name)
+      findings.delete(name)
       controller.order.clear()
-      continue
+      return
     }
     const done = yield* Effect.result(round(controller))
-    if (done._tag === "Failure") {
-      const why = failureText(done.failure)
-      if (!hasFailed) yield* logEvent("mirror.task_failed", { ...facts, why })
-      controller.findings.set(name, { problems: [`${name} failed and will be retried: ${why}`] })
-    } else {
-      if (hasFailed) yield* logEvent("mirror.task_recovered", facts)
-      controller.findings.set(name, done.success)
-    }
-    hasFailed = done._tag === "Failure"
-  }
+    if (done._tag === "Success") return void findings.set(name, done.success)
+    const message = failureText(done.failure)
+    findings.set(name, { problems: [`${name} failed and will be retried: ${message}`] })
+    return yield* Effect.fail({ message })
+  })
+  return yield* runUntilDefect({
+    work,
+    pauseMs: everyMs,
+    wakeOn: urged?.await,
+    failureEvent: "mirror.task_failed",
+    recoveryEvent: "mirror.task_recovered",
+    fields: { mirror: controller.document.name, task: name }
+  })
 }, Effect.scoped)
 
 /** Clients are waiting for the topic of a reserved name. */

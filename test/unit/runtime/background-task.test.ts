@@ -1,8 +1,8 @@
 /** Goal: a background task runs on its owner only, and survives failures. Method: tasks that count their passes, on the test clock. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Exit, Fiber, Latch } from "effect"
 import { TestClock } from "effect/testing"
-import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { runUntilDefect, startBackgroundTask } from "#core/runtime/background-task.ts"
 import { telemetryLimits } from "#core/telemetry/limits.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 
@@ -67,6 +67,50 @@ describe("a background task", () => {
       assert.deepStrictEqual(logs.events(), ["gc.failed", "task.recovered"])
       assert.include(logs.fieldsOf("gc.failed")[0], { why: "down" })
       assert.include(logs.fieldsOf("task.recovered")[0], { failureEvent: "gc.failed" })
+    }).pipe(Effect.provide(logs.layer))
+  })
+
+  it.effect("ends a pause early when it is woken", () =>
+    Effect.gen(function* () {
+      const signal = Latch.makeUnsafe()
+      let passes = 0
+      const work = Effect.map(signal.close, () => (passes += 1))
+      yield* startBackgroundTask({ work, pauseMs: PAUSE_MS, wakeOn: signal.await })
+      yield* TestClock.adjust(1)
+      yield* signal.open
+      yield* TestClock.adjust(1)
+      assert.strictEqual(passes, 2)
+      yield* TestClock.adjust(PAUSE_MS)
+      assert.strictEqual(passes, 3)
+    })
+  )
+
+  it.effect("counts the failures since the last success, for its pauses", () =>
+    Effect.gen(function* () {
+      const down = Effect.fail({ message: "down" })
+      const passes = [down, down, Effect.void, down]
+      const counts: Array<number> = []
+      const pauseMs = (_passMs: number, _result: unknown, failures: number): number => {
+        counts.push(failures)
+        return PAUSE_MS
+      }
+      yield* startBackgroundTask({ ...TASK, work: Effect.suspend(() => passes.shift() ?? Effect.never), pauseMs })
+      yield* TestClock.adjust(4 * PAUSE_MS)
+      assert.deepStrictEqual(counts, [1, 2, 0, 1])
+    })
+  )
+
+  it.effect("in its owner's fiber survives a failure, and stops the owner at a defect", () => {
+    const logs = new LogCollector()
+    return Effect.gen(function* () {
+      const down = Effect.fail({ message: "down" })
+      const passes = [down, down, Effect.void, Effect.die("bug")]
+      const work = Effect.suspend(() => passes.shift() ?? Effect.void)
+      const events = { failureEvent: "mirror.task_failed", recoveryEvent: "mirror.task_recovered" } as const
+      const owner = yield* Effect.forkScoped(runUntilDefect({ work, pauseMs: telemetryLimits.failureLogMs, ...events }))
+      yield* TestClock.adjust(4 * telemetryLimits.failureLogMs)
+      assert.deepStrictEqual(logs.events(), ["mirror.task_failed", "mirror.task_recovered"])
+      assert.isTrue(Exit.hasDies(yield* Fiber.await(owner)))
     }).pipe(Effect.provide(logs.layer))
   })
 })

@@ -265,7 +265,7 @@ describe("a checkpoint", () => {
       const slow = slowly(store, "writeCheckpointChunk", 2)
       const agent = sequencerWith(slow.store, yield* logOf(store, 2, 40))
       const fiber = yield* Effect.forkChild(agent.indexFlusher.run, { startImmediately: true })
-      yield* Effect.yieldNow
+      while (slow.chunks.length === 0) yield* Effect.yieldNow
       yield* Fiber.interrupt(fiber)
       assert.equal(seqsOf(slow.chunks).length, 1)
       yield* produce(store, agent.state, { first: 1_000, rounds: 1 })

@@ -508,6 +508,8 @@ describe("the flusher's loop", () => {
       const agent = sequencerWith(away, state, { keepEntries: 2 })
       for (let n = 1; n <= 30; n += 1) yield* commit(agent, n)
       const fiber = yield* Effect.forkChild(agent.indexFlusher.run, { startImmediately: true })
+      // The first pass notes the end of the window that later passes try to flush.
+      yield* TestClock.adjust(1)
       for (let n = 31; n <= 40; n += 1) yield* commit(agent, n)
       yield* TestClock.adjust(logLimits.indexFlushBackoffMaxMs * 10)
       assert.isAtLeast(attempts, 5)

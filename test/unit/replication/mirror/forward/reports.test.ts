@@ -54,7 +54,8 @@ it.effect("an agent claims each forwarded producer whose principal the log does 
     claims.add(partition, batchFrom("", batchOf({ producerId: 4 })))
     const claimed: Array<ReadonlyArray<number>> = []
     const submit = (command) => Effect.sync(() => claimed.push(command.claims.map(({ producerId }) => producerId)))
-    yield* Effect.forkScoped(claims.run({ submit } as never), { startImmediately: true })
+    yield* claims.start({ submit } as never)
+    yield* Effect.yieldNow
     assert.deepStrictEqual(claimed, [[2, 3]])
   })
 )
