@@ -11,19 +11,12 @@
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs"
 import { join, relative } from "node:path"
-import { readLicences } from "./licences.mjs"
 import { PAGE_FILE, buildPage } from "./page.mjs"
 import { programFile } from "./program.mjs"
 import { SetupFailed } from "./setup-failed.mjs"
 
 /** These files affect the build without being bundled. package-lock.json stands for all of node_modules. */
-const BUILD_FILES = [
-  "package.json",
-  "package-lock.json",
-  "bin/launcher/bundle.mjs",
-  "bin/launcher/licences.mjs",
-  "bin/launcher/page.mjs"
-]
+const BUILD_FILES = ["package.json", "package-lock.json", "bin/launcher/bundle.mjs", "bin/launcher/page.mjs"]
 /** Each of these programs is one file. Shared chunks would slow down the start of the agent and of its threads. */
 const THREAD_PROGRAMS = {
   "agent-worker": "bin/agent/worker.ts",
@@ -36,6 +29,7 @@ const EXTERNAL = ["@node-rs/crc32", "snappy", "lz4-napi"]
  * How long the chunks of a previous build are retained, because a program that is just starting may still load them.
  */
 const OLD_CHUNK_KEPT_MS = 600_000
+const MODULES = "node_modules/"
 const INPUTS_FILE = ".inputs.json"
 
 export const ensureBundle = async (root) => {
@@ -50,7 +44,7 @@ const modifiedAtMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeM
 
 /** A file that was edited during the build is saved without a time, so that the next start builds again. */
 const saveInputs = (root, outdir, inputs, startedAtMs) => {
-  const times = [...BUILD_FILES, ...inputs.filter((path) => !path.includes("node_modules/"))].map((path) => {
+  const times = [...BUILD_FILES, ...inputs.filter((path) => !path.includes(MODULES))].map((path) => {
     const atMs = modifiedAtMs(join(root, path))
     return [path, atMs > startedAtMs && atMs <= Date.now() ? null : atMs]
   })
@@ -149,5 +143,37 @@ const removeOldChunks = (dist) => {
     const path = join(dist, name)
     const stat = statSync(path, { throwIfNoEntry: false })
     if (stat !== undefined && newest - stat.mtimeMs > OLD_CHUNK_KEPT_MS) rmSync(path, { recursive: true, force: true })
+  }
+}
+
+/**
+ * Collects the licences of the bundled packages, which must be distributed with the bundle. `paths` lists all bundled
+ * files in order. A licence that several packages share appears once.
+ */
+const readLicences = (root, paths) => {
+  const packagesByText = new Map()
+  const folders = new Set(paths.filter((path) => path.includes(MODULES)).map(packageFolder))
+  for (const folder of folders) {
+    const { title, text } = readLicence(join(root, folder))
+    packagesByText.set(text, [...(packagesByText.get(text) ?? []), title])
+  }
+  return [...packagesByText]
+    .map(([text, titles]) => `${titles.join("\n")}\n\n${text}\n`)
+    .join(`\n${"-".repeat(80)}\n\n`)
+}
+
+const packageFolder = (path) => {
+  const start = path.lastIndexOf(MODULES) + MODULES.length
+  const [first, second] = path.slice(start).split("/")
+  return path.slice(0, start) + (first.startsWith("@") ? `${first}/${second}` : first)
+}
+
+const readLicence = (folder) => {
+  const { name, version, license } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"))
+  const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
+  const texts = files.sort().map((file) => readFileSync(join(folder, file), "utf8").trim())
+  return {
+    title: `${name} ${version} (${license})`,
+    text: texts.join("\n\n") || "This package does not include its licence text."
   }
 }

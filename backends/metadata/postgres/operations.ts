@@ -13,20 +13,28 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import {
   type AgentRecord,
   type AgentRegistration,
+  type KnownAgent,
   type LogRow,
   type LogTail,
   type MetadataStore,
   type MissingCopy,
-  type NewRow
+  type NewRow,
+  type ProgressNote
 } from "#core/ports/metadata-store.ts"
 import { type AppendGuard } from "./append-guard.ts"
 import { confirmCommits, confirmRows, makeResultConfirmer } from "./confirmation.ts"
 import { type Operations, type PostgresDatabase, rowsOf, type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
-import { historyOperations } from "./history.ts"
+import { asBuffer, historyOperations, splitBySize } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
-import { copyStatements, guardedAppend, logStatements, memberStatements } from "./statements.ts"
-import { transferOperations } from "./transfer.ts"
+import {
+  clearStatements,
+  copyStatements,
+  guardedAppend,
+  logStatements,
+  memberStatements,
+  transferStatements
+} from "./statements.ts"
 import { callClassOf } from "#backends/metadata/call-classes.ts"
 import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { READ_OPERATIONS, makeStoreFromCalls } from "#backends/metadata/store-calls.ts"
@@ -198,5 +206,33 @@ const copyOperations = {
       const columns = [some.map((c) => c.segmentId), some.map((c) => c.bucket), some.map((c) => c.isDamaged === true)]
       await run(copyStatements.forgetMissingCopies, ...columns)
     }
+  }
+} satisfies Partial<Operations>
+
+const columnsOf = <Row>(rows: ReadonlyArray<Row>, ...names: ReadonlyArray<keyof Row>) =>
+  names.map((name) => rows.map((row) => row[name]))
+
+/** These operations copy a database to the archive, and from the archive into another database. */
+const transferOperations = {
+  progressNotes: async (run, after = "") =>
+    rowsOf<ProgressNote>(await run(transferStatements.progressNotes, after, portLimits.rowsPerLoad)),
+  knownAgents: async (run, after = 0) =>
+    rowsOf<KnownAgent>(await run(transferStatements.knownAgents, after, portLimits.rowsPerLoad)),
+  load: async (run, { rows = [], notes = [], agents = [] }) => {
+    for (const some of splitBySize(rows, ({ entry }) => entry)) {
+      const entries = some.map(({ entry }) => asBuffer(entry))
+      const columns = columnsOf(some, "shard", "seq", "epoch", "nonce", "prevNonce", "isKept")
+      await run(transferStatements.loadRows, ...columns, entries)
+    }
+    if (notes.length > 0) await run(transferStatements.loadNotes, ...columnsOf(notes, "name", "value"))
+    if (agents.length > 0)
+      await run(transferStatements.loadAgents, ...columnsOf(agents, "nodeId", "name", "host", "port"))
+  },
+  clear: async (run) => {
+    for (const statement of clearStatements) {
+      const { count } = await run(statement, portLimits.rowsPerClear)
+      if (count > 0) return count
+    }
+    return 0
   }
 } satisfies Partial<Operations>
