@@ -112,13 +112,13 @@ describe("bundle", () => {
       "page.css": "a { color: red }",
       "page.html": "/* style */ /* program */"
     }
-    for (const [name, text] of Object.entries(page)) write(root, `bin/status/page/${name}`, text)
+    for (const [name, text] of Object.entries(page)) write(root, `reports/status/page/${name}`, text)
     await ensureBundle(root)
     for (const [name, text] of [
       ["page.css", "b{color:red}"],
       ["page.html", "<title>"]
     ] as const) {
-      write(root, `bin/status/page/${name}`, text)
+      write(root, `reports/status/page/${name}`, text)
       await ensureBundle(root)
       assert.include(readFileSync(join(root, "dist/status-page.html"), "utf8"), text)
     }
