@@ -115,6 +115,22 @@ describe("tcp", () => {
     }).pipe(Effect.provide(tcp.layer), Effect.scoped)
   )
 
+  it.live("does not call a sink again that has destroyed its connection in the middle of a chunk", () =>
+    Effect.gen(function* () {
+      const { accepted, connect } = yield* listen()
+      const client = yield* connect
+      let calls = 0
+      const received = (): void => {
+        calls++
+        accepted[0]!.destroy()
+      }
+      accepted[0]!.readInto({ nextBuffer: () => Buffer.alloc(1), received })
+      client.write("abc")
+      yield* closed(client.resume())
+      assert.strictEqual(calls, 1)
+    }).pipe(Effect.provide(tcp.layer), Effect.scoped)
+  )
+
   it.live("stays open while it is paused, so that the last requests of a client that has left are not dropped", () =>
     Effect.gen(function* () {
       const { accepted, connect } = yield* listen()
