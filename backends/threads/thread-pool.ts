@@ -5,9 +5,10 @@
  * agent therefore has threads only for its open TLS connections. If no thread is available, the caller does the work on
  * the main thread, so the agent keeps working while threads start or are replaced.
  */
+import { hash } from "node:crypto"
+import { existsSync, readFileSync } from "node:fs"
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { threadLimits } from "./limits.ts"
-import { hasProgramChanged } from "./program-file.ts"
 import { WorkerThread } from "./worker-thread.ts"
 
 export interface ThreadPoolOptions {
@@ -15,7 +16,7 @@ export interface ThreadPoolOptions {
   readonly program: URL
   readonly threadsMax: Readonly<Record<WorkPriority, number>>
   readonly onLoss: (priority: WorkPriority, why: string) => void
-  /** Called once if the program has changed on disk (program-file.ts). No thread starts after that. */
+  /** Called once if the program has changed on disk. No thread starts after that. */
   readonly onProgramChanged?: () => void
 }
 
@@ -133,3 +134,18 @@ const makeGroup = (): Group => ({ threads: [], aliveCount: 0, isPaused: false, p
 
 const isLessLoaded = (thread: WorkerThread, other: WorkerThread, service: string): boolean =>
   (thread.channelCount(service) - other.channelCount(service) || thread.channelCount() - other.channelCount()) < 0
+
+const firstDigests = new Map<string, string | undefined>()
+
+/**
+ * Detects that the program of the worker threads was replaced on disk, by an upgrade in place or by a new build. Threads
+ * start at any time, and a thread of another version could misread its messages or build other bytes from its jobs.
+ *
+ * Returns whether the file's contents differ from those at this process's first call. A bundle's first line identifies
+ * all of its sources. Throws if the file exists but cannot be read.
+ */
+const hasProgramChanged = (program: URL): boolean => {
+  const digest = existsSync(program) ? hash("sha256", readFileSync(program)) : undefined
+  if (!firstDigests.has(program.href)) firstDigests.set(program.href, digest)
+  return digest !== firstDigests.get(program.href)
+}

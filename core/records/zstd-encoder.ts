@@ -1,6 +1,6 @@
 /**
  * A zstd encoder with a fixed output (match-finder.ts) [pure]. It stores literals uncompressed, and encodes the matches
- * with the predefined tables of RFC 8878. zstd-frame.ts describes the frame format.
+ * with the predefined tables of RFC 8878. zlib-decoder.ts describes the frame format.
  *
  * A block lists its literals, and then its *sequences*. A sequence is a count of literals, a distance and a match length.
  * Each of the three fields has a state machine, whose state determines a range of values. Extra bits select the value

@@ -5,8 +5,7 @@
 import zlib from "node:zlib"
 import { afterEach, assert, describe, it, vi } from "vitest"
 import { ScratchBuffer } from "#core/records/scratch-buffer.ts"
-import { decompressZlib } from "#core/records/zlib-decoder.ts"
-import { zstdFrameBytes } from "#core/records/zstd-frame.ts"
+import { decompressZlib, zstdFrameBytes } from "#core/records/zlib-decoder.ts"
 
 const BYTES_MAX = 1_000_000
 const COMPRESS = { gzip: zlib.gzipSync, zstd: zlib.zstdCompressSync } as const
