@@ -88,7 +88,7 @@ export const produceLimits = {
   writeTimesKept: 32,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */
   putBudgetSavedMs: 1_000,
-  /** A lane whose oldest write has waited this long for the buckets is treated as failing (segment-buffer.ts). */
+  /** A lane whose oldest write has waited this long for the buckets is treated as failing (segment-lane.ts). */
   laneStalledMs: 3_000,
   /** How long after a response a segment may wait for the producers' next requests (flush-policy.ts). */
   groupFlushMs: 3,

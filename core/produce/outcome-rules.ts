@@ -95,7 +95,7 @@ export const OUTCOME_RULES: Readonly<Record<BatchResult | AgentOutcome, OutcomeR
   clockAhead: { kind: "failed", error: RETRY_AFTER_APPEND, later: "fail", event: "produce.segment_from_future" },
   // The segment has missed its quorum, its command has certainly failed, or the batch is behind a lost one.
   notCommitted: { kind: "failed", error: RETRY, later: "fail" },
-  // The command got no result.
+  // The command got no result, or was sent early for a relayed segment that then missed its quorum.
   maybeCommitted: { kind: "failed", error: RETRY_AFTER_APPEND, later: "fail" },
   logStopped: { kind: "failed", error: "KAFKA_STORAGE_ERROR", later: "fail" },
   // A `ForwardError` has its own code, which replaces this one. Its lane marks the batch as lost, unless the source has

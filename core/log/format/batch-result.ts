@@ -10,7 +10,7 @@ export const BATCH_RESULTS = {
    */
   duplicate: 1,
   outOfOrderSequence: 2,
-  /** The producer's epoch is lower than the highest epoch seen. */
+  /** The producer's epoch is lower than the highest epoch seen, or is not the epoch of its transactional id. */
   invalidProducerEpoch: 3,
   /** The topic has been deleted, or never existed. */
   unknownTopic: 4,
