@@ -40,7 +40,7 @@ import { clientWriterOf, type Refusal, writePolicyOf, writeRefusalOf } from "#co
 import { admitFollowingTopics, ServedTopics } from "./topics/replicas.ts"
 import { dynamicConfigsOf } from "./topics/resource-configs.ts"
 import { transactionalIdProblem } from "./transactions/transaction-handler.ts"
-import { type BatchSummary, type TransactionRole } from "#core/log/format/run.ts"
+import { type BatchSummary, type TransactionRole } from "#core/segment/run-summary.ts"
 
 type TopicData = RequestOf<typeof Produce>["topicData"][number]
 

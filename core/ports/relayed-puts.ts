@@ -3,7 +3,8 @@
  * replication/quorum/relay/put-server.ts.
  */
 import { Context, Effect } from "effect"
-import { type RelayedPutOutcome, type SegmentAddress } from "./segment-store.ts"
+import { type RelayedPutOutcome } from "./segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 
 export interface RelayedPut {
   readonly key: string

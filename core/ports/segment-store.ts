@@ -5,20 +5,8 @@
  * nearest bucket whose bytes pass the caller's own check.
  */
 import { Context, type Effect, Schema } from "effect"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type ObjectBody } from "./object-store.ts"
-
-/** Identifies a segment and its location. Every log entry that refers to a segment contains its address. */
-export interface SegmentAddress {
-  readonly segmentId: Uuid
-  /**
-   * The writer's time in milliseconds since 1970. Together with the id, it determines the object key
-   * (core/segment/segment-key.ts).
-   */
-  readonly createdAtMs: number
-  /** The name of the bucket set, such as `quorum`. */
-  readonly bucketSet: string
-}
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 
 export type RelayedPutOutcome =
   | { readonly kind: "stored" }

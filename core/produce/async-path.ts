@@ -25,11 +25,11 @@ import {
   type CopyStatus,
   domainsOf,
   type QuorumNotReached,
-  type SegmentAddress,
   type SegmentWritten,
   type WriteObserver,
   type WriteProgress
 } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type CommitPath, directPathOf, forkWrite, type ReadyToCommit } from "./commit-path.ts"
 import { type LaneServices } from "./lane-services.ts"

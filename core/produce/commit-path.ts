@@ -11,7 +11,8 @@ import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type CommitSegment, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type ObjectBody } from "#core/ports/object-store.ts"
-import { type QuorumNotReached, type SegmentAddress, type SegmentStore } from "#core/ports/segment-store.ts"
+import { type QuorumNotReached, type SegmentStore } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 
 /** The caller must keep its reference to the chunks until the effect has completed. */
 export type CommitPath = (address: SegmentAddress, chunks: ObjectBody) => Effect.Effect<ReadyToCommit, QuorumNotReached>

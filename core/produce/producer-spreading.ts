@@ -13,7 +13,7 @@
  * Agents exchange nothing about this, because each one sees the same behaviour of the producer. If two disagree, the
  * producer loses its aliases, fills its window again, and gets them back. Correctness never depends on this state.
  */
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { brokerIdsFor } from "#core/model/client-libraries.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"

@@ -18,14 +18,13 @@ import { AssertionFailed, assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid, isUuid } from "#core/model/uuid.ts"
 import { SEGMENT_HEADER_BYTES, encodeSegmentHeader, encodeSegmentTail } from "./segment-format.ts"
-// oxlint-disable-next-line no-restricted-imports -- types only: plain data that the commit log's contract defines
 import {
   type BatchSummary,
   type CopiedRun,
   type ForwardedBatch,
   type RunSummary,
   type TransactionStep
-} from "#core/log/format/run.ts"
+} from "./run-summary.ts"
 
 export interface SegmentBatch {
   readonly topicId: Uuid

@@ -5,8 +5,7 @@
  * not validated again.
  */
 import { crc32c } from "#core/records/crc32c.ts"
-// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the segment port's contract defines
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "./segment-key.ts"
 import { segmentLimits } from "./limits.ts"
 import { SegmentFormatError, checkSegmentHeader, decodeFooter } from "./segment-format.ts"
 

@@ -15,10 +15,19 @@
  */
 import { assert, assertAbout, AssertionFailed } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { isUuid } from "#core/model/uuid.ts"
-// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the segment port's contract defines
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { isUuid, type Uuid } from "#core/model/uuid.ts"
 import { UTC_TEXT_MS_MAX, utcText } from "./utc-text.ts"
+
+/** Identifies a segment and its location. Every log entry that refers to a segment contains its address. */
+export interface SegmentAddress {
+  readonly segmentId: Uuid
+  /**
+   * The writer's time in milliseconds since 1970. Together with the id, it determines the object key.
+   */
+  readonly createdAtMs: number
+  /** The name of the bucket set, such as `quorum`. */
+  readonly bucketSet: string
+}
 
 export const SEGMENTS_PREFIX = "segments/"
 

@@ -10,12 +10,13 @@ import { RecordError } from "#core/records/record-error.ts"
 import { blockOffsetsOf } from "./segment-builder.ts"
 import { checkSegmentHeader, decodeFooter, SegmentFormatError, type SegmentRun } from "./segment-format.ts"
 import { inspectSegment } from "./segment-inspect.ts"
-// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the commit command defines
-import { type CommitSegment } from "#core/log/features/segments/format.ts"
-// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the commit command defines
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "./run-summary.ts"
 
-export type SegmentSummary = Pick<CommitSegment, "segmentBytes" | "blockOffsets" | "runs">
+export interface SegmentSummary {
+  readonly segmentBytes: number
+  readonly blockOffsets: ReadonlyArray<number>
+  readonly runs: ReadonlyArray<RunSummary>
+}
 
 /** Returns the summary, or the first problem of the object. The checksums of the footer and the runs cover every byte. */
 export const summarizeSegment = (bytes: Buffer): OrProblem<SegmentSummary> => {

@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { decodeList, listReader } from "./garbage-lists.ts"
 import { markRanges } from "./mark.ts"
 import { type WalkError } from "./page-walk.ts"

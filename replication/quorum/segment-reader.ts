@@ -21,12 +21,8 @@ import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
-import {
-  type SegmentAddress,
-  type SegmentCheck,
-  type SegmentStore,
-  SegmentUnreadable
-} from "#core/ports/segment-store.ts"
+import { type SegmentCheck, type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"

@@ -40,12 +40,12 @@ import {
   type CopyStatus,
   domainsOf,
   QuorumNotReached,
-  type SegmentAddress,
   type SegmentStore,
   type SegmentWritten,
   type WriteOptions,
   type WriteProgress
 } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { mayTry } from "#regions/health.ts"

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { encodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
-import { type TransactionStep } from "#core/log/format/run.ts"
+import { type TransactionStep } from "#core/segment/run-summary.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { AbortList, abortsStartOf, TransactionLog } from "#core/log/state/transaction-log.ts"

@@ -49,7 +49,7 @@ import {
   visitLoggedBatches
 } from "./source-records.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type CarriedRun, type RunSummary } from "#core/log/format/run.ts"
+import { type CarriedRun, type RunSummary } from "#core/segment/run-summary.ts"
 import { type Visibility } from "./witnesses.ts"
 
 export interface CarryParts extends CopyParts, Omit<ReaderParts, "state">, Pick<Visibility, "lacksBucket"> {

@@ -33,7 +33,8 @@ import { weightOf, continuesCopy, type FoundSegment, nextOffsetOf } from "./foun
 import { recoveryLimits } from "./limits.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type BatchSummary, type ProducerIdentity, type RunSummary } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 type Ordered = CommitBatches & Partial<Pick<FoundSegment, "author" | "forwarded">>
 

@@ -9,7 +9,7 @@
  * of its retry could repeat it. If the copies are committed first, the log rejects the batch as a duplicate.
  */
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type BatchSummary, type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type ForwardedBatch, type RunSummary } from "#core/segment/run-summary.ts"
 import { isAmbiguousId, type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter, sequenceAfter, sequenceCountOf } from "#core/log/state/producer-states.ts"
 import { clientProducerIdOf, untranslatedIdOf } from "../mirror/source/source-producer-ids.ts"

@@ -28,7 +28,7 @@ import { recoveryLimits } from "./limits.ts"
 import { type ReaderParts, visitLoggedBatches } from "./source-records.ts"
 import { committableRange, type TimeRange } from "./unknown-segments.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 export interface EarlierAttempts {
   /** Returns false if `omitFrom` would not change the segment. */

@@ -20,7 +20,8 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"
 import { bytesOfRun } from "./found-segment.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
-import { type ProducerIdentity, type RunSummary, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type RunSummary, type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 /** The batches of a transaction in one partition. */
 export interface TransactionPart extends TopicPartition, SequenceRange {}

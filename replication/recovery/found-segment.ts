@@ -10,7 +10,7 @@
  * but can share a segment with copies.
  */
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { checkProducerFields } from "#core/records/validate-batch.ts"
@@ -23,7 +23,7 @@ import { findForwarded } from "../mirror/forward/copied-sequences.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type StoredSegment } from "./unknown-segments.ts"
 import { batchCountOf, type CommitBatches } from "#core/log/features/segments/format.ts"
-import { type BatchSummary, type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type ForwardedBatch, type RunSummary } from "#core/segment/run-summary.ts"
 
 export type FoundSegment = CommitBatches & {
   /** For an inline commit, the key and the copies are those of its pack. */

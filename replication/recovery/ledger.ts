@@ -12,7 +12,7 @@ import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 import { type CommitBatches } from "#core/log/features/segments/format.ts"
 import { LOST_STARTS_DAYS } from "#core/log/features/shares/limits.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 /** The reasons why a recovery refuses a batch although the batch is not a duplicate. */
 const REFUSALS = {

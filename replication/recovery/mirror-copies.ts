@@ -14,7 +14,7 @@ import { isMirrored, promotionOf, termOf } from "#core/log/features/ownership/to
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { type BackupFacts } from "./backup-facts.ts"
@@ -27,7 +27,7 @@ import { type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
 import { type Checking, type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
+import { type ForwardedBatch, type RunSummary } from "#core/segment/run-summary.ts"
 import { type Gap } from "../buckets/lost-offsets.ts"
 
 export interface CopyParts extends LoaderParts, BackupFacts {

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { isMovedOutId } from "#core/log/features/rewrites/format.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { offsetsText } from "./doubts.ts"
 import { storedPartitionOf } from "./ended-transactions.ts"
 import { locateAll, type OutputSearch, readEndOffset } from "./later-outputs.ts"

@@ -12,7 +12,7 @@ import { type LogState, type PartitionState } from "#core/log/state/log-state.ts
 import { TransactionLog } from "#core/log/state/transaction-log.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { transactionStepOf } from "./abort-pages.ts"
 import { overlap } from "./index-walk.ts"

@@ -28,7 +28,7 @@ import { bytesOfRun, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { type Checking, readAgain } from "./segment-loader.ts"
 import { copiedOffsetOf, hasOtherRecords, lastShiftOf, promotionNotesOf } from "./source-records.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type RunSummary } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 
 interface Copy {
   readonly segment: FoundSegment

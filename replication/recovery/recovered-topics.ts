@@ -37,11 +37,11 @@ import {
 import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { mirrorConfigs, mirrorIn, mirrorResource, pauseIn } from "../mirror/mirrors-in-log.ts"
 import { readFooter } from "./later-outputs.ts"
 import { type Pinned, type RecoveryLedger } from "./ledger.ts"
-import { type RunSummary } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type NextSegments, openListing, type StoredSegment } from "./unknown-segments.ts"
 

@@ -90,7 +90,7 @@ import { planTransactionalBatches } from "./transactional-batches.ts"
 import { committableRange, openListing, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 import { type BlindSpot } from "./witnesses.ts"
 import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 export interface ReplayParts
   extends

@@ -1,7 +1,7 @@
 /** Finds the retry of an idempotent producer's batch among the segments that a recovery has read but not yet committed [pure]. */
 import { type FoundSegment } from "./found-segment.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 export interface SentBatch {
   readonly batch: BatchSummary

@@ -31,7 +31,7 @@ import { type Checking, readAgain } from "./segment-loader.ts"
 import { type SegmentQueue } from "./segment-queue.ts"
 import { compareWithLog, hasOtherRecords, type LogParts } from "./source-records.ts"
 import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 export interface SequenceParts extends LogParts {
   readonly recovery: Pick<LogRecovery, "isResumed">

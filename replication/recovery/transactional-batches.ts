@@ -37,7 +37,7 @@ import { isSameBatch, type SentBatch } from "./retries.ts"
 import { type Checking } from "./segment-loader.ts"
 import { doSequencesOverlap, findRetry, type FoundBatch, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 export interface TransactionalPlan {
   /** The transactions that must be aborted before the segment is committed, and right after it in the same entry. */

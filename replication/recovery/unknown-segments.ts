@@ -12,7 +12,7 @@ import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { parseSegmentKey, SEGMENTS_PREFIX, segmentKeyFirst, segmentKeyPrefix } from "#core/segment/segment-key.ts"
 import { withRetries, afterSetOf } from "#replication/copies/present.ts"
 

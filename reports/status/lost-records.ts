@@ -7,7 +7,7 @@
 import { Effect, type Scope } from "effect"
 import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
 import { localSetOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
 import { type LostRecordsReport } from "#regions/agent-report.ts"

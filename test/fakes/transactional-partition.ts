@@ -36,7 +36,7 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { unpublishedMetrics } from "./stand-in-layers.ts"
 import { SHORT_PRODUCER_IDS } from "../unit/log/features/transactions/transaction-driver.ts"
 import { lending } from "../unit/fetch/made-segment.ts"
-import { type TransactionOutcome } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 export const TOPIC_ID = "c".repeat(32)
 const BUCKETS = ["east", "west"]

@@ -3,7 +3,7 @@ import { type RunRef } from "#core/log/state/log-state.ts"
 import { AssertionFailed } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { copyInto } from "#core/model/memory/copy-bytes.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type Hold } from "#core/server/request.ts"
 import { fetchLimits } from "../limits.ts"
 

@@ -7,7 +7,7 @@
 import { type CheckpointVersion } from "../checkpoint/checkpoint-chunks.ts"
 import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
 import { type Dictionary, type Field, type ResultCodec } from "../format/field.ts"
-import { type BatchSummary } from "../format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { type BaseOverlay } from "../state/base-overlay.ts"
 import { type BaseState } from "../state/base-state.ts"
 import { type PartitionLog } from "../state/partition-log.ts"

@@ -17,14 +17,14 @@
 import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "./batch-result.ts"
+import { type ExcludedBatch } from "./run.ts"
 import {
   type BatchSummary,
   type CopiedRun,
-  type ExcludedBatch,
   type ForwardedBatch,
   type TransactionRole,
   type TransactionStep
-} from "./run.ts"
+} from "#core/segment/run-summary.ts"
 import { type Field } from "./field.ts"
 
 export const writeBatches = (

@@ -24,7 +24,7 @@ import {
 } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { createOverlay, type LogOverlay, type MutableLogState } from "#core/log/state/log-state.ts"
 import { NO_LIMITS, type StateLimits } from "#core/log/state/state-size.ts"
 import { type LogTimes } from "#core/log/tail/log-clock.ts"

@@ -18,7 +18,8 @@ import { RunTable } from "./run-table.ts"
 import { NO_REWRITTEN_RANGES, type RewritePiece, type RewrittenRange, withSpan } from "./generations.ts"
 import { TransactionLog } from "./transaction-log.ts"
 import { type RunRef, type SegmentRef } from "../format/run-ref.ts"
-import { type BatchSummary, type CommittedRun, type ForwardedBatch, type TransactionStep } from "../format/run.ts"
+import { type CommittedRun } from "../format/run.ts"
+import { type BatchSummary, type ForwardedBatch, type TransactionStep } from "#core/segment/run-summary.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
 
 const NOTHING_EXCLUDED: ReadonlyArray<number> = []

@@ -11,7 +11,8 @@ import {
   rememberBatch,
   startEpoch
 } from "./producer-states.ts"
-import { type BatchSummary, type ForwardedBatch, type ProducerIdentity } from "../format/run.ts"
+import { type ProducerIdentity } from "../format/run.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/segment/run-summary.ts"
 
 export class PartitionOverlay {
   /** The offset that the next accepted record will get. */

@@ -19,7 +19,7 @@ import {
   unlessEmpty
 } from "./producer-states.ts"
 import { type ConfigResource } from "../format/resource.ts"
-import { type BatchSummary, type ForwardedBatch } from "../format/run.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/segment/run-summary.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { logLimits } from "../limits.ts"
 

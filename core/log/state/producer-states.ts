@@ -10,7 +10,8 @@ import { hasFeature } from "../format/format-level.ts"
 import { SEQUENCES } from "#core/records/batch-header.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { type OffsetRange, type TopicPartition } from "../format/partition.ts"
-import { type BatchSummary, type ProducerIdentity, SEQUENCE_MAX } from "../format/run.ts"
+import { type ProducerIdentity, SEQUENCE_MAX } from "../format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 /**
  * The cap on `acceptedCount`. The cap is half of the sequence space. With a larger count, a future sequence could look

@@ -24,7 +24,7 @@ import {
   rememberBatch,
   startEpoch
 } from "./producer-states.ts"
-import { type BatchSummary, type ForwardedBatch } from "../format/run.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/segment/run-summary.ts"
 import { type TransactionView } from "./transaction-log.ts"
 
 /** A table gets an index when it has more producers than this. */

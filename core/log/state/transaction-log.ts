@@ -14,7 +14,7 @@
  * - An aborted transaction is in memory or in a page for as long as any of its records can be read.
  */
 import { logLimits } from "../limits.ts"
-import { type TransactionStep } from "../format/run.ts"
+import { type TransactionStep } from "#core/segment/run-summary.ts"
 
 export interface AbortedTransaction {
   readonly producerId: number

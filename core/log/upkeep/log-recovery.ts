@@ -12,7 +12,7 @@ import { assert } from "#core/model/assert.ts"
 import { logLimits } from "../limits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { checkedEntry, type LogState, type PartitionState } from "../state/log-state.ts"
 import {
   abortPageKeyOf,
@@ -40,7 +40,7 @@ import { type SetArchive } from "#core/log/features/archive/feature.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
 import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { type CreatePartitions, type CreateTopic, type RestoreTopic } from "../features/topics/topic-rules.ts"
 
 /** Another process is also appending to the log, the database failed, or a step is not possible. */

@@ -11,7 +11,7 @@
  */
 import { assert } from "#core/model/assert.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { REFUSED, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { logLimits } from "../limits.ts"

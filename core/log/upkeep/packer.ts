@@ -16,7 +16,8 @@
  */
 import { Effect, Latch, Layer, type Scope, Schema } from "effect"
 import { Entropy } from "#core/ports/entropy.ts"
-import { SegmentStore, type QuorumNotReached, type SegmentAddress } from "#core/ports/segment-store.ts"
+import { SegmentStore, type QuorumNotReached } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { WriteHold } from "#core/ports/write-hold.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"

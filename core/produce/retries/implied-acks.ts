@@ -41,7 +41,7 @@ import { isAppended, type PartitionResponse, refused, type TopicResponses } from
 import { keyOf, type ProducedBatch } from "../produced-batch.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 export const ORIGINAL_AT_RISK: BatchCommitResult = { result: "originalAtRisk", baseOffset: -1, appendTimeMs: -1 }
 

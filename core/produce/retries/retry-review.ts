@@ -46,7 +46,7 @@ import { ruleOf } from "../outcome-rules.ts"
 import { type Accepted } from "../produce-response.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 interface ReviewServices extends ProbeServices {
   readonly cluster: Pick<ClusterView["Service"], "region">

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type IncarnationOf } from "#replication/buckets/incarnation.ts"
 import { type CopyEngine, type CopyPlace } from "../copy-engine.ts"
 import { periodRangeOf, readSegments, type ResidentSegment } from "../expected.ts"

@@ -36,7 +36,7 @@ import { confirmPromotedSource } from "../source/source-history.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
 import { buildLateBatch, type Destination, type LateBatch, type LateCounts, originOf } from "./late-records.ts"
 import { restoredRangesOf, unknownRangesProblem } from "./restored-ranges.ts"
-import { type CarryStep } from "#core/log/format/run.ts"
+import { type CarryStep } from "#core/segment/run-summary.ts"
 
 export interface CarryRequest {
   /** The `nextOffset` of the previous response, or 0. A dry run stores nothing, so it needs this to continue. */

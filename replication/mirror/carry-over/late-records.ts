@@ -21,7 +21,7 @@ import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source/source-producer-ids.ts"
-import { type ForwardedBatch } from "#core/log/format/run.ts"
+import { type ForwardedBatch } from "#core/segment/run-summary.ts"
 import { mayHaveRetried } from "#core/log/features/offset-maps/carry-over.ts"
 
 const MIRROR_HEADER = "meridian.mirror"

@@ -13,7 +13,7 @@ import { buildMarker, markerOf } from "#core/records/transaction-marker.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type TransactionStep } from "#core/log/format/run.ts"
+import { type TransactionStep } from "#core/segment/run-summary.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 
 export interface CopyPlace {

@@ -11,7 +11,7 @@ import { collisionKeyOf, type Issuer, producerIdKindOf } from "#core/log/state/p
 import { SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { type Copy } from "../copy/copied-batches.ts"
 import { clientProducerIdOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
-import { type ForwardedBatch } from "#core/log/format/run.ts"
+import { type ForwardedBatch } from "#core/segment/run-summary.ts"
 
 /** How the log lists a batch. */
 type Listed = Pick<ForwardedBatch, "producerId"> & Partial<ForwardedBatch>

@@ -32,7 +32,7 @@ import { type Route } from "./source-routes.ts"
 import { keepsId } from "./switched-producers.ts"
 import { mayOvertakeFirstBatch, resultInLog, sourceOffsetMinOf } from "./write-rules.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 /** What all streams of an agent share. */
 export interface StreamServices extends Pick<WriteForwarding, "isForwarded"> {

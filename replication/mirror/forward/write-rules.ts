@@ -12,7 +12,7 @@ import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 /**
  * Returns the result of a batch that the log already has or must refuse, or undefined if the source has to decide. The

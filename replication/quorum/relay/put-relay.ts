@@ -27,7 +27,6 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import {
   ackedBucketsOf,
   domainsOf,
-  type SegmentAddress,
   SegmentStore,
   type SegmentWritten,
   type WriteProgress
@@ -35,7 +34,7 @@ import {
 import { type CommitPath, forkWrite, QuorumLanePath, type ReadyToCommit } from "#core/produce/commit-path.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
+import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"

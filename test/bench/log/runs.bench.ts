@@ -12,7 +12,7 @@ import { checkpointSlices, decodeCheckpoint } from "#core/log/checkpoint/checkpo
 import { decodeCommand, encodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
-import { type RunSummary } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { applyRow, checkedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"

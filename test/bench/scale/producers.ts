@@ -16,7 +16,7 @@ import { BUCKET_TIME, costOf } from "./costs.ts"
 import { quorumMs, type Region, REGIONS } from "./regions.ts"
 import { type SharedLog } from "./shared-log.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
-import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 
 const RECORD_BYTES = 1_024
 

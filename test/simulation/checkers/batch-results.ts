@@ -1,7 +1,7 @@
 /** The result that each batch outside of a transaction must get, independently of the product. Part of truth.ts. */
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionTruth, type TopicTruth } from "./truth.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 export interface AcceptedBatch {
   readonly epoch: number

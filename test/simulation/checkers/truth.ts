@@ -27,7 +27,8 @@ import { type AcceptedBatch, expectedResult } from "./batch-results.ts"
 import { isKeyed, KeyedLog } from "./compacted.ts"
 import { type CommitEffect, type SegmentCommitted } from "#core/log/features/segments/format.ts"
 import { type LogStartMoved, type TopicCreated } from "#core/log/features/topics/format.ts"
-import { type BatchSummary, type CommittedRun } from "#core/log/format/run.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { type OffsetsCommitted } from "#core/log/features/groups/group-log.ts"
 
 type Facts = Readonly<Record<string, unknown>>

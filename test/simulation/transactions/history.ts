@@ -17,7 +17,8 @@ import { type PartitionTruth } from "../checkers/truth.ts"
 import { CheckFailed, type CheckName } from "../engine/check-failed.ts"
 import { type RunsInlined } from "#core/log/features/inline/format.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 /** One life of a producer, from its first InitProducerId request until it dies or is fenced. */
 export interface Incarnation {

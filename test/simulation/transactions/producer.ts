@@ -20,7 +20,8 @@ import { encodePayload } from "../workload/payload.ts"
 import { type Incarnation, type SentBatch, type Transaction } from "./history.ts"
 import { INPUT_TOPIC } from "./plan.ts"
 import { call, type Request, sendAndAbandon, type Sender, worstError } from "./requests.ts"
-import { type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 export interface Producer extends Sender {
   readonly incarnation: Incarnation

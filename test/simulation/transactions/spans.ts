@@ -1,5 +1,5 @@
 /** The transactions of one partition, derived only from the order of its batches and markers. */
-import { type TransactionOutcome } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 /** The part of a transaction that is in one partition. */
 export interface Span {

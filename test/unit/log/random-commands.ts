@@ -2,7 +2,7 @@
 import { type SentCommand } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, idOf, NOW_MS, runOf } from "./log-builders.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 const wholeOf =
   (random: () => number) =>

@@ -16,7 +16,8 @@ import { type LogRow } from "#core/ports/metadata-store.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, randomOf, runOf } from "./log-builders.ts"
 import { agentOf, allRows, inTime, makeWorld, setClock } from "./log-harness.ts"
 import { type BatchCommitResult, type CommitSegment } from "#core/log/features/segments/format.ts"
-import { type BatchSummary, type CommittedRun } from "#core/log/format/run.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { scaled } from "../../support/random-runs.ts"
 
 type Log = CommitLog["Service"]

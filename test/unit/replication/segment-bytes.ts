@@ -1,5 +1,5 @@
 /** Bytes of a whole segment with three runs, for tests that copy segments. */
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 
 export const segmentBytes = ({ segmentId, createdAtMs }: SegmentAddress, batchBytes = 1_000): Buffer => {

@@ -13,11 +13,12 @@
  * Invariant: a run is packed before it moves to an index page. Index pages, segment lists, rewrites and garbage
  * collection therefore never see an inline run.
  */
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type InlineIdentity } from "./inline-id.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 
 export { isPackId, packIdOf } from "#core/segment/segment-id.ts"
 

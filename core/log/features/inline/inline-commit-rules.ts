@@ -31,7 +31,8 @@ import {
 import { type DecideContext } from "../feature.ts"
 import { batchCountOf, type CommitSegmentResult } from "../segments/format.ts"
 import { assertRuns } from "../segments/segment-check.ts"
-import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { isUuid, type Uuid } from "#core/model/uuid.ts"
 

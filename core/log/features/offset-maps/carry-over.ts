@@ -5,7 +5,7 @@
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
 import { isAhead, type ProducerState, sequenceResult } from "#core/log/state/producer-states.ts"
-import { type CarryStep, type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
+import { type CarryStep, type ForwardedBatch, type RunSummary } from "#core/segment/run-summary.ts"
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { number, record } from "#core/log/format/field.ts"

@@ -8,7 +8,7 @@ import { assertCounts, assertTopicId, nothingToCheck } from "#core/log/format/ch
 import { list, number, record, text, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
-import { type CarryStep } from "#core/log/format/run.ts"
+import { type CarryStep } from "#core/segment/run-summary.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import {
   jumpsField,

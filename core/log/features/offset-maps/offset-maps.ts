@@ -21,7 +21,7 @@ import { type TopicState } from "#core/log/state/topic-state.ts"
 import { type FeedAdvanced, type OffsetPair } from "../feeds/feed-progress.ts"
 import { type Field } from "#core/log/format/field.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type CarryStep } from "#core/log/format/run.ts"
+import { type CarryStep } from "#core/segment/run-summary.ts"
 import { PartitionMap } from "#core/log/state/partition-map.ts"
 
 /** Pairs of an offset and the corresponding source offset, flattened to save memory. Neither offset ever decreases. */

@@ -10,7 +10,7 @@ import { type SharedOverlay } from "../shared.ts"
 import { type Configure } from "../configs/format.ts"
 import { feedProgressInEntry } from "../feeds/feed-progress.ts"
 import { type OffsetToCommit } from "#core/log/format/partition.ts"
-import { type RunSummary } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 
 /** Returns the reason for rejecting the run, or undefined if it may be appended at `nextOffset`. */
 export const mirrorRefusal = (

@@ -28,7 +28,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { assert, isCount } from "#core/model/assert.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { isUuid, type Uuid } from "#core/model/uuid.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import {
   Abandoned,
   type Abandonment,

@@ -23,7 +23,7 @@ import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { type PartitionRange, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CommitBatches } from "../segments/format.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { soleRegionsOf } from "./sole-copies.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
 

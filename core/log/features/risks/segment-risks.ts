@@ -10,7 +10,7 @@
 import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type OffsetRange, partitionKeyOf, type PartitionRange } from "#core/log/format/partition.ts"
 
 export interface SegmentAtRisk extends SegmentAddress {

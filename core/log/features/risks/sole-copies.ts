@@ -6,7 +6,7 @@
  */
 import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type MisplacedRanges, withoutSpan } from "../placement/misplaced-ranges.ts"
 import { overlaps, type PagedRisk, type RisksView } from "./segment-risks.ts"
 import { liveSpanOf, type PlacementView } from "../placement/topic-moves.ts"

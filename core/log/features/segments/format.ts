@@ -2,10 +2,11 @@
 import { type CommitInline, type InlineCommitted } from "../inline/format.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type SegmentRef } from "#core/log/format/run-ref.ts"
-import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 import { type RememberedSegments } from "#core/log/state/remembered-segments.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 
 export interface CommitSegment extends SegmentAddress {
   readonly kind: "commit-segment"

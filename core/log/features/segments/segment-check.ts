@@ -10,14 +10,8 @@ import {
   stringsBytesMax,
   VARINT_BYTES_MAX
 } from "#core/log/format/checks.ts"
-import {
-  type BatchSummary,
-  type CommittedRun,
-  type CopiedRun,
-  type ForwardedBatch,
-  type RunSummary,
-  SEQUENCE_MAX
-} from "#core/log/format/run.ts"
+import { type CommittedRun, SEQUENCE_MAX } from "#core/log/format/run.ts"
+import { type BatchSummary, type CopiedRun, type ForwardedBatch, type RunSummary } from "#core/segment/run-summary.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { assert, assertAbout, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"

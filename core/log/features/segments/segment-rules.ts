@@ -16,7 +16,8 @@ import { transactionalBatchRefusal } from "../transactions/transaction-rules.ts"
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { isHeldBackInEntry } from "../snapshots/snapshots.ts"
-import { type BatchSummary, type CommittedRun, type ExcludedBatch, type RunSummary } from "#core/log/format/run.ts"
+import { type CommittedRun, type ExcludedBatch } from "#core/log/format/run.ts"
+import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
 import {
   type CommitBatches,
   type CommitEffect,

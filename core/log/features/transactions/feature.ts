@@ -34,7 +34,8 @@ import {
 } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
-import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type Dated, type TransactionOutcome } from "#core/segment/run-summary.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import {
   type AbortTransaction,

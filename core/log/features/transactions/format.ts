@@ -11,7 +11,8 @@
  */
 import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
-import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type Dated, type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 export const isSameIdentity = (known: ProducerIdentity | undefined, given: ProducerIdentity): boolean =>
   known?.producerId === given.producerId && known.producerEpoch === given.producerEpoch

@@ -49,12 +49,8 @@ import { allocateProducerIds } from "../producers/feature.ts"
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import {
-  type BatchSummary,
-  type CommittedRun,
-  type ProducerIdentity,
-  type TransactionOutcome
-} from "#core/log/format/run.ts"
+import { type CommittedRun, type ProducerIdentity } from "#core/log/format/run.ts"
+import { type BatchSummary, type TransactionOutcome } from "#core/segment/run-summary.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { transactionRangeOf } from "#core/log/state/producer-states.ts"
 import { assert } from "#core/model/assert.ts"

@@ -19,7 +19,8 @@ import { ProducerTable } from "#core/log/state/producer-table.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { configLimits } from "#core/config/limits.ts"
 import { idempotent, randomOf } from "../log-builders.ts"
-import { type BatchSummary, SEQUENCE_MAX } from "#core/log/format/run.ts"
+import { SEQUENCE_MAX } from "#core/log/format/run.ts"
+import { type BatchSummary } from "#core/segment/run-summary.ts"
 
 const SEQUENCES = 2 ** 31
 

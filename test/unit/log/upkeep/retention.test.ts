@@ -21,7 +21,7 @@ import { memoryStore } from "../log-harness.ts"
 import { feedUpdateOf, promotionCommandOf } from "../features/feeds/feed-builders.ts"
 import { requestOf } from "../features/snapshots/snapshot-builders.ts"
 import { appendEffects, appendDecided, sequencerOf } from "./index-flusher-harness.ts"
-import { type RunSummary } from "#core/log/format/run.ts"
+import { type RunSummary } from "#core/segment/run-summary.ts"
 import { type DeleteRecords } from "#core/log/features/topics/topic-rules.ts"
 
 interface Clock {

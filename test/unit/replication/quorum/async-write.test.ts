@@ -4,10 +4,9 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { writeToRegion } from "#core/produce/async-path.ts"
 import { limits } from "#core/model/limits.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
+import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { holds, makeAddress, makeWorld, missingBuckets, timed, type World } from "./quorum-world.ts"
 
 const BYTES = Buffer.alloc(1_000, 7)

@@ -23,7 +23,7 @@ import { readRunBatches } from "#replication/recovery/later-outputs.ts"
 import { idOf, settle, TOPIC } from "../../log/log-builders.ts"
 import { SHORT_PRODUCER_IDS } from "../../log/features/transactions/transaction-driver.ts"
 import { type BatchOptions, makeRecoveryWorld, produced } from "./recovery-world.ts"
-import { type TransactionOutcome } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 const transactionalId = "payments"
 const [groupId, BOTH] = ["billing", [0, 1].map((partition) => ({ topicId: TOPIC, partition }))]

@@ -13,7 +13,7 @@ import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { batchOf, commitOf, idOf, NOW_MS, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type TransactionOutcome } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 export const MARKER_BYTES = 78
 const transactionalId = "payments"

@@ -11,7 +11,8 @@ import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { applyEffects, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { type CommitSegment, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { type OffsetToCommit } from "#core/log/format/partition.ts"
-import { type BatchSummary, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
+import { type BatchSummary, type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 export const GROUP = "ledger"
 export const TIMEOUT_MS = 60_000

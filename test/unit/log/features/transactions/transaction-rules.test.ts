@@ -9,7 +9,7 @@ import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { changeLimits } from "../../../../support/limits.ts"
 import { applyEffects, NOW_MS, settle, TOPIC } from "../../log-builders.ts"
 import { GROUP, offsetOf, placeOf, ProducerDriver, producerOf, stateWithTransactions } from "./transaction-driver.ts"
-import { type TransactionOutcome } from "#core/log/format/run.ts"
+import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 
 const limit = (changes: Parameters<typeof changeLimits>[0]): void => onTestFinished(changeLimits(changes))
 

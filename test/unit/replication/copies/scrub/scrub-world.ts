@@ -13,9 +13,8 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
+import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { createTopicOf, genesisAt, idOf, rowAfter, TOPIC } from "../../../log/log-builders.ts"
 
 export interface LaidSegment {
