@@ -71,7 +71,7 @@ const isGenuine = (
 ): Effect.Effect<boolean, ArchiveUnavailable> =>
   strays.has(name.key) ? Effect.map(readLogObject(access, name), Boolean) : Effect.succeed(true)
 
-export const logObjectsIn = ({ holders }: Listing, timeline: number): ReadonlyArray<LogObjectName> =>
+const logObjectsIn = ({ holders }: Listing, timeline: number): ReadonlyArray<LogObjectName> =>
   Array.from(holders.keys()).flatMap((key) =>
     key.startsWith(prefixOf(timeline, "log")) ? (parseLogObjectName(key) ?? []) : []
   )
@@ -91,7 +91,7 @@ const lastSeqBefore = (name: LogObjectName, following: LogObjectName | undefined
   following !== undefined && following.epoch > name.epoch ? following.firstSeq - 1 : name.lastSeq
 
 /** Returns the objects that continue the log without a gap, as far as their names show it. */
-export const chainOfNames = (names: ReadonlyArray<LogObjectName>, from: Position): ReadonlyArray<LogObjectName> => {
+const chainOfNames = (names: ReadonlyArray<LogObjectName>, from: Position): ReadonlyArray<LogObjectName> => {
   const waiting = names.toSorted((left, right) => right.firstSeq - left.firstSeq)
   const chain: Array<LogObjectName> = []
   for (let end = from, begun: Array<LogObjectName> = []; ;) {

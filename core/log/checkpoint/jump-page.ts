@@ -23,7 +23,7 @@ import { openPage, startPage } from "./index-page.ts"
 const JUMP_PAGE_VERSION = 192
 
 /** Encodes the page with this number, whose jumps must all be in the log state. */
-export const encodeJumpPage = ({ topicId, partition, nextPage, jumps }: OffsetMap, number: number): IndexPage => {
+const encodeJumpPage = ({ topicId, partition, nextPage, jumps }: OffsetMap, number: number): IndexPage => {
   const key = jumpPageKeyOf(topicId, partition)
   const first = (number - nextPage) * JUMPS_PER_PAGE
   const writer = startPage(JUMP_PAGE_VERSION, { ...key, baseOffset: number })

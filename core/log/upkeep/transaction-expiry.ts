@@ -110,7 +110,7 @@ export const expireTransactionalIds = Effect.fnUntraced(function* ({
 })
 
 /** Expires the ids that have not been used after `seenSeq`, and returns their number. */
-export const submitExpiry = Effect.fnUntraced(function* (
+const submitExpiry = Effect.fnUntraced(function* (
   { state, submit }: Pick<CommitLog["Service"], "state" | "submit">,
   ids: ReadonlyArray<string>,
   seenSeq: number

@@ -170,7 +170,7 @@ export type SourceLookup = (document: MirrorDocument, topics: ReadonlyArray<stri
  * Queries a mirror's source for topics on behalf of clients. Clients retry quickly, so the queries share a client, and
  * a source that has failed is not queried again for some seconds.
  */
-export const makeSourceLookup = Effect.fnUntraced(function* (settings: Settings) {
+const makeSourceLookup = Effect.fnUntraced(function* (settings: Settings) {
   const { mirrorsMax, mirrorNameLookupMs, mirrorSourceCheckMs } = mirrorLimits
   const { state } = yield* CommitLog
   const secrets = { allowed: settings.mirrorSecrets, resolve: yield* SourceSecurity }
