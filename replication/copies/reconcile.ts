@@ -46,6 +46,10 @@ export interface CopyTask<D extends DueCopy> {
   readonly concurrency: number
   /** The backoff of each segment. A task without it tries every copy, whatever has failed before. */
   readonly retries?: Pauses
+  /** True if a failure of the target pauses only the bucket, and does not lengthen the segment's backoff. */
+  readonly blamesTargetAlone?: boolean
+  /** Returns whether the copy must wait for a later pass. */
+  readonly isPostponed?: (address: SegmentAddress) => boolean
   /** Returns whether an operator has given the segment up. */
   readonly isAbandoned?: (address: SegmentAddress) => boolean
   /** Returns whether the segment still belongs in the bucket (`stayOf`), for a task whose queue may be outdated. */
@@ -101,6 +105,7 @@ const reconcileCopy = Effect.fnUntraced(function* <D extends DueCopy>(
   const { address } = due
   const counters = engine.counters[target.name]!
   if (task.isAbandoned?.(address) === true) return UNNEEDED
+  if (task.isPostponed?.(address) === true) return POSTPONED
   if (retries !== undefined) {
     if (!acceptsCopies(engine, target) || retries.isPaused(address.segmentId, monotonicMsOf(engine.clock))) {
       return POSTPONED
@@ -124,6 +129,7 @@ const reconcileCopy = Effect.fnUntraced(function* <D extends DueCopy>(
   noteResult(engine, target, result, isReplacement ? "replaced" : "copied")
   const isSettled = result.kind === "copied" || result.kind === "found"
   if (isSettled && !isReplacement) return { isSettled, result }
+  if (task.blamesTargetAlone === true && isTargetFailure(result)) return { isSettled, result }
   const failures = retries?.failed(address.segmentId, monotonicMsOf(engine.clock))
   return { isSettled, result, isReplacement, absence, failures }
 })
@@ -139,6 +145,8 @@ const createCopy = Effect.fnUntraced(function* <D extends DueCopy>(
   if (replace === undefined || !isDamagedIn(target, result)) return { result, isReplacement: false }
   return { result: yield* replace(due), isReplacement: true }
 })
+
+export const isTargetFailure = (result: CopyResult): boolean => result.kind === "failed" && result.role === "target"
 
 export const isDamagedIn = ({ name }: Bucket, result: CopyResult): boolean =>
   result.kind === "damaged" && result.bucket === name

@@ -27,7 +27,13 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { failureDomainOf, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { distanceOf } from "#replication/quorum/bucket-distance.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { type CopyEngine, type CopyEngineOptions, makeCopyEngine, recordMissing } from "../copy-engine.ts"
+import {
+  acceptsCopies,
+  type CopyEngine,
+  type CopyEngineOptions,
+  makeCopyEngine,
+  recordMissing
+} from "../copy-engine.ts"
 import { repairLimits } from "../limits.ts"
 import { nearestAgents } from "../owners.ts"
 import { Pauses } from "../pauses.ts"
@@ -42,6 +48,8 @@ interface Repairer {
   readonly metrics: Metrics["Service"]
   /** The buckets, nearest first. */
   readonly targets: ReadonlyArray<CopyTask<Risk>>
+  /** The backoff of the segments that have missed their quorum, even if some of their copies succeeded. */
+  readonly pauses: Pauses
   /** The monotonic time at which this agent first saw each segment that is at risk. */
   seenAtMs: ReadonlyMap<Uuid, number>
   repaired: number
@@ -71,10 +79,10 @@ export const startAtRiskRepair = Effect.fnUntraced(function* (
       engine,
       target,
       concurrency: limits.repairsPerBucket,
-      retries: new Pauses(backoff, 2 * logLimits.segmentsAtRiskMax),
-      // A segment that its writer has confirmed meanwhile is leaving the list, and is skipped.
-      stay: ({ segmentId }) => (log.state.atRisk.has(segmentId) ? "stays" : "leaving")
+      // The writer may have confirmed the segment meanwhile.
+      isPostponed: ({ segmentId }) => !log.state.atRisk.has(segmentId) || !acceptsCopies(engine, target)
     })),
+    pauses: new Pauses(backoff, 2 * logLimits.segmentsAtRiskMax),
     seenAtMs: new Map(),
     repaired: 0
   }
@@ -103,13 +111,14 @@ const observeRisks = Effect.fnUntraced(function* (repairer: Repairer) {
 })
 
 const repairOverdue = Effect.fnUntraced(function* (repairer: Repairer) {
-  const { log, engine, metrics, targets } = repairer
+  const { log, engine, metrics, targets, pauses } = repairer
   for (const segments of Arr.chunksOf(findOverdue(repairer), repairLimits.atRiskPerConfirmation)) {
     const risks = segments.flatMap((segment) => riskOf(repairer, segment) ?? [])
     for (const task of targets) {
       const due = risks.filter((risk) => needsCopyIn(task.target, risk))
       for (const { holders } of yield* reconcile(task, due)) holders.push(task.target)
     }
+    for (const risk of risks) if (!hasQuorum(risk)) pauses.failed(risk.address.segmentId, monotonicMsOf(engine.clock))
     const durable = risks.filter(hasQuorum)
     if (durable.length === 0) continue
     for (const { address } of durable) metrics.record.copyLagMs(Math.max(0, log.nowMs() - address.createdAtMs))
@@ -121,7 +130,7 @@ const repairOverdue = Effect.fnUntraced(function* (repairer: Repairer) {
 
 /** Returns this agent's segments whose writer has had enough time to confirm them, oldest first. */
 const findOverdue = (repairer: Repairer): ReadonlyArray<SegmentAtRisk> => {
-  const { log, engine, peers, seenAtMs } = repairer
+  const { log, engine, peers, pauses, seenAtMs } = repairer
   const nowMs = monotonicMsOf(engine.clock)
   const { atRisk } = log.state
   repairer.seenAtMs = new Map(atRisk.keys().map((segmentId) => [segmentId, seenAtMs.get(segmentId) ?? nowMs]))
@@ -129,7 +138,7 @@ const findOverdue = (repairer: Repairer): ReadonlyArray<SegmentAtRisk> => {
   const repairers = nearestAgents(peers.members(), [[peers.self.region]], [])
   return [...atRisk.values()].filter(({ segmentId, region }) => {
     const delayMs = region === peers.self.region ? repairLimits.atRiskOriginDelayMs : repairLimits.atRiskDelayMs
-    const isDue = nowMs - repairer.seenAtMs.get(segmentId)! >= delayMs
+    const isDue = nowMs - repairer.seenAtMs.get(segmentId)! >= delayMs && !pauses.isPaused(segmentId, nowMs)
     return isDue && isOwner(peers.self, repairers, segmentId)
   })
 }

@@ -27,7 +27,7 @@ import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { incarnationName } from "#replication/buckets/incarnation.ts"
-import { acceptsCopies, type CopyEngine, type CopyResult, logOnce, recordMissing } from "../copy-engine.ts"
+import { type CopyEngine, type CopyResult, logOnce, recordMissing } from "../copy-engine.ts"
 import { verifyCopy } from "../copy-replacement.ts"
 import {
   areListsComplete,
@@ -38,7 +38,15 @@ import {
 } from "../expected.ts"
 import { tieringLimits } from "../limits.ts"
 import { Pauses } from "../pauses.ts"
-import { type CopyTask, isDamagedIn, type Outcome, reconcile, rowOf, walkPeriods } from "../reconcile.ts"
+import {
+  type CopyTask,
+  isDamagedIn,
+  isTargetFailure,
+  type Outcome,
+  reconcile,
+  rowOf,
+  walkPeriods
+} from "../reconcile.ts"
 import { findReferenced, type Tiering } from "./tiering-parts.ts"
 import { emptiedName, movedName, type MovingSet } from "./tiering-plan.ts"
 
@@ -145,9 +153,8 @@ const copyRange = Effect.fnUntraced(function* (
   copier: Copier,
   work: { readonly name: string; readonly residents: ReadonlyArray<ResidentSegment>; readonly rest: TimeRange }
 ): Effect.fn.Return<number | undefined, MetadataError> {
-  const { engine, set, target, stuck, walked } = copier
-  const mayContinue = (): boolean =>
-    acceptsCopies(engine, target) && stuck.size < tieringLimits.moveStuckMax && tiering.isMine(set, work.name)
+  const { set, stuck, walked } = copier
+  const mayContinue = (): boolean => stuck.size < tieringLimits.moveStuckMax && tiering.isMine(set, work.name)
   if (!mayContinue()) return undefined
   const { timeRange, expected } = yield* readSegments(tiering, work.residents, work.rest)
   const isOpen = ({ address }: ExpectedSegment): boolean => !walked.has(address.segmentId)
@@ -168,6 +175,7 @@ const taskOf = (tiering: Tiering, copier: Copier): CopyTask<ExpectedSegment> => 
   engine: copier.engine,
   target: copier.target,
   retries: copier.retries,
+  blamesTargetAlone: true,
   concurrency: tieringLimits.movesAtOnce,
   isAbandoned: tiering.isAbandoned,
   verify: (segment) => verifyFound(copier, segment),
@@ -200,7 +208,7 @@ const noteOutcome = Effect.fnUntraced(function* (
   segment: ExpectedSegment,
   { isSettled, result, failures = 0 }: Outcome
 ): Effect.fn.Return<void, MetadataError> {
-  const { engine, target, stuck, walked, retries } = copier
+  const { engine, target, stuck, walked } = copier
   const { address, objectKey: key } = segment
   const { segmentId, createdAtMs } = address
   const movesTo = target.name
@@ -209,12 +217,7 @@ const noteOutcome = Effect.fnUntraced(function* (
     if (createdAtMs >= copier.walkedMs) walked.set(segmentId, createdAtMs)
   }
   if (isSettled) return pass()
-  if (result === undefined || result.kind === "closed") return
-  if (result.kind === "failed" && result.role === "target") {
-    // The segment is not to blame, so only the pause of the bucket applies.
-    if (!stuck.has(segmentId)) retries.ended(segmentId)
-    return
-  }
+  if (result === undefined || result.kind === "closed" || isTargetFailure(result)) return
   if (result.kind === "no-copy" && createdAtMs < (yield* readEmptiedBefore(tiering, copier, address))) {
     pass()
     const fix = "if a bucket was removed from movesTo, put it back"

@@ -39,6 +39,27 @@ describe("segments that are stuck", () => {
     })
   )
 
+  it.effect("move soon after their target returns, however long it was down", () =>
+    Effect.gen(function* () {
+      const bench = yield* startBench()
+      const segment = yield* lay(bench)
+      yield* list(bench, [segment])
+      yield* confirmNow(bench)
+      const sources = ["b1", "b2", "b3"].map((name) => bucketOf(bench.world, name).plan)
+      for (const plan of sources) plan.add({ fault: { kind: "bucket-vanished" } })
+      const { status } = yield* begin(bench)
+      yield* pass(3_000)
+      assert.strictEqual(status.progress()[0]!.stuck, 1)
+      for (const plan of sources) plan.clear()
+      const target = bucketOf(bench.world, REGIONAL).plan
+      target.add({ fault: { kind: "bucket-vanished" } })
+      yield* pass(720_000)
+      target.clear()
+      yield* pass(75_000)
+      assert.isTrue(yield* isIn(bench, REGIONAL, segment))
+    })
+  )
+
   it.effect("stop the copying at their limit, until one of them succeeds", () =>
     Effect.gen(function* () {
       yield* withLimits({ moveStuckMax: 2 })
