@@ -95,7 +95,9 @@ const repeat = Effect.fnUntraced(function* <A, R>(
   while (true) {
     const startedAtMs = yield* monotonicMs
     const work = workIfOwner(task)
-    const pass = yield* Effect.result(endsAt === "defect" ? work : Effect.catchDefect(work, failWithDefect))
+    const pass = yield* Effect.result(
+      endsAt === "defect" ? work : Effect.catchDefect(dieIfAborted(work), failWithDefect)
+    )
     failures = Result.isSuccess(pass) ? 0 : failures + 1
     if (Result.isSuccess(pass)) isDefectLogged = false
     const nowMs = yield* monotonicMs
@@ -109,6 +111,13 @@ const repeat = Effect.fnUntraced(function* <A, R>(
     yield* pause(nowMs - startedAtMs, Result.getOrUndefined(pass))
   }
 })
+
+/**
+ * Work that waits for an interrupted fiber ends with that interruption, which would stop the task silently. An
+ * interruption of the task's own fiber skips this handler.
+ */
+const dieIfAborted = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.catchCauseIf(work, Cause.hasInterruptsOnly, () => Effect.die("the work was interrupted, but its task was not"))
 
 const workIfOwner = <A, R>(
   task: BackgroundTask<A, R>

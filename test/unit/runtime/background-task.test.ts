@@ -44,6 +44,21 @@ describe("a background task", () => {
     }).pipe(Effect.provide(logs.layer))
   })
 
+  it.effect("continues after work that ends with an interruption, and stops silently with its scope", () => {
+    const logs = new LogCollector()
+    return Effect.gen(function* () {
+      const passes = [Effect.interrupt, Effect.void, Effect.never]
+      yield* Effect.scoped(
+        Effect.andThen(
+          startBackgroundTask({ ...TASK, work: Effect.suspend(() => passes.shift() ?? Effect.void) }),
+          TestClock.adjust(4 * PAUSE_MS)
+        )
+      )
+      assert.isEmpty(passes)
+      assert.deepStrictEqual(logs.events(), ["task.internal_error"])
+    }).pipe(Effect.provide(logs.layer))
+  })
+
   it.effect("logs only the defect of work that has no failure event, however long the defect lasts", () => {
     const logs = new LogCollector()
     return Effect.gen(function* () {
