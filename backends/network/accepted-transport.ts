@@ -5,7 +5,7 @@
  * - The socket gets one slice at a time. Node reports progress only when a whole write has completed, so a slow reader
  *   would otherwise look stalled. With TLS, Node also encrypts a whole write at once, so a large response would be in
  *   memory three times, outside any memory limit, and would block all other clients meanwhile.
- * - A short response, such as an authentication failure, is sent even if `destroy` follows at once. A TLS peer then also
+ * - A response, such as an authentication failure, gets `lastBytesMs` if `destroy` follows at once. A TLS peer then also
  *   gets a `close_notify` alert, because some clients report an error if that alert is missing.
  * - A paused socket still completes one read. If it finds the end of the stream, it closes only after `resume`, so that
  *   its owner can process the requests that the client sent before it closed.
@@ -91,7 +91,7 @@ export const makeAcceptedTransport = (socket: Socket): AcceptedTransport => {
     unsentBytes: () => unsentBytes,
     halfClose,
     destroy: () => {
-      const hasLastBytes = !isDestroyed && !isFull && !socket.destroyed && (isWriting || "encrypted" in socket)
+      const hasLastBytes = !isDestroyed && !socket.destroyed && (isWriting || "encrypted" in socket)
       isDestroyed = true
       if (!hasLastBytes) return base.destroy()
       socket.pause()

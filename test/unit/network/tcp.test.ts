@@ -131,6 +131,17 @@ describe("tcp", () => {
     }).pipe(Effect.provide(tcp.layer), Effect.scoped)
   )
 
+  it.live("sends the responses that were written just before it was destroyed", () =>
+    Effect.gen(function* () {
+      const { accepted, connect } = yield* listen()
+      const client = yield* connect
+      for (const bytes of [100, 70_000]) accepted[0]!.write([Buffer.alloc(bytes)], () => {})
+      accepted[0]!.destroy()
+      yield* closed(client.resume())
+      assert.strictEqual(client.bytesRead, 70_100)
+    }).pipe(Effect.provide(tcp.layer), Effect.scoped)
+  )
+
   it.live("stays open while it is paused, so that the last requests of a client that has left are not dropped", () =>
     Effect.gen(function* () {
       const { accepted, connect } = yield* listen()
