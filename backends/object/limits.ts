@@ -66,6 +66,11 @@ export const objectStoreLimits = {
   azureTokenSpareMs: 60_000,
   azureTokenRetryMs: 2_000,
   azureTokenResponseBytesMax: 64 * 1_024,
+  /**
+   * The shortest lifetime that is assumed. A managed identity states a time of expiry, so with a local clock that is
+   * ahead, every call would request a new token. A token that has really expired is rejected by the store, and renewed.
+   */
+  azureTokenLifeMinMs: 180_000,
   /** The maximum number of concurrent puts and gets on the threads of a directory bucket. */
   directoryPutsRunning: 32,
   directoryGetsRunning: 32,

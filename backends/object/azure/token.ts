@@ -90,7 +90,8 @@ export class AzureToken {
     try {
       const credential = makeCredential(this.#identity)
       const { token, expiresOnTimestamp } = (await attempts.run(attempt, () => credential.getToken(SCOPE)))!
-      this.#held = { text: token, lifeMs: expiresOnTimestamp - Date.now(), atMs: performance.now() }
+      const lifeMs = Math.max(expiresOnTimestamp - Date.now(), objectStoreLimits.azureTokenLifeMinMs)
+      this.#held = { text: token, lifeMs, atMs: performance.now() }
       this.#failure = undefined
       return this.#held
     } catch (thrown) {

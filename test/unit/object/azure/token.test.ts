@@ -111,7 +111,8 @@ import { azureIdentity } from "#backends/object/azure/credentials.ts"
 import { AzureToken } from "#backends/object/azure/token.ts"
 for (const AZURE_CLIENT_ID of process.argv.slice(1)) {
   const token = new AzureToken(azureIdentity({ ...process.env, AZURE_CLIENT_ID }), { proxy: process.env })
-  console.log(await token.text().catch(({ message }) => message))
+  // The second call must not cause another request.
+  console.log(await token.text().then(() => token.text(), ({ message }) => message))
   token.close()
 }`
 
@@ -127,9 +128,9 @@ const managedTokens = (url: string, clientIds: ReadonlyArray<string>, environmen
     return stdout.trim().split("\n")
   })
 
-const managedToken = (text: string): Answer => ({
+const managedToken = (text: string, lifeSeconds = 3_600): Answer => ({
   status: 200,
-  body: { access_token: text, expires_on: String(Math.round(Date.now() / 1_000) + 3_600) }
+  body: { access_token: text, expires_on: String(Math.round(Date.now() / 1_000) + lifeSeconds) }
 })
 
 beforeEach(useManualTimers)
@@ -154,6 +155,15 @@ describe("a managed identity", () => {
         })
         assert.strictEqual(second.url.searchParams.get("client_id"), "two")
       })
+  )
+
+  it.live("keeps its token although the local clock is past the token's expiry", () =>
+    Effect.gen(function* () {
+      const server = yield* startServer("http")
+      server.answer = managedToken("t1", -3_600)
+      assert.deepStrictEqual(yield* managedTokens(server.url, ["one"]), ["t1"])
+      assert.lengthOf(server.asked, 1)
+    })
   )
 
   it.live("of an app sends its header", () =>
