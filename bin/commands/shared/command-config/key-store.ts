@@ -83,13 +83,16 @@ const openPkcs12 = (bytes: Buffer, password: string): KeyStore => {
   }
 }
 
+/** keytool accepts a store to which an editor has added a newline. The library's types lack this option. */
+const IGNORE_TRAILING_BYTES = { parseAllBytes: false } as unknown as boolean
+
 /**
  * Counts the private keys of a PKCS12 store (RFC 7292, section 4). It needs no password, because a store encrypts each
  * key separately, and keeps the keys in sections that are not encrypted.
  */
 const countKeys = (bytes: Buffer): number => {
   const { data, keyBag, pkcs8ShroudedKeyBag } = forge.pki.oids
-  const [, authenticatedSafe] = fieldsOf(forge.asn1.fromDer(bytes.toString("binary")))
+  const [, authenticatedSafe] = fieldsOf(forge.asn1.fromDer(bytes.toString("binary"), IGNORE_TRAILING_BYTES))
   return itemsOf(authenticatedSafe!)
     .filter((section) => typeOf(section) === data)
     .flatMap(itemsOf)

@@ -3,7 +3,7 @@
  * Method: files as people write them. Stores that keytool made are in test/system/security/command-config.ts.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto"
-import { symlinkSync, writeFileSync } from "node:fs"
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { assert, it } from "@effect/vitest"
@@ -101,6 +101,16 @@ it.effect.each(["pbes2", "3des", "rc2"])("opens a PKCS #12 store whose password 
 it.effect("does not count an OID in a certificate as a second key", () =>
   Effect.gen(function* () {
     const store = fileURLToPath(new URL("../../../../goldens/trust-stores/one-key.p12", import.meta.url))
+    const { tls } = yield* read(SSL, `ssl.keystore.location=${store}`, "ssl.keystore.password=pässwort€")
+    assert.isTrue(new X509Certificate(tls!.cert!).checkPrivateKey(createPrivateKey(tls!.key!)))
+  })
+)
+
+it.effect("opens a PKCS #12 store that ends with a newline", () =>
+  Effect.gen(function* () {
+    const bytes = readFileSync(new URL("../../../../goldens/trust-stores/one-key.p12", import.meta.url))
+    const store = join(temporaryDirectory(), "store.p12")
+    writeFileSync(store, Buffer.concat([bytes, Buffer.from("\n")]))
     const { tls } = yield* read(SSL, `ssl.keystore.location=${store}`, "ssl.keystore.password=pässwort€")
     assert.isTrue(new X509Certificate(tls!.cert!).checkPrivateKey(createPrivateKey(tls!.key!)))
   })
