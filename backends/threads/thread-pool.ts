@@ -141,8 +141,8 @@ const firstDigests = new Map<string, string | undefined>()
  * Detects that the program of the worker threads was replaced on disk, by an upgrade in place or by a new build. Threads
  * start at any time, and a thread of another version could misread its messages or build other bytes from its jobs.
  *
- * Returns whether the file's contents differ from those at this process's first call. A bundle's first line identifies
- * all of its sources. Throws if the file exists but cannot be read.
+ * Returns whether the file's contents differ from those at this process's first call. Throws if the file exists but
+ * cannot be read.
  */
 const hasProgramChanged = (program: URL): boolean => {
   const digest = existsSync(program) ? hash("sha256", readFileSync(program)) : undefined

@@ -33,10 +33,17 @@ const MODULES = "node_modules/"
 const INPUTS_FILE = ".inputs.json"
 
 export const ensureBundle = async (root) => {
-  const file = join(root, "dist", INPUTS_FILE)
   const isUnchanged = ([path, atMs]) => modifiedAtMs(join(root, path)) === atMs
-  const isBuilt = existsSync(programFile(root)) && existsSync(file)
-  if (!isBuilt || !JSON.parse(readFileSync(file, "utf8")).every(isUnchanged)) await build(root)
+  if (!existsSync(programFile(root)) || !readInputs(root)?.every(isUnchanged)) await build(root)
+}
+
+/** Returns undefined if the file is missing, or was left incomplete by a power failure. */
+const readInputs = (root) => {
+  try {
+    return JSON.parse(readFileSync(join(root, "dist", INPUTS_FILE), "utf8"))
+  } catch {
+    return undefined
+  }
 }
 
 /** Returns 0 if the file is missing. */

@@ -25,6 +25,8 @@ const INSTALLED = "node_modules/.package-lock.json"
 const NPM_INSTALL = [
   "install",
   "--no-save",
+  // The user's npm configuration could otherwise turn the lock file off.
+  "--package-lock=true",
   "--include=dev",
   "--include=optional",
   // No dependency needs its scripts, and the launcher builds the bundle itself.

@@ -92,6 +92,15 @@ describe("bundle", () => {
     assert.strictEqual(run(root), "the second lazy")
   })
 
+  it("is built again if its list of inputs is empty", async () => {
+    const root = sourceTree()
+    await ensureBundle(root)
+    write(root, "dist/.inputs.json", "")
+    write(root, "core/text.ts", 'export const text: string = "the second"\n')
+    await ensureBundle(root)
+    assert.strictEqual(run(root), "the second lazy")
+  })
+
   it("is built again after a source is replaced by an older file, and after a change of the dependencies", async () => {
     const root = sourceTree()
     await ensureBundle(root)
