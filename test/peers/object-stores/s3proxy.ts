@@ -12,6 +12,7 @@ import { freePort } from "../../support/free-ports.ts"
 import { until } from "../../support/until.ts"
 
 const pom = join(import.meta.dirname, "s3proxy-pom.xml")
+const logging = join(import.meta.dirname, "s3proxy-logback.xml")
 const startDeadlineMs = 60_000
 const heapMiB = 384
 
@@ -60,7 +61,7 @@ export async function startS3Proxy(options: {
       .join("")
   )
   const logFile = join(options.dir, "s3proxy.log")
-  const java = [`-Xmx${heapMiB}m`, "-XX:+UseSerialGC", "-cp", `${jars}/*`]
+  const java = [`-Xmx${heapMiB}m`, "-XX:+UseSerialGC", `-Dlogback.configurationFile=${logging}`, "-cp", `${jars}/*`]
   const running = start("java", [...java, "org.gaul.s3proxy.Main", "--properties", file], { logFile })
   try {
     await until(`S3Proxy answers (see ${logFile})`, startDeadlineMs, () => answers(port, running, logFile))
