@@ -13,7 +13,9 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "  yield* endConnections(parts, regionLimits.leaveQuietMs)\n"
       },
       // No connection is idle for this long before the agent's deadline.
-      amplifier({ file: "regions/limits.ts", find: "leaveQuietMs: 500", replace: "leaveQuietMs: 10_000" })
+      amplifier({ file: "regions/limits.ts", find: "leaveQuietMs: 500", replace: "leaveQuietMs: 10_000" }),
+      // The listeners redirect no client, so most clients are still connected at the end.
+      amplifier({ file: "core/agent/redirect-clients.ts", find: "yield* now < before ?", replace: "yield* false ?" })
     ],
     scenario: "stops",
     caughtBy: ["led-away"]

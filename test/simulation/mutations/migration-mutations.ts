@@ -74,7 +74,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration",
-    caughtBy: ["doubled"]
+    caughtBy: ["doubled", "fenced"]
   },
   {
     name: "first-batch-overtaken",

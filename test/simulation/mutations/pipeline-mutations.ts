@@ -37,7 +37,8 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       withOnlyFaults(appendsAre("late", 0.1))
     ],
     scenario: "pipeline",
-    caughtBy: ["acknowledged-before-log"]
+    // An agent that learns of such a result may stop first, because the database lacks an acknowledged row.
+    caughtBy: ["acknowledged-before-log", "healthy"]
   },
   {
     name: "duplicate-of-a-row-in-flight",
@@ -71,7 +72,7 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       WITHOUT_FAULTS
     ],
     scenario: "pipeline",
-    caughtBy: ["offsets", "results"]
+    caughtBy: ["offsets", "results", "producer-ids"]
   },
   {
     name: "abandoned-commands-overtaken",
