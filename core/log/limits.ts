@@ -268,6 +268,8 @@ export const logLimits = {
   /** The number of database calls that one bulk read or write of index pages keeps in flight, and one bulk deletion. */
   bulkPageCallsInFlight: 4,
   bulkPageDeletesInFlight: 2,
+  /** A recovery checks the pages of this many partitions together, and keeps a few pages of each in memory. */
+  recoveryPartitionsPerRead: 250,
   /** After a shared read of index pages, this many callers, or the callers of this many bytes, resume in one slice. */
   pageReadersPerSlice: 100,
   pageBytesPerSlice: 128 * KiB,

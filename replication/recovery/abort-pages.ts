@@ -12,15 +12,27 @@ import { type TransactionStep } from "#core/segment/run-summary.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { AbortList, abortsStartOf, TransactionLog } from "#core/log/state/transaction-log.ts"
-import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import {
+  type IndexPage,
+  type IndexPageRange,
+  type MetadataError,
+  type MetadataStore
+} from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 
 type Store = Pick<MetadataStore["Service"], "findIndexPage" | "writeIndexPages">
 
+/** Returns the page that `findMissingAbortPages` reads first, if the partition should have abort pages. */
+export const firstAbortPageOf = (partition: PartitionState): ReadonlyArray<IndexPageRange> => {
+  const [fromOffset, toOffset] = [abortsStartOf(partition), partition.transactions?.aborts.pagedOffset ?? 0]
+  const key = abortPageKeyOf(partition.topic.topicId, partition.partition)
+  return fromOffset < toOffset ? [{ ...key, fromOffset, toOffset, pagesMax: 1 }] : []
+}
+
 /** Returns the offsets whose abort pages are missing, if any. Pages are deleted in ascending order. */
 export const findMissingAbortPages = Effect.fnUntraced(function* (
-  store: Store,
+  store: Pick<Store, "findIndexPage">,
   partition: PartitionState
 ): Effect.fn.Return<OffsetRange | undefined, MetadataError> {
   const baseOffset = abortsStartOf(partition)

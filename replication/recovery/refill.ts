@@ -13,11 +13,13 @@
  *   finds the rest.
  */
 import { Effect } from "effect"
-import { takeWhile } from "effect/Array"
+import { chunksOf, takeWhile } from "effect/Array"
 import { outputIdOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type MutableLogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { prefetchPages } from "#core/log/tail/bulk-pages.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -36,7 +38,7 @@ import { OutputBuilder } from "../rewrite/output-builder.ts"
 import { deleteHiddenPages, pagesOfRewrite, writeVerifiedPages } from "../rewrite/swap-pages.ts"
 import { type Gap } from "../buckets/lost-offsets.ts"
 import { recordOldCopies } from "../rewrite/move/old-copy-pages.ts"
-import { AbortScan, findMissingAbortPages } from "./abort-pages.ts"
+import { AbortScan, findMissingAbortPages, firstAbortPageOf } from "./abort-pages.ts"
 import { offsetsText } from "./doubts.ts"
 import { type IndexPart, makeIndexWalker, overlap } from "./index-walk.ts"
 import { isAnyCompacted, type LaterRun, readRunBatches, type Source, sourcesOf } from "./later-outputs.ts"
@@ -66,11 +68,15 @@ export const refillAll = Effect.fnUntraced(function* (
     yield* notePlannedOutputs(parts)
   yield* endPlans(parts)
   const lossOf = new Map(found.losses.map((loss) => [loss.partition, loss]))
-  for (const partition of state.storedTopics().flatMap((topic) => topic.partitions)) {
-    yield* restoreAbortPages(
-      parts,
-      lossOf.get(partition) ?? { partition, unreadable: [], stranded: [], later: [], mergedOffset: 0 }
-    )
+  const partitions = state.storedTopics().flatMap((topic) => topic.partitions)
+  for (const some of chunksOf(partitions, logLimits.recoveryPartitionsPerRead)) {
+    const firstPages = yield* prefetchPages(store, some.flatMap(firstAbortPageOf))
+    for (const partition of some) {
+      const missing = yield* findMissingAbortPages(firstPages, partition)
+      if (missing === undefined) continue
+      const loss = lossOf.get(partition) ?? { partition, unreadable: [], stranded: [], later: [], mergedOffset: 0 }
+      yield* restoreAbortPages(parts, loss, missing)
+    }
   }
   const losses = found.losses.filter(({ unreadable }) => unreadable.length > 0)
   if (losses.length === 0 && !found.isOld) return
@@ -115,11 +121,13 @@ const endPlans = Effect.fnUntraced(function* ({ store, state, recovery }: Refill
 })
 
 /** This must precede the partition's refill, after which a lost range can no longer be told from a compacted one. */
-const restoreAbortPages = Effect.fnUntraced(function* (parts: RefillParts, loss: PartitionLoss): Refilling {
+const restoreAbortPages = Effect.fnUntraced(function* (
+  parts: RefillParts,
+  loss: PartitionLoss,
+  missing: OffsetRange
+): Refilling {
   const { store, state } = parts
   const { partition, unreadable, later } = loss
-  const missing = yield* findMissingAbortPages(store, partition)
-  if (missing === undefined) return
   const refiller: Refiller = { ...parts, loss, isCompacted: isAnyCompacted(later, unreadable), read: new Map() }
   const scan = new AbortScan(
     missing,

@@ -10,13 +10,16 @@
  * may return, and only `region abandon` gives them up.
  */
 import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
-import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
+import { frontierOf, generationAt, LAST_MERGE_GENERATION, pageKeyOf } from "#core/log/state/generations.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { prefetchPages } from "#core/log/tail/bulk-pages.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
+import { type IndexPageRange, type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -123,9 +126,7 @@ export const survey = Effect.fnUntraced(function* (
   const atOnce = { concurrency: limits.indexPageReadsInFlight }
   // If the backup has all its index pages, and is too recent for garbage collection to have deleted its segments, only
   // the topics of lost sets are checked. This keeps the recovery after a failover short.
-  const isIntact =
-    state.timeMs > collectedUntilMs &&
-    !(yield* Effect.forEach(partitions, (partition) => checkMissingPages(partsAt, partition), atOnce)).includes(true)
+  const isIntact = state.timeMs > collectedUntilMs && !(yield* lacksPages(parts, partitions))
   const topics = new Set(isIntact ? parts.lostSets.keys().flatMap((set) => topicsStoredIn(state, set)) : undefined)
   if (isIntact && topics.size === 0) return { known: [], added: [] }
   const findings = new Map(
@@ -288,6 +289,30 @@ export const isLossy = ({ known, added }: Losses): boolean =>
     ({ partition, unreadable, mergedOffset }) =>
       mergedOffset > partition.highWatermark || unreadable.some(({ isRecoverable }) => !isRecoverable)
   )
+
+/** Returns whether any of the partitions lacks index pages. */
+const lacksPages = Effect.fnUntraced(function* (
+  { store, state }: SurveyParts,
+  partitions: ReadonlyArray<PartitionState>
+): Effect.fn.Return<boolean, MetadataError> {
+  for (const some of chunksOf(partitions, logLimits.recoveryPartitionsPerRead)) {
+    const partsAt = makeIndexWalker(yield* prefetchPages(store, some.flatMap(firstPagesOf)), state)
+    for (const partition of some) if (yield* checkMissingPages(partsAt, partition)) return true
+  }
+  return false
+})
+
+/** Returns the pages that `checkMissingPages` usually reads, which are the first two of each generation. */
+const firstPagesOf = (partition: PartitionState): ReadonlyArray<IndexPageRange> => {
+  const ranges: Array<IndexPageRange> = []
+  for (let fromOffset = partition.logStartOffset; fromOffset < partition.residentOffset;) {
+    const { generation, nextOffset } = generationAt(partition, fromOffset)
+    const key = pageKeyOf(partition.topic.topicId, partition.partition, generation)
+    ranges.push({ ...key, fromOffset, toOffset: Math.min(nextOffset, partition.residentOffset), pagesMax: 2 })
+    fromOffset = nextOffset
+  }
+  return ranges
+}
 
 /**
  * Returns whether the partition lacks index pages. It checks only the first pages of each generation, because pages are

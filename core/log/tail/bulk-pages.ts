@@ -8,6 +8,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
+import { partitionKeyOf } from "../format/partition.ts"
 import { logLimits } from "../limits.ts"
 import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -89,6 +90,51 @@ const splitIntoWrites = (pages: PageList): ReadonlyArray<PageList> =>
     size: logLimits.indexPageBytesPerWrite,
     itemsMax: portLimits.indexPagesPerWrite
   })
+
+/**
+ * Deletes all pages of each partition that extend beyond the partition's offset. A deletion takes one call for each
+ * partition, and waits for the standby even if it finds nothing. The last pages are therefore read first, and show which
+ * partitions need one. The caller limits the memory for those pages with the number of partitions.
+ */
+export const cutPagesAfter = Effect.fnUntraced(function* (
+  store: Pick<MetadataCalls, "readIndexPages" | "cutIndexPages">,
+  ends: ReadonlyArray<PartitionOffset>
+): Effect.fn.Return<void, MetadataError> {
+  const lastPages = yield* readPageRanges(
+    store,
+    ends.map(({ topicId, partition }) => {
+      return { topicId, partition, fromOffset: Number.MAX_SAFE_INTEGER, toOffset: Number.MAX_SAFE_INTEGER, pagesMax: 1 }
+    })
+  )
+  const exceeded = ends.filter(({ offset }, index) => lastPages[index]!.some(({ nextOffset }) => nextOffset > offset))
+  yield* Effect.forEach(exceeded, (end) => store.cutIndexPages(end), {
+    concurrency: logLimits.bulkPageCallsInFlight,
+    discard: true
+  })
+})
+
+/**
+ * Reads the ranges in bulk, and returns a `findIndexPage` that needs no call for an offset in one of their pages. It asks
+ * the database in all other cases. The caller must not delete those pages while it uses the result.
+ */
+export const prefetchPages = Effect.fnUntraced(function* (
+  store: Pick<MetadataCalls, "readIndexPages" | "findIndexPage">,
+  ranges: ReadonlyArray<IndexPageRange>
+): Effect.fn.Return<Pick<MetadataCalls, "findIndexPage">, MetadataError> {
+  const pagesByKey = Map.groupBy((yield* readPageRanges(store, ranges)).flat(), partitionKeyOf)
+  return {
+    findIndexPage: (wanted, purpose) => {
+      const { query } = wanted
+      const found = pagesByKey
+        .get(partitionKeyOf(wanted))
+        ?.find(
+          ({ baseOffset, nextOffset }) =>
+            query.kind === "offset" && baseOffset <= query.offset && query.offset < nextOffset
+        )
+      return found === undefined ? store.findIndexPage(wanted, purpose) : Effect.succeed(found)
+    }
+  }
+})
 
 /** Deletes all pages of each partition that end at or before the partition's offset. */
 export const deletePagesBefore = (

@@ -7,11 +7,12 @@
  * dry run applies the same entries to the log state but writes nothing.
  */
 import { Effect, Schema } from "effect"
+import { chunksOf } from "effect/Array"
 import { type CommitLogError, unavailable } from "../commit-log.ts"
 import { assert } from "#core/model/assert.ts"
 import { logLimits } from "../limits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError, type MetadataStore, type PartitionOffset } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { checkedEntry, type LogState, type PartitionState } from "../state/log-state.ts"
 import {
@@ -31,6 +32,7 @@ import { type Abandonment } from "../features/risks/segment-risks.ts"
 import { type LogEffect } from "../format/effect.ts"
 import { migrationOf, needsMigration } from "../migrate/migration.ts"
 import { decide } from "../sequencer/decide.ts"
+import { cutPagesAfter } from "../tail/bulk-pages.ts"
 import { type LogTail } from "../tail/log-tail.ts"
 import { PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "./index-flusher.ts"
@@ -137,8 +139,8 @@ export const cutAfter = Effect.fnUntraced(function* (
   store: MetadataStore["Service"],
   { state }: LogTail
 ): Effect.fn.Return<number, MetadataError> {
-  for (const partition of state.storedTopics().flatMap((topic) => topic.partitions))
-    yield* cutPages(store, state, partition)
+  const partitions = state.storedTopics().flatMap((topic) => topic.partitions)
+  yield* cutPages(store, state, partitions)
   const incomplete = { shard: state.shard, before: Number.MAX_SAFE_INTEGER, which: "incomplete" } as const
   yield* Effect.repeat(store.deleteCheckpoints(incomplete), { until: (deleted) => deleted === 0 })
   for (let deleted = 0; ;) {
@@ -148,26 +150,38 @@ export const cutAfter = Effect.fnUntraced(function* (
   }
 })
 
-const cutPages = Effect.fnUntraced(function* (
+const cutPages = (
   store: MetadataStore["Service"],
-  { offsetMaps }: LogState,
-  state: PartitionState
-): Effect.fn.Return<void, MetadataError> {
+  state: LogState,
+  partitions: ReadonlyArray<PartitionState>
+): Effect.Effect<void, MetadataError> =>
+  Effect.forEach(
+    chunksOf(partitions, logLimits.recoveryPartitionsPerRead),
+    (some) =>
+      cutPagesAfter(
+        store,
+        some.flatMap((partition) => pageEndsOf(state, partition))
+      ),
+    { discard: true }
+  )
+
+/** Returns each key under which the partition may have pages, and the offset at which those pages must end. */
+const pageEndsOf = ({ offsetMaps }: LogState, state: PartitionState): ReadonlyArray<PartitionOffset> => {
   const { topic, partition, residentOffset: offset } = state
   const { topicId } = topic
-  yield* store.cutIndexPages({ topicId, partition, offset })
-  const pagedOffset = state.transactions?.aborts.pagedOffset ?? 0
-  yield* store.cutIndexPages({ ...abortPageKeyOf(topicId, partition), offset: pagedOffset })
-  const { nextPage } = offsetMaps.get(topicId, partition)
-  yield* store.cutIndexPages({ ...jumpPageKeyOf(topicId, partition), offset: nextPage })
-  for (const key of oldCopyPageKeysOf(topicId, partition)) yield* store.cutIndexPages({ ...key, offset })
-  // Delete the pages of unfinished rewrites. If the entry that sealed a rewrite was lost, that rewrite's pages would
-  // conflict with those of the next rewrite. If the entry survived, the pages are written again.
-  for (const generation of generationsAtWork(state)) {
-    const beyond = { ...pageKeyOf(topicId, partition, generation), offset: frontierOf(state, generation) }
-    yield* store.cutIndexPages(beyond)
-  }
-})
+  return [
+    { topicId, partition, offset },
+    { ...abortPageKeyOf(topicId, partition), offset: state.transactions?.aborts.pagedOffset ?? 0 },
+    { ...jumpPageKeyOf(topicId, partition), offset: offsetMaps.get(topicId, partition).nextPage },
+    ...oldCopyPageKeysOf(topicId, partition).map((key) => ({ ...key, offset })),
+    // Delete the pages of unfinished rewrites. If the entry that sealed a rewrite was lost, that rewrite's pages would
+    // conflict with those of the next rewrite. If the entry survived, the pages are written again.
+    ...Array.from(generationsAtWork(state), (generation) => ({
+      ...pageKeyOf(topicId, partition, generation),
+      offset: frontierOf(state, generation)
+    }))
+  ]
+}
 
 /**
  * The number of new compaction generations whose index pages a recovery deletes. The lost entries must have started
@@ -393,7 +407,7 @@ const changeTopic = Effect.fnUntraced(function* <C extends TopicCommand>(parts: 
   const result = yield* submit(parts, command, (state.keptTopics.get(command.topicId)?.untilMs ?? Infinity) - 1)
   // After a hole in the log, the database may still have index pages of the new partitions.
   const added = parts.isDryRun ? [] : (state.topicById(command.topicId)?.partitions.slice(known) ?? [])
-  for (const partition of added) yield* Effect.mapError(cutPages(parts.store, state, partition), toFailure)
+  yield* Effect.mapError(cutPages(parts.store, state, added), toFailure)
   return result
 })
 
