@@ -112,6 +112,8 @@ export const programLimits = {
   processEndPollMs: 10,
   /** The timeout of each step of `meridian buckets check`, including opening the bucket. */
   bucketCheckStepMs: 20_000,
+  /** A command skips a bucket after this many attempts to read its identity. */
+  bucketIdentityAttemptsMax: 3,
   /**
    * Limits for `meridian cost`: the maximum number of agents, the maximum size and the timeout of a response, and the
    * maximum duration of a measurement.

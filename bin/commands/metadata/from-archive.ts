@@ -184,8 +184,10 @@ const continueFrom = Effect.fnUntraced(function* (run: ArchiveRun): Recovering {
     onProgress: progressOf(report, "loaded"),
     beforeFinish: awaitStop
   }
+  if (isReplaced) yield* report("loading the newest base of the archive\n")
   yield* isReplaced ? loadBase(view.reader, store, load) : awaitStop
   const { tail } = yield* openLog(store, "up to a hole")
+  yield* report(`replaying the archived rows after row ${tail.state.seq}\n`)
   yield* discardAfterEnd({ store, bucketSets: deriveAllSets(cluster.declared, new Map()), report }, tail)
   const target = { store, state: tail.state, pageRuns: cluster.pageRuns }
   const { end, gap } = yield* readLog(archive, { from: tail.state }, (rows) => replayRows(target, rows, true))
@@ -196,6 +198,7 @@ const continueFrom = Effect.fnUntraced(function* (run: ArchiveRun): Recovering {
       message: `${gap}. The database has the rows up to ${end.seq}, and agents cannot start`
     })
   yield* report(`the database has the archived rows up to ${end.seq}\n`)
+  yield* report("checking the database, and preparing it for the agents\n")
   yield* recoverRest(run, store, end.seq)
 })
 

@@ -1,9 +1,9 @@
 /** Opens the buckets for commands that work whether or not agents are running. It creates nothing. */
 import { Effect, type Scope } from "effect"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { type Bucket } from "#core/ports/object-store.ts"
+import { type Bucket, type ObjectStore } from "#core/ports/object-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
-import { claimOf, clusterOf, inspectBucket } from "#replication/buckets/bucket-identity.ts"
+import { claimOf, clusterOf, inspectBucket, type Inspection } from "#replication/buckets/bucket-identity.ts"
 import { type FoundBucket } from "#replication/copies/scrub/full-scrub.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
@@ -53,12 +53,19 @@ const inspectAll = Effect.fnUntraced(function* (topology: Topology, isDryRun: bo
     opened,
     ({ result }) =>
       result._tag === "Success"
-        ? inspectBucket(result.success)
+        ? inspectWithRetries(result.success)
         : Effect.succeed({ kind: "unknown", why: result.failure } as const),
     { concurrency: "unbounded" }
   )
   return { opened, contents }
 })
+
+/** A command keeps its choice of buckets until it ends, so one slow response must not exclude a bucket. */
+export const inspectWithRetries = (store: ObjectStore): Effect.Effect<Inspection> =>
+  Effect.repeat(inspectBucket(store), {
+    while: ({ kind }) => kind === "unknown",
+    times: programLimits.bucketIdentityAttemptsMax - 1
+  })
 
 const selectOwn = (
   { opened, contents }: Effect.Success<ReturnType<typeof inspectAll>>,

@@ -94,6 +94,31 @@ describe("a rebuild of many partitions", () => {
     assert.deepEqual(rebuild(true), rebuild(false))
   })
 
+  it("announces the steps whose time grows with the partitions", () => {
+    const w = start(10)
+    w.crash()
+    assert.match(w.rebuild(), /^loading the newest base[^]*^replaying the archived rows[^]*^checking the database/m)
+  })
+
+  it("finishes with the same pages if it is killed between writing a window's pages and storing its row", () => {
+    const w = start(20)
+    const original = pagesOf(w, 20)
+    w.crash()
+    const [process, { store }] = [w.spawn(), w.log]
+    const kill = Effect.andThen(
+      Effect.sync(() => process.kill()),
+      Effect.never
+    )
+    const writeIndexPages = (pages) =>
+      Effect.andThen(store.writeIndexPages(pages), pages[0].baseOffset === 2 ? kill : Effect.void)
+    assert.equal(w.recover({ command: "rebuild", existing: { ...store, writeIndexPages } }, process), "KILLED")
+    let deleted = 0
+    const cutIndexPages = (at) => Effect.tap(store.cutIndexPages(at), (pages) => Effect.sync(() => (deleted += pages)))
+    assert.include(w.rebuild({ existing: { ...store, cutIndexPages } }), STARTS)
+    assert.equal(deleted, 20)
+    assert.deepEqual(pagesOf(w, 20), original)
+  })
+
   it("cuts the surplus pages of every kind and in every group of partitions, and no others", () => {
     const w = start(300)
     const original = pagesOf(w, 300)
