@@ -138,12 +138,12 @@ export function startOnce(dir: string, newestOffset: number) {
   })
 }
 
-export function writeTopology(dir: string, settings = {}): void {
+export function writeTopology(dir: string, settings = {}, url = "sqlite:metadata.db"): void {
   const topology = {
     cluster: "aged",
     regions: BUCKETS.map((name) => ({ name })),
     buckets: BUCKETS.map((name) => ({ name, region: name, url: `file:${name}` })),
-    metadata: { url: "sqlite:metadata.db" },
+    metadata: { url },
     settings
   }
   writeFileSync(join(dir, "topology.json"), JSON.stringify(topology))

@@ -6,6 +6,8 @@
  * minutes' worth of segments, which is the longest log that a rebuild has to replay. The agent is killed, the database
  * and one bucket are deleted, and the command runs. An agent finally serves the oldest and the newest record.
  *
+ * With `--case`, it runs the cases of rebuild-standby.ts instead.
+ *
  * npm run bench -- rebuild [--backup-minutes 1440] [--segment-rate 4]
  */
 import { mkdirSync, readdirSync, rmSync } from "node:fs"
@@ -19,12 +21,14 @@ import { type BenchmarkOptions, type Figures, isMet, printTable, randomBatch, ro
 import { peakResidentMiB } from "../process-cost.ts"
 import { checkProduced, produceFrame } from "../raw-connection.ts"
 import { openHistory, startOnce, withAgent, writeRecord, writeTopology } from "./aged-start.bench.ts"
+import { measureWithStandby, STANDBY_CASES } from "./rebuild-standby.ts"
 import { type CommandCost, measureCommand, measureRecovery, PARTITIONS } from "./recovery.bench.ts"
 import { BUCKETS, MINUTE_MS, TOPIC_NAME } from "./written-history.ts"
 
 const TARGETS = { speedUp: 10, memoryMiB: 512, growth: 10 }
 const SEGMENTS_PER_SECOND = 4
 const SEGMENTS_PER_ENTRY = 20
+const SEGMENTS_AFTER_BASE = 200
 const SETTINGS = { "merge.delay.ms": 0, "flush.interval.ms": 0 }
 
 interface Size {
@@ -79,7 +83,29 @@ async function measureRebuild(dir: string, size: Size) {
   return { ...cost, ...archived }
 }
 
+async function runStandbyCases(cases: ReadonlyArray<string>, options: BenchmarkOptions): Promise<Figures> {
+  const { quick, backupMinutes: minutes = quick ? 60 : 1_440 } = options
+  const chosen = Object.entries(STANDBY_CASES).filter(([name]) => cases.some((prefix) => name.startsWith(prefix)))
+  if (chosen.length === 0) console.log(`  the cases are ${Object.keys(STANDBY_CASES).join(", ")}`)
+  const all: Record<string, Record<string, number>> = {}
+  for (const [name, { partitions, secondsMax }] of chosen) {
+    await build()
+    const dir = join(options.dir, name)
+    const figures = await measureWithStandby(dir, { partitions, minutes }, () => archive(dir, SEGMENTS_AFTER_BASE))
+    rmSync(dir, { recursive: true })
+    all[name] = figures
+    const { pages, seconds, cpuSeconds, peakMiB } = figures
+    const values = [partitions, pages, seconds, cpuSeconds, peakMiB, secondsMax].map((each) => String(rounded(each, 0)))
+    printTable([
+      ["partitions", "index pages", "seconds", "CPU, s", "peak MiB", "target, s", "met"],
+      [...values, isMet(seconds, secondsMax)]
+    ])
+  }
+  return all
+}
+
 export const run = async (options: BenchmarkOptions): Promise<Figures> => {
+  if (options.cases !== undefined) return await runStandbyCases(options.cases, options)
   const { quick, dir, backupMinutes: minutes = quick ? 1 : 60, segmentRate: rate = SEGMENTS_PER_SECOND } = options
   await build()
   const { recovery } = await measureRecovery(join(dir, "recovery"), minutes, rate)

@@ -1,0 +1,103 @@
+/**
+ * Measures `meridian metadata rebuild` into a PostgreSQL whose synchronous standby is 65 ms away.
+ *
+ * Method: the history gives every partition one index page per hour. A real agent archives it, commits some more
+ * segments, and is killed. The command then rebuilds the database on a new primary on loopback, from two directory
+ * buckets. The standby is a real server, which reaches the primary through a proxy that delays both directions.
+ *
+ * npm run bench -- rebuild --case standby-10k [--backup-minutes 1440]
+ */
+import { once } from "node:events"
+import { mkdirSync, rmSync } from "node:fs"
+import { type AddressInfo, connect, createServer } from "node:net"
+import { join } from "node:path"
+import { Effect } from "effect"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { delay } from "../../peers/child-process.ts"
+import { makeDatabase, sql, startPostgres } from "../../peers/postgres/postgres.ts"
+import { createTopicOf, idOf } from "../../unit/log/log-builders.ts"
+import { openHistory, writeRecord, writeTopology } from "./aged-start.bench.ts"
+import { measureCommand, PARTITIONS } from "./recovery.bench.ts"
+import { BUCKETS, MINUTE_MS } from "./written-history.ts"
+
+export const STANDBY_CASES = {
+  "standby-small": { partitions: 100, secondsMax: 120 },
+  "standby-10k": { partitions: 10_000, secondsMax: 120 },
+  "standby-100k": { partitions: 100_000, secondsMax: 600 }
+}
+
+const ROUND_TRIP_MS = 65
+const HOUR_MS = 60 * MINUTE_MS
+const HOST = "127.0.0.1"
+const SETTINGS = { "merge.delay.ms": 0, "flush.interval.ms": 0, "metadata.standby.required": false }
+const SYNC_CHECKS_MAX = 600
+
+interface Size {
+  readonly partitions: number
+  readonly minutes: number
+}
+
+const writeHistory = Effect.fnUntraced(function* (dir: string, { partitions, minutes }: Size) {
+  const endMs = Date.now()
+  const { history, stores } = yield* openHistory(dir, endMs - minutes * MINUTE_MS)
+  const topics = Array.from({ length: partitions / PARTITIONS }, (_, index) => index + 1)
+  for (const topic of topics.slice(1)) yield* history.submit(createTopicOf(`topic-${topic}`, topic, PARTITIONS))
+  yield* writeRecord(history, stores)
+  const { runOnce } = history.flusher({ maxMs: 0 })
+  for (; history.nowMs < endMs; history.nowMs += HOUR_MS) {
+    for (const topic of topics) {
+      const segment = history.segment()
+      yield* history.submit({
+        ...segment,
+        runs: segment.runs.map((run) => ({ ...run, topicId: idOf("topic", topic) }))
+      })
+    }
+    yield* history.onItsClock(Effect.andThen(runOnce, runOnce))
+  }
+  history.nowMs = endMs
+  yield* history.submit({ kind: "raise-format", level: FORMAT_LEVEL })
+})
+
+/** Returns the URL of an empty database. Its servers run until the stack is disposed. */
+async function startDatabase(dir: string, stack: AsyncDisposableStack): Promise<string> {
+  const primary = await startPostgres({ logFile: join(dir, "primary.log") })
+  stack.defer(primary.stop)
+  const url = await makeDatabase(primary.url())
+  let delayMs = 0
+  const proxy = createServer({ noDelay: true }, (near) => {
+    const far = connect({ port: primary.port, host: HOST, noDelay: true })
+    for (const [from, to] of [[near, far] as const, [far, near] as const]) {
+      from.on("data", (piece) => setTimeout(() => to.write(piece), delayMs))
+      from.on("close", () => setTimeout(() => to.end(), delayMs)).on("error", () => to.destroy())
+    }
+  })
+  await once(proxy.listen(0, HOST), "listening")
+  stack.defer(() => void proxy.close())
+  const distantUrl = primary.url().replace(`:${primary.port}/`, `:${(proxy.address() as AddressInfo).port}/`)
+  const distant = { ...primary, url: () => distantUrl }
+  stack.defer((await startPostgres({ logFile: join(dir, "standby.log"), primary: distant })).stop)
+  await sql(url, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()")
+  for (let checks = 0; checks < SYNC_CHECKS_MAX; checks++) {
+    if ((await sql(url, "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'")).length > 0) {
+      delayMs = ROUND_TRIP_MS / 2
+      return url
+    }
+    await delay(100)
+  }
+  throw new Error(`the standby has not become synchronous: see the logs in ${dir}`)
+}
+
+/** `archive` lets an agent archive the history in the directory. */
+export async function measureWithStandby(dir: string, size: Size, archive: () => Promise<unknown>) {
+  mkdirSync(dir)
+  writeTopology(dir, SETTINGS)
+  await Effect.runPromise(Effect.scoped(writeHistory(dir, size)))
+  await archive()
+  rmSync(join(dir, BUCKETS[2]), { recursive: true })
+  await using stack = new AsyncDisposableStack()
+  const url = await startDatabase(dir, stack)
+  writeTopology(dir, SETTINGS, url)
+  const { cost } = await measureCommand(dir, "rebuild")
+  const [counted] = await sql(url, "SELECT count(*) AS pages FROM index_pages")
+  return { ...cost, pages: Number(counted!["pages"]) }
+}
