@@ -32,7 +32,7 @@ import { incarnationName } from "#replication/buckets/incarnation.ts"
 import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
 import { within } from "#replication/quorum/timeouts.ts"
-import { ALL_GAP_KINDS, isInGap, readGaps } from "#replication/recovery/gap-notes.ts"
+import { isInRange, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { logOnce, recordMissing } from "../copy-engine.ts"
 import { readSegments, type ResidentSegment, type TimeRange } from "../expected.ts"
 import { copyLimits, tieringLimits } from "../limits.ts"
@@ -293,8 +293,8 @@ const verifyLeftovers = Effect.fnUntraced(function* (
   const isAllKnown = staying.length === doubtful.length || (yield* hasNewestLog(tiering))
   const remaining = new Set(isAllKnown ? staying : doubtful)
   const gaps =
-    remaining.size === doubtful.length ? [] : yield* readGaps(tiering.engine.store, tiering.shard, ALL_GAP_KINDS)
-  for (const leftover of doubtful) if (isInGap(gaps, leftover.address)) remaining.add(leftover)
+    remaining.size === doubtful.length ? [] : yield* readSkippedRanges(tiering.engine.store, tiering.shard)
+  for (const leftover of doubtful) if (isInRange(gaps, leftover.address)) remaining.add(leftover)
   // A segment that became garbage before it was copied to the targets stays in the source bucket until
   // `storage.free.delay.ms` has passed.
   for (const leftover of doubtful.filter((each) => !remaining.has(each))) {
