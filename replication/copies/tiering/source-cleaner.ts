@@ -292,8 +292,7 @@ const verifyLeftovers = Effect.fnUntraced(function* (
   yield* record(tiering, lost)
   const isAllKnown = staying.length === doubtful.length || (yield* hasNewestLog(tiering))
   const remaining = new Set(isAllKnown ? staying : doubtful)
-  const gaps =
-    remaining.size === doubtful.length ? [] : yield* readSkippedRanges(tiering.engine.store, tiering.shard)
+  const gaps = remaining.size === doubtful.length ? [] : yield* readSkippedRanges(tiering.engine.store, tiering.shard)
   for (const leftover of doubtful) if (isInRange(gaps, leftover.address)) remaining.add(leftover)
   // A segment that became garbage before it was copied to the targets stays in the source bucket until
   // `storage.free.delay.ms` has passed.

@@ -266,9 +266,15 @@ export const applyPack = (state: BaseState & InlineState, pack: Pack): void => {
   state.unpacked.replaceWith(state.unpacked.entries.filter(({ seq }) => seq > pack.throughSeq))
 }
 
-/** A run before the log start is not joined with the next, because the log start's byte position is that of a run. */
+/**
+ * A run before the log start is not joined with the next, because the log start's byte position is that of a run. A
+ * skipped range (features/lost-rows) is never joined, because only its batch already contains its offset.
+ */
 const continues = (before: RunRef | undefined, run: RunRef, logStartOffset: number): boolean =>
-  before?.nextOffset === run.baseOffset && (run.baseOffset > logStartOffset || run.nextOffset <= logStartOffset)
+  before?.nextOffset === run.baseOffset &&
+  before.isCopied !== true &&
+  run.isCopied !== true &&
+  (run.baseOffset > logStartOffset || run.nextOffset <= logStartOffset)
 
 const join = (first: RunRef, second: RunRef): RunRef => ({
   ...first,
