@@ -4,6 +4,7 @@ import { type LogFormat } from "#core/telemetry/log.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
 import { exposureProblem } from "#regions/topology/exposure.ts"
+import { protectionProblem } from "#replication/archive/protection.ts"
 import { automaticGuestProblem, automaticGuestRegions } from "#regions/topology/automatic-guests.ts"
 import { type ClientListener, listenersOf } from "#regions/topology/listeners.ts"
 import { type Role } from "#core/model/agent-profile.ts"
@@ -73,7 +74,10 @@ export const planAgent = (flags: AgentFlags, file: TopologyFile): OrProblem<Agen
   // An agent in a region with `agents: false` opens no guest listeners, so that no client is ever sent to it.
   const isOpened = ({ clientsOf }: ClientListener): boolean => regions.has(place.region) || clientsOf === place.region
   const listeners = [own, ...others.filter(isOpened)] as const
-  const problem = exposureProblem(topology, flags.host, httpListenHost(flags)) ?? automaticGuestProblem(listeners)
+  const problem =
+    exposureProblem(topology, flags.host, httpListenHost(flags)) ??
+    protectionProblem(topology) ??
+    automaticGuestProblem(listeners)
   if (problem !== undefined) return problem
   return {
     ...flags,

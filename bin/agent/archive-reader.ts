@@ -57,7 +57,7 @@ export const makeArchiveReader = Effect.fnUntraced(function* (parts: ReaderParts
   )
   const start = FiberHandle.run(fiber, reading, { onlyIfMissing: true })
   const context = yield* Effect.context<Exclude<Effect.Services<typeof start>, Scope.Scope>>()
-  const isWanted = parts.file.topology.settings.archiveEnabled && parts.roles.includes("serve")
+  const isWanted = parts.roles.includes("serve")
   const reader: ArchiveReader = {
     setNeeded: (isNeeded) =>
       isNeeded && isWanted ? Effect.asVoid(Effect.provideContext(start, context)) : FiberHandle.clear(fiber),

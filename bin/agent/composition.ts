@@ -51,6 +51,7 @@ import * as ArchiveClosing from "#replication/archive/closing.ts"
 import * as ArchiveReopening from "#replication/archive/reopening.ts"
 import { requireNewestHistory } from "#replication/archive/history-check.ts"
 import { custodyIn, type KeyCustody } from "#replication/archive/key-shares.ts"
+import { requireProtection } from "#replication/archive/protection.ts"
 import { type NewestViewOptions } from "#replication/archive/newest-view.ts"
 import * as QuorumMembership from "#replication/buckets/quorum-membership.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
@@ -254,6 +255,7 @@ const checkBuckets = (parts: Parts) =>
     Effect.gen(function* () {
       const { ownership, stores } = parts
       const { store, tail } = yield* FollowedLog.FollowedLog
+      yield* requireProtection(yield* custodyOf(parts.file.topology.bucketSets), tail.state)
       stores.bucketSets.follow(tail.state)
       yield* ownership.keep
       const ours = ownership.buckets.flatMap(({ bucket, isOpen }) => (isOpen() ? [bucket] : []))
@@ -266,7 +268,6 @@ const checkBuckets = (parts: Parts) =>
 const archiveOptions = ({ settings, copies }: Parts): Effect.Effect<ArchiveOptions> =>
   Effect.map(custodyOf(copies.bucketSets), (custody) => ({
     ...copies,
-    isEnabled: settings.archiveEnabled,
     custody,
     times: { freeDelayMs: settings.freeDelayMs }
   }))

@@ -118,9 +118,9 @@ const observeLag = Effect.fnUntraced(function* (isReporting: () => boolean) {
 
 const observeArchive = Effect.gen(function* () {
   const { observe } = yield* Metrics
-  const { mode, progress, baseLagMs } = yield* ArchiveStatus
-  yield* observe("archiveLag", () => (mode() === "on" ? one(progress.lagMs / 1_000) : []))
-  yield* observe("archiveBaseLag", () => (mode() === "on" ? one(baseLagMs() / 1_000) : []))
+  const { progress, baseLagMs } = yield* ArchiveStatus
+  yield* observe("archiveLag", () => one(progress.lagMs / 1_000))
+  yield* observe("archiveBaseLag", () => one(baseLagMs() / 1_000))
 })
 
 const observeDatabase = Effect.fnUntraced(function* (parts: AgentParts) {

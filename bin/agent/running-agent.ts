@@ -42,6 +42,7 @@ import { makeArchiveReader } from "./archive-reader.ts"
 import { type BearerTokens, watchBearerTokens } from "../security/bearer-tokens.ts"
 import * as BucketOwnership from "#replication/buckets/ownership.ts"
 import { type CertificateWatch, watchListenerCertificate } from "../security/certificate-watch.ts"
+import { type ArchiveUnprotected } from "#replication/archive/protection.ts"
 import * as Composition from "./composition.ts"
 import { type Credentials, watchCredentials } from "../security/credentials-watch.ts"
 import { DatabaseSpace } from "#reports/status/overview/database-space.ts"
@@ -254,6 +255,7 @@ const explain = (
     | NameTaken
     | OldAgentsRunning
     | AclModeMissing
+    | ArchiveUnprotected
     | MirrorsWouldStop
     | CommitLogError
     | ListenError
@@ -266,6 +268,7 @@ const explain = (
     case "NameTaken":
     case "OldAgentsRunning":
     case "AclModeMissing":
+    case "ArchiveUnprotected":
     case "MirrorsWouldStop":
       return invalid(error.message)
     case "MetadataError":

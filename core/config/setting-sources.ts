@@ -74,7 +74,7 @@ export const layeredSettings = (
   const { detected = [], chosen = [] } = Object.groupBy(given.overrides, ({ source }) =>
     source === "detected" ? "detected" : "chosen"
   )
-  const all = [...detected, ...written, ...chosen]
+  const all = [...detected, ...written, ...chosen].filter(isInUse)
   const settingSources = new Map(all.map(({ name, source }) => [name, source]))
   const wrong = written.flatMap(({ name, value }) => {
     const parsed = parseNamed(name, value)
@@ -85,7 +85,7 @@ export const layeredSettings = (
   const parse = (layers: typeof all) =>
     parseSettings(Object.fromEntries(layers.map(({ name, value }) => [name, value])), bucketClass)
   // The settings must be valid without the detected memory, so that all agents and commands accept the same topologies.
-  const undetected = parse([...written, ...chosen])
+  const undetected = parse([...written, ...chosen].filter(isInUse))
   const result = undetected.ok ? parse(all) : undetected
   if (result.ok) return { settings: fitThreads(result.settings, settingSources), settingSources }
   for (const { path: name, message } of result.problems) {
@@ -100,7 +100,16 @@ const fitThreads = (settings: Settings, sources: ReadonlyMap<string, SettingSour
     ? { ...settings, workerThreads: Math.min(settings.workerThreads, threadsOfMemory(settings.memoryBytes)) }
     : settings
 
+/** Version 0.4.0 has this setting. It is accepted and ignored if it is true. */
+export const RETIRED_SETTING = "archive.enable"
+
+const isInUse = ({ name }: { readonly name: string }): boolean => name !== RETIRED_SETTING
+
 const parseNamed = (name: string, value: unknown, shown?: (name: string) => string) => {
+  if (name === RETIRED_SETTING)
+    return value === true || value === "true"
+      ? { value: true }
+      : { problem: "the archive is always on: remove this setting" }
   const setting = settingByName.get(name)
   return setting === undefined
     ? { problem: kafkaConfigHint(name, value) ?? `no such setting${nearestSetting(name, shown)}` }

@@ -212,14 +212,6 @@ const UPKEEP_SETTINGS = {
       "for its age. Until then, retention.ms, delete.retention.ms and other expiry times have no effect on that agent. " +
       "With false, as in the playground, the agent deletes at once what both that clock and its own show as expired."
   }),
-  archiveEnabled: boolean({
-    name: "archive.enable",
-    isShared: true,
-    defaultValue: true,
-    doc:
-      "Whether the commit log is archived in the buckets, so that `meridian metadata rebuild` can replace a lost " +
-      "database. With false, agents delete the archive."
-  }),
   freeEnabled: boolean({
     name: "storage.free.enable",
     isShared: true,

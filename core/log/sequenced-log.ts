@@ -415,15 +415,11 @@ const whileActing = Effect.fnUntraced(function* ({ tail, sequencer }: Parts, wor
 
 type Submit = CommitLog["Service"]["submit"]
 
-/**
- * Refuses commands during a write hold (core/ports/write-hold.ts), so that no change is acknowledged.
- *
- * `set-archive` passes, because an operator can end the hold by turning the archive off.
- */
+/** Refuses commands during a write hold (core/ports/write-hold.ts), so that no change is acknowledged. */
 const withWriteHold =
   (hold: WriteHold, submit: Submit): Submit =>
   (command) =>
-    Effect.suspend(() => (hold.isActive() && command.kind !== "set-archive" ? refuse : submit(command)))
+    Effect.suspend(() => (hold.isActive() ? refuse : submit(command)))
 
 /** The group coordinator expects a result only after its call has returned. */
 const refuse = Effect.flatMap(Effect.yieldNow, () => unavailable("definite", WRITES_ARE_HELD))

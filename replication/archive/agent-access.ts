@@ -16,8 +16,6 @@ import { departureMsOf } from "./notes.ts"
 import { type ArchiveAccess } from "./timelines.ts"
 
 export interface ArchiveOptions extends ReadPlace {
-  /** The setting `archive.enable`. */
-  readonly isEnabled: boolean
   readonly buckets: ReadonlyArray<Bucket>
   readonly bucketSets: ActiveBucketSets
   readonly incarnationOf: IncarnationOf

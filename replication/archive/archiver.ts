@@ -5,14 +5,15 @@
  *     rescue.ts          archives those rows if the database does not respond, and when the agent stops
  *     history-check.ts   stops the log if a rebuild has replaced the database
  *
- * The agent that holds the current epoch has a *term*, which lasts while the epoch, the timeline and the wish for an
- * archive stay the same. A term has no state that a successor would need. It runs these tasks:
+ * The agent that holds the current epoch has a *term*, which lasts while the epoch, the timeline and the protection of
+ * its key stay the same. A term has no state that a successor would need. It runs these tasks:
  *
  *     log-writer.ts      appends the applied rows, at the pace of pace.ts
  *     base-keeper.ts     writes bases, repairs copies and deletes obsolete objects
  */
 import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { NEEDS_PROTECTED_ARCHIVE } from "#core/log/features/archive/setting.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
@@ -26,12 +27,10 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { Membership } from "#regions/membership.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess, writerPartsOf } from "./agent-access.ts"
 import { BaseKeeper } from "./base-keeper.ts"
-import { requireNoLaterClaim, requireNoSuccessor } from "./history-check.ts"
-import { exposesKey, type Timeline } from "./key-shares.ts"
-import { ARCHIVE_PREFIX } from "./layout.ts"
+import { requireNoSuccessor } from "./history-check.ts"
+import { exposesKey, type Timeline, wouldExposeAccess } from "./key-shares.ts"
 import { archiveLimits } from "./limits.ts"
 import { resumeArchive } from "./log-writer.ts"
-import { deleteObsolete } from "./maintenance.ts"
 import { archivedNoteOf } from "./notes.ts"
 import { Pace, urgencyOf } from "./pace.ts"
 import { ArchiveProgress } from "./progress.ts"
@@ -40,16 +39,9 @@ import { startRescue } from "./rescue.ts"
 import { newSecret } from "./sealing.ts"
 import { mayHaveSuccessor, timelineIn } from "./timelines.ts"
 
-/**
- * - `disabled`: `archive.enable` is false.
- * - `unprotected`: the only bucket would expose the cluster's users and ACLs, because there is no peer secret.
- */
-export type ArchiveMode = "on" | "disabled" | "unprotected"
-
 export class ArchiveStatus extends Context.Service<
   ArchiveStatus,
   {
-    readonly mode: () => ArchiveMode
     readonly progress: Pick<ArchiveProgress, "archivedSeq" | "lagMs" | "hasLateChange">
     /** Returns why the last attempt to write has failed. Only the sequencer's agent knows this. */
     readonly failure: () => string | undefined
@@ -62,7 +54,6 @@ export class ArchiveStatus extends Context.Service<
 
 interface Archiver extends AgentAccess {
   readonly submit: CommitLog["Service"]["submit"]
-  readonly mode: () => ArchiveMode
   readonly progress: ArchiveProgress
   readonly recent: RecentRows
   readonly hold: WriteHold
@@ -80,43 +71,44 @@ type Services = FollowedLog | CommitLog | Membership | Entropy
 export const layer = (options: ArchiveOptions): Layer.Layer<ArchiveStatus, never, Services> =>
   Layer.effectContext(start(options))
 
-type Wish = Pick<ArchiveOptions, "isEnabled" | "custody">
-
-export const modeOf = ({ isEnabled, custody }: Wish, state: LogState): ArchiveMode => {
-  if (!isEnabled) return "disabled"
-  const { credentials, acls } = state.security
-  return credentials.rows.size + acls.rows.size > 0 && exposesKey(custody) ? "unprotected" : "on"
-}
-
 /**
  * Returns the timeline to which an agent may add. An exposed key must never protect users, and a key that has protected
  * users must never be exposed, so the archive needs a new timeline when its protection begins or ends.
  */
-export const writableTimelineOf = (wish: Wish, state: LogState): Timeline | undefined =>
-  modeOf(wish, state) === "on" && state.archive.isExposed === exposesKey(wish.custody) ? timelineIn(state) : undefined
+export const writableTimelineOf = (
+  { custody }: Pick<ArchiveOptions, "custody">,
+  state: LogState
+): Timeline | undefined =>
+  state.archive.isExposed === exposesKey(custody) && !wouldExposeAccess(custody, state) ? timelineIn(state) : undefined
 
 const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const access = yield* openAgentAccess(options)
   const { tail, store, state } = access
   const { self, agents } = yield* Membership
-  const mode = (): ArchiveMode => modeOf(options, state)
   const clock = yield* Clock.Clock
-  const progress = new ArchiveProgress({ store, state, clock, isWanted: () => mode() === "on" })
+  const progress = new ArchiveProgress({ store, state, clock })
   const { submit } = yield* CommitLog
   const hold = yield* WriteHold
-  const parts = { submit, mode, progress, hold, agents, recent: new RecentRows(), pace: new Pace() }
+  const parts = { submit, progress, hold, agents, recent: new RecentRows(), pace: new Pace() }
   const initial = { failures: new Map(), appliedBytes: 0, flush: undefined, keeper: undefined }
   const archiver: Archiver = { ...access, ...parts, ...initial }
   const isHolder = (): boolean => state.holder?.session === self.session
   const termName = () =>
-    isHolder() && String([state.epoch, state.archive.timeline, !state.archive.key, mode(), exposesKey(options.custody)])
+    isHolder() &&
+    String([
+      state.epoch,
+      state.archive.timeline,
+      !state.archive.key,
+      exposesKey(options.custody),
+      wouldExposeAccess(options.custody, state)
+    ])
   const term = { name: termName(), hasEnded: Latch.makeUnsafe() }
   const unsubscribe = tail.onApplied((applied, row) => {
     progress.noteApplied(applied)
     if (termName() !== term.name) term.hasEnded.openUnsafe()
-    if (row === undefined || mode() !== "on") archiver.recent.skip()
+    if (row === undefined) archiver.recent.skip()
     else archiver.recent.add(row)
-    if (!isHolder() || mode() !== "on") return
+    if (!isHolder()) return
     archiver.appliedBytes += row?.entry.length ?? 0
     archiver.pace.note(urgencyOf(applied), row?.entry.length)
   })
@@ -139,7 +131,7 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const failure = (): string | undefined => archiver.failures.values().next().value ?? archiver.keeper?.repairFailure
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
   const baseLagMs = (): number => archiver.keeper?.lagMsAt(monotonicMsOf(clock)) ?? 0
-  const status = { mode, progress, failure, baseLagMs, repairLagMs }
+  const status = { progress, failure, baseLagMs, repairLagMs }
   // The listeners open after this wait, so clients normally get no error, and see no row that the agent does not keep.
   yield* Effect.timeoutOption(Effect.all([hold.ended, rowsAreKept], { concurrency: 2 }), archiveLimits.startCheckMs)
   return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waitsOf(archiver)))
@@ -159,50 +151,31 @@ const checkClaim = Effect.fnUntraced(function* (archiver: Archiver, isHolder: ()
 })
 
 /** A repeated request may find its change made by another agent. The barrier ensures that this agent knows that entry. */
-const waitsOf = ({ tail, state, mode, progress }: Archiver): ArchiveWaits => {
-  // During a rolling restart, the sequencer may have other settings than this agent.
-  const isOn = (): boolean => mode() === "on" || state.archive.key !== undefined
+const waitsOf = ({ tail, progress }: Archiver): ArchiveWaits => {
   const barrier = Effect.ignore(Effect.timeout(tail.ownBarrier, archiveLimits.changeBarrierMs))
-  return {
-    forChanges: Effect.suspend(() => (isOn() ? Effect.andThen(barrier, progress.forChanges) : Effect.void)),
-    forEntries: progress.forEntries
-  }
+  return { forChanges: Effect.andThen(barrier, progress.forChanges), forEntries: progress.forEntries }
 }
 
 /** Runs the tasks of one term until it is interrupted. */
 const lead = Effect.fnUntraced(function* (archiver: Archiver): Effect.fn.Return<never, never, Scope.Scope> {
-  const { options, state, entropy, submit } = archiver
-  const timeline = writableTimelineOf(options, state)
-  const { timeline: number, key } = state.archive
-  const isWanted = archiver.mode() === "on"
-  if (timeline !== undefined) yield* archive(archiver, timeline)
-  else if (isWanted || key !== undefined) {
-    // Leaving a closed timeline ends the agents' wait for the buckets. Only an operator may skip that wait.
-    if (options.isEnabled) yield* archiver.hold.ended
-    const setting = isWanted ? { timeline: number + 1, key: newSecret(entropy) } : { timeline: number, key: undefined }
-    const isExposed = exposesKey(options.custody)
-    yield* untilDone(archiver, "setting", submit({ kind: "set-archive", ...setting, isExposed }))
-  } else if (number > 0) {
-    yield* repeat(archiver, "claim", requireNoLaterClaim(archiver, archiver.tail), archiveLimits.claimCheckMs)
-    yield* repeat(archiver, "deletion", deleteArchive(archiver), archiveLimits.maintenanceMs)
-  }
+  const timeline = writableTimelineOf(archiver.options, archiver.state)
+  // A further row would keep a running rebuild from treating the closed archive as complete.
+  yield* archiver.hold.ended
+  yield* timeline === undefined ? untilDone(archiver, "setting", startTimeline(archiver)) : archive(archiver, timeline)
   return yield* Effect.never
 })
 
-/** An archive that is no longer kept would become useless, and its inline records would stay forever. */
-const deleteArchive = Effect.fnUntraced(function* (archiver: Archiver) {
-  const { buckets, state, tail } = archiver
-  const { timeline } = state.archive
-  const listing = yield* buckets.list(ARCHIVE_PREFIX)
-  yield* tail.ownBarrier
-  if (state.archive.timeline === timeline) yield* deleteObsolete(archiver, { listing, timeline }, () => true)
-})
+/** Fails if a running cluster with users has lost its second bucket or its peer secret. The archive then falls behind. */
+const startTimeline = ({ options: { custody }, state, entropy, submit }: Archiver): Work<unknown> =>
+  Effect.suspend((): Work<unknown> => {
+    if (wouldExposeAccess(custody, state)) return Effect.fail({ message: NEEDS_PROTECTED_ARCHIVE })
+    const timeline = state.archive.timeline + 1
+    return submit({ kind: "set-archive", timeline, key: newSecret(entropy), isExposed: exposesKey(custody) })
+  })
 
 const archive = Effect.fnUntraced(function* (archiver: Archiver, timeline: Timeline) {
   const { store, state, pace, progress, options } = archiver
   const parts = { ...archiver, ...writerPartsOf(archiver, timeline) }
-  // A further row would keep a running rebuild from treating the closed archive as complete.
-  yield* archiver.hold.ended
   const { base, log } = yield* untilDone(archiver, "start", resumeArchive(parts))
   yield* logEvent("archive.resumed", { timeline: timeline.number, archivedSeq: log.archivedSeq })
   const hasAdvanced = Latch.makeUnsafe(true)

@@ -25,7 +25,6 @@ import {
   type ArchiveAccess,
   findCertainClaim,
   findSuccessor,
-  isClaimed,
   isClaimedByOther,
   isKnownToExist,
   timelineIn,
@@ -58,12 +57,6 @@ export const requireNoSuccessor = Effect.fnUntraced(function* (
     successor === "proven" && tail.ended === undefined ? stopReplaced(tail, claimed, Effect.void) : Effect.fail(error)
   )
   return false
-})
-
-/** The sequencer repeats this check instead while the archive is off, because it then has no key for a proof. */
-export const requireNoLaterClaim = Effect.fnUntraced(function* (access: ArchiveAccess, tail: LogTail): Checking {
-  const next = tail.state.archive.timeline + 1
-  if (yield* isClaimed(access, next)) yield* requireTimeline(tail, next)
 })
 
 /** A backup from before a timeline can begin that timeline again, if the buckets were unavailable at the agents' start. */

@@ -8,6 +8,7 @@
  * A cluster with a single bucket stores the key encrypted with each of its peer secrets instead.
  */
 import { createHash } from "node:crypto"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { prefixOf } from "./layout.ts"
@@ -32,6 +33,10 @@ export const custodyIn = (bucketSets: Pick<BucketSets, "get">, peerSecrets: KeyC
 
 /** Returns whether access to one bucket is enough to read or forge the archive. */
 export const exposesKey = ({ isShared, peerSecrets }: KeyCustody): boolean => !isShared() && peerSecrets().length === 0
+
+/** Returns whether an archive of this state would reveal users or ACLs to anyone who can read one bucket. */
+export const wouldExposeAccess = (custody: KeyCustody, { security }: Pick<LogState, "security">): boolean =>
+  exposesKey(custody) && security.credentials.rows.size + security.acls.rows.size > 0
 
 export interface KeyObject {
   readonly key: string

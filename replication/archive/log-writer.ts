@@ -95,7 +95,7 @@ export class LogWriter {
 export const groupIntoObjects = (rows: ReadonlyArray<LogRow>): ReadonlyArray<ReadonlyArray<LogRow>> =>
   sizedGroupsOf(rows, ({ entry }) => entry.length, { size: archiveLimits.logObjectBytes })
 
-/** A user may have been added and removed again while no agent was running. */
+/** Version 0.4.0 accepts a user under an exposed key, and may have removed it again before the archive had that row. */
 export const changesAccess = ({ entry }: LogRow): boolean =>
   decodeEntry(entry).some(({ kind }) => kind === "security-changed")
 

@@ -16,8 +16,6 @@ interface ProgressParts {
   readonly store: Pick<MetadataStore["Service"], "progress">
   readonly state: LogState
   readonly clock: Clock.Clock
-  /** Returns whether the sequencer is expected to turn the archive on, if it is off. */
-  readonly isWanted: () => boolean
 }
 
 interface Applied {
@@ -62,8 +60,7 @@ export class ArchiveProgress {
   noteApplied(applied: AppliedEntry): void {
     const entry = { seq: applied.seq, atMs: this.#nowMs() }
     const isDistinct = entry.atMs - (this.#unarchived.at(-1)?.atMs ?? -Infinity) >= PRECISION_MS
-    if (!this.#isExpected()) this.#unarchived = [entry]
-    else if (isDistinct && this.#unarchived.length < archiveLimits.entryTimesMax) this.#unarchived.push(entry)
+    if (isDistinct && this.#unarchived.length < archiveLimits.entryTimesMax) this.#unarchived.push(entry)
     if (isChange(applied)) this.#change = this.#lacks(this.#change.seq) ? { ...this.#change, seq: entry.seq } : entry
     if (isChange(applied) || isFrequentChange(applied)) this.#awaitedSeq = entry.seq
   }
@@ -103,12 +100,8 @@ export class ArchiveProgress {
     return Effect.map(Effect.timeoutOption(poll, waitMs), () => !this.#lacks(seq))
   }
 
-  #isExpected(): boolean {
-    return this.#parts.state.archive.key !== undefined || this.#parts.isWanted()
-  }
-
   #lacks(seq: number): boolean {
-    return this.#isExpected() && seq > this.archivedSeq
+    return seq > this.archivedSeq
   }
 
   #nowMs(): number {

@@ -29,7 +29,7 @@ export interface TimelineAccess extends ArchiveAccess {
   readonly timeline: Timeline
 }
 
-/** Returns the timeline in which the log is being archived, or undefined if the archive is off. */
+/** Returns the timeline in which the log is being archived, or undefined if it has none yet. */
 export const timelineIn = ({ archive }: Pick<LogState, "archive">): Timeline | undefined =>
   archive.key && { number: archive.timeline, key: archive.key }
 
@@ -156,9 +156,6 @@ export const mayHaveUnprovenSuccessor = ({ buckets, timeline }: TimelineAccess):
 }
 
 export const isKnownToExist = (successor: Successor): boolean => successor === "proven" || successor === "claimed"
-
-export const isClaimed = ({ buckets }: ArchiveAccess, timeline: number): Effect.Effect<boolean> =>
-  Effect.map(readClaims(buckets, timeline), (copies) => isInQuorum(buckets, copies))
 
 const isInQuorum = (buckets: ArchiveBuckets, copies: ReadonlyMap<Bucket, Buffer | undefined>): boolean =>
   buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) !== undefined))

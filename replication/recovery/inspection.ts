@@ -46,7 +46,6 @@ export interface InspectionSources extends SetSources, Pick<ReplayParts, "entrop
   /** `hole` describes missing rows that are followed by later rows. */
   readonly log: { readonly tail: LogTail; readonly hole: string | undefined }
   readonly freeDelayMs: number
-  readonly isArchiveEnabled: boolean
   /** Set if the log has all readable rows of an archive. With `hasGap`, the archive has later rows too. */
   readonly archiveEnd?: {
     readonly seq: number
@@ -71,11 +70,11 @@ export interface Inspection {
 
 /** Returns whether the log ends where the last agent has closed the archive, and no agent has written a segment since. */
 export const isComplete = Effect.fnUntraced(function* (
-  { store, log, buckets, archiveEnd, isArchiveEnabled }: InspectionSources,
+  { store, log, buckets, archiveEnd }: InspectionSources,
   { command, searchAgain }: InspectionFlags
 ): Checking<boolean> {
   const { state } = log.tail
-  if (archiveEnd?.closedAtMs === undefined || archiveEnd.hasGap || !isArchiveEnabled) return false
+  if (archiveEnd?.closedAtMs === undefined || archiveEnd.hasGap) return false
   // The operator may have stopped the agents in order to fill the gaps of an earlier recovery.
   const searched = searchAgain === true ? ALL_GAP_KINDS : command === "rebuild" ? [] : (["gap"] as const)
   if ((yield* readGaps(store, state.shard, searched)).length > 0) return false
@@ -104,8 +103,8 @@ export const inspect = Effect.fnUntraced(function* (
   if (later !== undefined && !followsArchive) yield* report(laterDatabaseText(later.atMs))
   const counts = yield* countLacking(parts, flags)
   // Garbage collection waits for the archive, so it has deleted nothing because of a later row. It does not wait for
-  // an archive that is turned off, and that the agents could not delete. The first user turns an exposed archive off.
-  const isAwaited = archiveEnd?.hasGap === false && parts.isArchiveEnabled && !state.archive.isExposed
+  // an exposed archive, if version 0.4.0 has turned it off for the first user and could not delete it.
+  const isAwaited = archiveEnd?.hasGap === false && !state.archive.isExposed
   const collectedUntilMs = isAwaited ? 0 : nowMs - parts.freeDelayMs
   const fork = yield* findFork(store, state, losses, backupLevel)
   const { visibleSets: bucketSets, lostSets } = visibility
@@ -153,13 +152,8 @@ export const inspect = Effect.fnUntraced(function* (
  * Returns whether the recovery lacks an archive that the cluster could have had. Only the archive shows the pins after a
  * backup, so a lost region then needs consent. An older backup gets only a warning.
  */
-const hasForgoneArchive = (
-  { archiveEnd, isArchiveEnabled }: InspectionSources,
-  flags: InspectionFlags,
-  backupLevel: number
-): boolean =>
-  archiveEnd === undefined &&
-  (flags.withoutArchive === true || !isArchiveEnabled || backupLevel >= FEATURE_LEVELS.archive)
+const hasForgoneArchive = ({ archiveEnd }: InspectionSources, flags: InspectionFlags, backupLevel: number): boolean =>
+  archiveEnd === undefined && (flags.withoutArchive === true || backupLevel >= FEATURE_LEVELS.archive)
 
 /** A pin may have been in use for as long as the cluster kept writing after the end of its archive. */
 const hasArchiveStalled = (

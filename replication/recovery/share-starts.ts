@@ -7,8 +7,7 @@ import { hasFeature } from "#core/log/format/format-level.ts"
 import { type InspectionSources } from "./inspection.ts"
 import { type ReplayError, type ReplayParts } from "./replay.ts"
 
-type Parts = Pick<ReplayParts, "store" | "state" | "recovery" | "report"> &
-  Pick<InspectionSources, "archiveEnd" | "isArchiveEnabled">
+type Parts = Pick<ReplayParts, "store" | "state" | "recovery" | "report"> & Pick<InspectionSources, "archiveEnd">
 
 const NOT_NOTED =
   "share groups that have lost their start offsets may skip jobs, because the log has no room for further configs: " +
@@ -19,11 +18,11 @@ const NOT_NOTED =
  * has each group's `share.auto.offset.reset`, and floors are enough. Otherwise only the log start offset is safe.
  */
 export const protectShareStarts = Effect.fnUntraced(function* (
-  { store, state, recovery, report, archiveEnd, isArchiveEnabled }: Parts,
+  { store, state, recovery, report, archiveEnd }: Parts,
   when: "before" | "after"
 ): Effect.fn.Return<void, ReplayError> {
   const nowMs = Math.ceil(yield* store.now)
-  if (archiveEnd?.hasGap === false && isArchiveEnabled && hasFeature(state, SHARE_FLOORS_FORMAT)) {
+  if (archiveEnd?.hasGap === false && hasFeature(state, SHARE_FLOORS_FORMAT)) {
     const neededMs = nowMs + shareLogLimits.lostStartsMs
     if (state.storedTopics().every(({ topicId }) => shareFloorsOf(state, topicId, neededMs) !== undefined)) return
     const untilMs = neededMs + shareLogLimits.lostStartsMarginMs

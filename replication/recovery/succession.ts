@@ -3,6 +3,7 @@
  * from the lost one, so it must not continue the same timeline. A cluster that has never had an archive needs none.
  */
 import { Effect, type Scope } from "effect"
+import { NEEDS_PROTECTED_ARCHIVE } from "#core/log/features/archive/setting.ts"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -10,10 +11,9 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { ArchiveBuckets, type ArchiveError } from "../archive/archive-buckets.ts"
-import { modeOf } from "../archive/archiver.ts"
 import { BaseWriter, setNamesOf, type WriteError } from "../archive/base-writer.ts"
 import { markClosed } from "../archive/close-marks.ts"
-import { exposesKey, type KeyCustody, type Timeline } from "../archive/key-shares.ts"
+import { exposesKey, type KeyCustody, type Timeline, wouldExposeAccess } from "../archive/key-shares.ts"
 import { linkKey, storeKey } from "../archive/key-store.ts"
 import { archivedNoteOf } from "../archive/notes.ts"
 import { openArchive, type OpenedArchive } from "../archive/open-archive.ts"
@@ -30,13 +30,11 @@ import { type SetSources } from "./recovery-sets.ts"
 export interface SuccessionParts extends Omit<SetSources, "store"> {
   readonly entropy: Entropy["Service"]
   readonly custody: KeyCustody
-  /** The setting `archive.enable`. */
-  readonly isArchiveEnabled: boolean
 }
 
 /** Without a log state, the quorum is that of the topology file. */
 export const openOfflineAccess = (
-  { buckets, declared, custody, entropy }: Omit<SuccessionParts, "isArchiveEnabled">,
+  { buckets, declared, custody, entropy }: SuccessionParts,
   state?: MutableLogState
 ): Effect.Effect<ArchiveAccess, never, Scope.Scope> =>
   Effect.map(Effect.scope, (scope) => {
@@ -90,8 +88,8 @@ export const makeSuccession = (
     if (timeline === undefined) return
     const { number, key } = timeline
     continuesArchive = state.archive.timeline === archive?.timeline.number
-    const isOn = modeOf({ ...parts, isEnabled: parts.isArchiveEnabled }, state) === "on"
-    const setting = { timeline: number, key: isOn ? key : undefined, isExposed: exposesKey(parts.custody) }
+    if (wouldExposeAccess(parts.custody, state)) return yield* new RecoveryFailed({ message: NEEDS_PROTECTED_ARCHIVE })
+    const setting = { timeline: number, key, isExposed: exposesKey(parts.custody) }
     const { result } = yield* recovery.submit({ kind: "set-archive", ...setting })
     if (result !== "set") return yield* new RecoveryFailed({ message: `the log rejects timeline ${number}` })
   })

@@ -28,9 +28,8 @@ export interface LogLoad {
   readonly inlineBytes: number
 }
 
-export const archiveLoadOf = ({ home, bucketSets, settings }: Topology, log: LogLoad): Load => {
+export const archiveLoadOf = ({ home, bucketSets }: Topology, log: LogLoad): Load => {
   const bytes = log.runs * BYTES_PER_RUN + log.inlineBytes
-  const isWriting = settings.archiveEnabled && bytes > 0
   const bases = Math.max(1_000 / archiveLimits.baseIntervalMs, bytes / archiveLimits.baseLogBytes)
   const requests = {
     puts: logObjectsOf(log) + bases * PUTS_PER_BASE,
@@ -39,7 +38,7 @@ export const archiveLoadOf = ({ home, bucketSets, settings }: Topology, log: Log
     putBytes: bytes,
     getBytes: 0
   }
-  const buckets = isWriting ? bucketSets.get(QUORUM_SET)!.buckets : []
+  const buckets = bytes > 0 ? bucketSets.get(QUORUM_SET)!.buckets : []
   return {
     buckets: buckets.map((bucket) => ({ ...requests, bucket, agentRegion: home })),
     producedBytes: 0,

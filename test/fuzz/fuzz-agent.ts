@@ -13,6 +13,7 @@ import * as tcpConnector from "#backends/network/tcp-connector.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { assert } from "#core/model/assert.ts"
 import { uuidFromRandom } from "#core/model/uuid.ts"
+import { PeerSecurity } from "#core/peer/peer-security.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Network } from "#core/ports/network.ts"
@@ -53,7 +54,6 @@ const BUCKET = "bucket"
 /** The limits are small, so that every run reaches each of them. */
 const SETTINGS = {
   "flush.interval.ms": 0,
-  "archive.enable": false,
   "cache.bytes": 4 * 1_048_576,
   "membership.ttl.ms": 60_000,
   "log.poll.interval.ms": 1_000,
@@ -90,6 +90,8 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
   const outside = Layer.mergeAll(
     Layer.succeed(MetadataStore, yield* makeMemoryMetadata),
     Layer.succeed(Entropy, Entropy.of({ uuid: () => uuidFromRandom(ids.bytes(16)) })),
+    // With one bucket, requests can add users and ACLs only if a peer secret protects the archive.
+    Layer.succeed(PeerSecurity, { mode: "offer", secrets: () => ["s".repeat(32)] }),
     options.network,
     tcpConnector.layer,
     Layer.succeed(Metrics, metricsOf(counters, observed))
@@ -135,6 +137,8 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
 
 /** The events that the first agent of a new cluster logs. */
 const STARTUP = new Set(["sequencer.elected", "log.format_raised"])
+/** The archive logs these events in the background, and when the agent stops. */
+const OF_ARCHIVE = /^archive\.(resumed|base_written|closed|rows_rescued)$/
 /** The agent logs these events when it refuses a random transactional request or a fetch from an internal topic. */
 const REFUSED = /^(transaction\.\w+|fetch\.internal_topic_refused)$/
 
@@ -147,6 +151,7 @@ const capturingLogger = (closings: Map<string, Array<string>>, events: Array<str
       else reasons.push(reason)
     } else if (
       !STARTUP.has(event) &&
+      !OF_ARCHIVE.test(event) &&
       fields["audit"] !== true &&
       !OF_VALID_CHANGE.test(event) &&
       !REFUSED.test(event) &&

@@ -258,7 +258,6 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
       ...scenario.settings,
       ...GROUP_SETTINGS,
       // The archive is a second guard against lost rows, which would hide the faults of the first one.
-      archiveEnabled: streamOf(seed, "plan/archive").chance(scenario.restores || scenario.standbyBehindMs ? 0.5 : 0.9),
       ...(scenario.frees === true
         ? { ...FREE_SETTINGS, mergeDelayMs: streamOf(seed, "plan/merge").pick([0, 300, 1_000]) }
         : {}),

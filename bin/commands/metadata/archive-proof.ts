@@ -20,7 +20,7 @@ import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { openLog } from "../shared/offline-log.ts"
 import { explain, type RecoveryError } from "./recover.ts"
 
-interface ProofParts extends Omit<SuccessionParts, "isArchiveEnabled"> {
+interface ProofParts extends SuccessionParts {
   readonly store: MetadataStore["Service"]
   readonly pageRuns?: number | undefined
 }

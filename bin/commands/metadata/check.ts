@@ -21,6 +21,8 @@ import { causeText } from "#core/model/text/cause-text.ts"
 import { survivalText } from "#reports/status/overview/words.ts"
 import { databaseRegions, type MetadataLocation, type PostgresEndpoint } from "#regions/topology/metadata.ts"
 import { type Topology } from "#regions/topology/topology.ts"
+import { custodyIn } from "#replication/archive/key-shares.ts"
+import { lacksProtection, requireProtection } from "#replication/archive/protection.ts"
 import { refuseNewDatabase } from "#replication/buckets/new-database.ts"
 import { invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
@@ -28,6 +30,7 @@ import { type TopologySource } from "../../process/topology-source.ts"
 import { openBuckets } from "../../stores/buckets.ts"
 import { passwordOf } from "../../stores/database-password.ts"
 import { durabilityPolicyOf } from "../../stores/metadata-database.ts"
+import { openLog } from "../shared/offline-log.ts"
 import { print, printable, quietly, report } from "../shared/output.ts"
 import { IN_MEMORY, openToRead, otherClusterText } from "./metadata.ts"
 
@@ -45,6 +48,8 @@ export const check = Effect.fnUntraced(function* (config: TopologySource) {
 const checkFile = Effect.fnUntraced(function* (topology: Topology, file: string) {
   const isNew = !existsSync(file)
   if (!isNew) yield* openToRead(topology)
+  const exposure = isNew ? undefined : yield* findExposure(topology)
+  if (exposure !== undefined) return yield* invalid(exposure)
   const host = checkHost(file)
   if (isNew) {
     const problem = directoryProblem(file) ?? ("refusal" in host ? host.refusal : yield* findBucketProblem(topology))
@@ -69,6 +74,18 @@ const findBucketProblem = (topology: Topology): Effect.Effect<string | undefined
       onFailure: (error) => (error._tag === "MetadataError" ? causeText(error.cause) : error.message)
     })
   )
+
+/** Returns why agents would refuse the users or ACLs in the log. A database without a readable log has none. */
+const findExposure = Effect.fnUntraced(function* (topology: Topology) {
+  if (!lacksProtection(topology)) return undefined
+  const log = yield* Effect.option(Effect.flatMap(openToRead(topology, "report"), openLog))
+  if (log._tag === "None") return undefined
+  const check = requireProtection(
+    custodyIn(topology.bucketSets, () => []),
+    log.value.tail.state
+  )
+  return yield* Effect.match(check, { onSuccess: () => undefined, onFailure: ({ message }) => message })
+})
 
 const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: Servers) {
   const { inspect, survey } = yield* Effect.promise(() => import("#backends/metadata/postgres/inspection.ts"))
@@ -106,7 +123,7 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
     const found = outcome.success
     const problem =
       problemOf(found, { endpoint, cluster: topology.cluster, migrate: metadata.migrate }) ??
-      (found.schema.version === 0 ? yield* checkBuckets : undefined) ??
+      (found.schema.version === 0 ? yield* checkBuckets : yield* findExposure(topology)) ??
       durabilityProblemOf(found, durabilityPolicyOf(topology))
     if (problem === undefined) weakness ??= weaknessOf(found)
     servers.push({ address, state, problem, found })

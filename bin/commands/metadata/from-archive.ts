@@ -21,7 +21,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { deriveAllSets } from "#regions/active-bucket-sets.ts"
 import { ArchiveGap } from "#replication/archive/archive-buckets.ts"
-import { modeOf } from "#replication/archive/archiver.ts"
+import { wouldExposeAccess } from "#replication/archive/key-shares.ts"
 import { readClosedAtMs } from "#replication/archive/close-marks.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
 import { isLoading, loadBase } from "#replication/archive/load.ts"
@@ -130,7 +130,7 @@ const OUTDATED_QUORUM =
 
 /** Anyone who can write to the bucket can forge an unprotected archive, so agents put no user or ACL into one. */
 const requireNoForgedAccess = ({ custody }: ArchivedCluster, state: LogState): Effect.Effect<void, CommandFailed> =>
-  modeOf({ isEnabled: true, custody }, state) === "unprotected"
+  wouldExposeAccess(custody, state)
     ? failed(
         "the archive has users or ACLs, but no secret protects it, so they may be forged: " +
           "restore a backup, and run `meridian metadata recover --without-archive`"
@@ -141,8 +141,8 @@ const recoverWithoutArchive = Effect.fnUntraced(function* (run: Run): Recovering
   const { cluster, flags, report, succession } = run
   if (flags.command === "rebuild") {
     return yield* failed(
-      "the buckets have no archive, because the cluster was below format level 6, had archive.enable=false, " +
-        "or had users or ACLs with one bucket and no peer secret: restore a backup, and run `meridian metadata recover`"
+      "the buckets have no archive, because the cluster was below format level 6, or version 0.4.0 had turned it off: " +
+        "restore a backup, and run `meridian metadata recover`"
     )
   }
   const store = cluster.existing!

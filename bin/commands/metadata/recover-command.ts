@@ -54,7 +54,6 @@ export const recover = Effect.fnUntraced(function* (
     buckets: found.flatMap(({ bucket }) => bucket ?? []),
     entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
     custody: yield* readKeyCustody(declared),
-    isArchiveEnabled: settings.archiveEnabled,
     freeDelayMs: settings.freeDelayMs
   }
   yield* recoverFromArchive({ ...cluster, existing, create }, flags, report)

@@ -118,8 +118,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (isLost) return yield* failed(`${state}. Agents cannot start until you run this command with --accept`)
 })
 
-const STOPPED_CLEANLY =
-  "the agents have stopped cleanly at that row, so nothing is lost, unless they have run since then with archive.enable=false\n"
+const STOPPED_CLEANLY = "the agents have stopped cleanly at that row, so nothing is lost\n"
 
 /** A complete log needs no search of the segments, and keeps its open transactions and reverse feeds. */
 const acceptComplete = Effect.fnUntraced(function* (

@@ -45,7 +45,7 @@ export const archiveOwnChange = Effect.fnUntraced(function* (topology: Topology)
 
 const awaitSequencer = Effect.gen(function* () {
   const { store, tail } = yield* FollowedLog
-  const progress = new ArchiveProgress({ store, state: tail.state, clock: yield* Clock.Clock, isWanted: () => false })
+  const progress = new ArchiveProgress({ store, state: tail.state, clock: yield* Clock.Clock })
   return yield* Effect.timeout(progress.forEntries, archiveLimits.changeWaitMs)
 })
 
@@ -56,7 +56,6 @@ const openAccess = Effect.fnUntraced(function* (topology: Topology) {
   const bucketSets = new ActiveBucketSets(topology)
   bucketSets.follow(tail.state)
   const options = {
-    isEnabled: settings.archiveEnabled,
     buckets: found.flatMap(({ bucket }) => bucket ?? []),
     bucketSets,
     incarnationOf: () => undefined,

@@ -8,6 +8,7 @@ import { automaticGuestProblem, automaticGuestRegions } from "#regions/topology/
 import { listenersOf } from "#regions/topology/listeners.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { topologyWarnings } from "#regions/topology/warnings.ts"
+import { protectionProblem } from "#replication/archive/protection.ts"
 import { invalid } from "../../process/command-failed.ts"
 import { readTopologyStrictly } from "../../process/topology-file.ts"
 import { sourceName, type TopologySource } from "../../process/topology-source.ts"
@@ -66,7 +67,7 @@ const describeListeners = (topology: Topology) => {
 export const check = Effect.fnUntraced(function* (source: TopologySource) {
   const topology = yield* readTopologyStrictly(source)
   // No flag for an address fixes a problem that loopback has too.
-  const exposure = exposureProblem(topology, "127.0.0.1", "127.0.0.1")
+  const exposure = exposureProblem(topology, "127.0.0.1", "127.0.0.1") ?? protectionProblem(topology)
   if (exposure !== undefined) return yield* invalid(`${sourceName(source)}: ${exposure}`)
   yield* checkCredentials(topology.security)
   if (topology.security.firstUser !== undefined) yield* readFirstPassword(topology.security.firstUser)

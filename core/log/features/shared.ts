@@ -4,6 +4,7 @@
  */
 import { type BaseOverlay } from "../state/base-overlay.ts"
 import { type BaseState } from "../state/base-state.ts"
+import { type ArchiveState } from "./archive/setting.ts"
 import { type Configured } from "./configs/format.ts"
 import { type FeedsOverlay, type FeedsState } from "./feeds/feed-progress.ts"
 import { type GroupLogs, type GroupsState, type OffsetsCommitted } from "./groups/group-log.ts"
@@ -32,7 +33,7 @@ export type SharedState = BaseState &
   SnapshotsState &
   TransactionsState
 
-export interface SharedOverlay extends BaseOverlay, FeedsOverlay, OwnershipOverlay, SnapshotsState {
+export interface SharedOverlay extends BaseOverlay, ArchiveState, FeedsOverlay, OwnershipOverlay, SnapshotsState {
   readonly applied: SharedState
   readonly carriedOffsets: Map<string, number>
   readonly commits: CommitsOverlay

@@ -7,6 +7,7 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
+import { NEEDS_PROTECTED_ARCHIVE } from "#core/log/features/archive/setting.ts"
 import { logLimits } from "#core/log/limits.ts"
 import {
   type BySecurityTable,
@@ -63,7 +64,7 @@ const changeTogether = Effect.fnUntraced(
       const changes = [...rows, ...implied].map(([key, after]) => ({ key, before: stored.get(key), after }))
       const { result } = yield* log.submit({ kind: "change-security", table, changes })
       if (result === "changed") return DONE
-      if (result === "full") return refusal(errorCodes.POLICY_VIOLATION, fullText(table))
+      if (result === "full") return refusal(errorCodes.POLICY_VIOLATION, fullText(log.state, table))
     }
     return refusal(errorCodes.REQUEST_TIMED_OUT, `the ${NOUNS[table]} keep being changed concurrently: try again`)
   },
@@ -72,5 +73,8 @@ const changeTogether = Effect.fnUntraced(
   )
 )
 
-export const fullText = (table: SecurityTableName): string =>
-  `a cluster holds at most ${logLimits.securityRowsMax[table]} ${NOUNS[table]} with a total of ${logLimits.securityTableBytesMax} bytes: delete some`
+/** Explains the result `full`. */
+export const fullText = ({ archive }: Log["state"], table: SecurityTableName): string =>
+  archive.isExposed
+    ? NEEDS_PROTECTED_ARCHIVE
+    : `a cluster holds at most ${logLimits.securityRowsMax[table]} ${NOUNS[table]} with a total of ${logLimits.securityTableBytesMax} bytes: delete some`

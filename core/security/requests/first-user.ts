@@ -17,6 +17,7 @@ import {
   credentialsOf,
   DECOY_KEY
 } from "../authentication/credentials.ts"
+import { fullText } from "../authorization/table-changes.ts"
 import { saslLimits } from "#core/security/rules/sasl/limits.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { accessLimits } from "./limits.ts"
@@ -62,6 +63,7 @@ const attempt = Effect.fnUntraced(function* (log: SecurityLog, user: FirstUser):
   yield* auditCredentials({ principal: `Topology:${FIELD}` }, credentials.map(credentialRowOf))
   const command = { kind: "change-security", table: "credentials", changes } as const
   const { result } = yield* Effect.mapError(log.submit(command), ({ message }) => message)
+  if (result === "full") return yield* Effect.fail(fullText(log.state, "credentials"))
   if (result === "changed") yield* logEvent("user.first_created", { user: user.name })
   else yield* logEvent("user.first_skipped", { user: user.name, result })
 })

@@ -23,12 +23,12 @@ export const STORAGE_METRICS = {
   archiveLag: gauge(
     "meridian_archive_lag_seconds",
     "s",
-    "Age of the oldest row of the log that this agent does not know to be archived, or 0 if there is none. The sequencer's value is exact, and is normally less than 10 s. There is no value while the archive is off."
+    "Age of the oldest row of the log that this agent does not know to be archived, or 0 if there is none. The sequencer's value is exact, and is normally less than 10 s."
   ),
   archiveBaseLag: gauge(
     "meridian_archive_base_lag_seconds",
     "s",
-    "Time for which the archive's newest base has lacked rows. It normally returns to 0 after 10 minutes, and is 0 on all agents but the sequencer. There is no value while the archive is off."
+    "Time for which the archive's newest base has lacked rows. It normally returns to 0 after 10 minutes, and is 0 on all agents but the sequencer."
   ),
 
   // Merging, compaction and moves

@@ -82,7 +82,7 @@ export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
   readonly deletesOrphans: boolean
   /** Returns the epoch of the log state, or undefined while garbage collection is not allowed. */
   readonly epoch: () => number | undefined
-  /** Returns the number of the archive's timeline, or undefined while the archive is off. */
+  /** Returns the number of the archive's timeline, or undefined before the first one. */
   readonly timeline: () => number | undefined
   /** Returns the sequence number of the log state. */
   readonly seq: () => number

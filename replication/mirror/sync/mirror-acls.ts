@@ -142,7 +142,8 @@ const change = Effect.fnUntraced(function* (
     const { result } = outcome
     if (result === "changed") continue
     return yield* new MirrorError({
-      message: result === "full" ? fullText("acls") : "this cluster's ACLs were changed at the same time: try again"
+      message:
+        result === "full" ? fullText(log.state, "acls") : "this cluster's ACLs were changed at the same time: try again"
     })
   }
   return true

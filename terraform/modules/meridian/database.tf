@@ -50,8 +50,7 @@ module "cockroachdb" {
 
   cockroach_version = var.cockroachdb.version
   backup_days       = var.cockroachdb.backup_days
-  # Without the archive, only a backup can replace a lost database, and agents can commit only the last 10 minutes again.
-  backup_minutes = coalesce(var.cockroachdb.backup_minutes, lookup(var.settings, "archive.enable", "true") == "false" ? 5 : 1440)
+  backup_minutes    = coalesce(var.cockroachdb.backup_minutes, 1440)
 }
 
 resource "aws_vpc_security_group_ingress_rule" "database" {

@@ -34,7 +34,6 @@ const rebuildAfterStop = Effect.fnUntraced(function* (archive: "complete" | "fai
     buckets,
     entropy: yield* Effect.provide(Entropy, entropy.layer),
     custody: CUSTODY,
-    isArchiveEnabled: true,
     freeDelayMs: settings.freeDelayMs,
     claimWaitMs: 0,
     existing: undefined,
@@ -53,8 +52,7 @@ const NEXT_STEP = "nothing was changed: `meridian metadata rebuild --accept` reb
 it.effect("a rebuild after a clean stop reports only that nothing is lost", () =>
   Effect.gen(function* () {
     const [dryRun, run] = yield* rebuildAfterStop("complete")
-    const complete =
-      "the agents have stopped cleanly at that row, so nothing is lost, unless they have run since then with archive.enable=false"
+    const complete = "the agents have stopped cleanly at that row, so nothing is lost"
     assert.deepStrictEqual(dryRun!.slice(1), [complete, NEXT_STEP])
     assert.deepStrictEqual(run!.slice(-2), [complete, "agents can start now"])
   })

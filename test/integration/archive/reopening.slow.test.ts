@@ -20,7 +20,7 @@ import { untilStepped } from "../../support/until.ts"
 import { REGIONS } from "../cluster.ts"
 import { connected } from "../connected-clients.ts"
 import { createTopic } from "../region-reads.ts"
-import { settings, startFirstAgent } from "./archived-cluster.ts"
+import { startFirstAgent } from "./archived-cluster.ts"
 
 const BATCH = buildBatch({ records: [{ key: null, value: Buffer.from("order") }], timestampMs: 1_000 })
 
@@ -112,14 +112,6 @@ it.effect("a mirror does not connect to its source during the wait", () =>
       "the mirror connects",
       Effect.sync(() => connections > 0)
     )
-  })
-)
-
-it.effect("turning the archive off ends the wait", () =>
-  Effect.gen(function* () {
-    const { start, hideArchive } = yield* stopCleanly
-    hideArchive()
-    yield* untilAccepted(yield* start(REGIONS[0], { settings: { ...settings, archiveEnabled: false } }))
   })
 )
 

@@ -17,8 +17,8 @@ import { KafkaClient } from "../kafka-client.ts"
 import { HOST, start } from "../started-playground.ts"
 
 const OPEN = `cluster: playground
-regions: [{ name: here }]
-buckets: [{ name: a, region: here, url: "file:a?fsync=false" }]
+regions: [{ name: here }, { name: there, agents: false }]
+buckets: [{ name: a, region: here, url: "file:a?fsync=false" }, { name: b, region: there, url: "file:b?fsync=false" }]
 metadata: { url: "sqlite:metadata.db?fsync=false" }
 settings:
   format.upgrade.delay.ms: 1000

@@ -9,6 +9,7 @@ import { pageKeyOf } from "#core/log/state/generations.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
 import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
 import { recoverOpened } from "../../../bin/commands/metadata/recover.ts"
 import { openLog } from "../../../bin/commands/shared/offline-log.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -49,6 +50,11 @@ const mergedSinceBackup = Effect.gen(function* () {
   const { store, snapshot } = yield* makeRestorableDatabase
   const buckets = REGIONS.map((name) => ({ name, region: name, zone: name, store: makeMemoryBucket({ bucket: name }) }))
   const makeBucket = (region: string) => Effect.succeed(buckets.find(({ name }) => name === region)!.store)
+  const deleteArchive = Effect.forEach(buckets, ({ store: bucket }) =>
+    Effect.flatMap(bucket.list({ prefix: ARCHIVE_PREFIX, limit: 1_000 }), (all) =>
+      bucket.deleteMany(all.map(({ key }) => key))
+    )
+  )
   const withAgents = <A, E, R>(isRewriting: boolean, work: (cluster: TestCluster) => Effect.Effect<A, E, R>) =>
     Effect.scoped(
       Effect.flatMap(
@@ -56,11 +62,11 @@ const mergedSinceBackup = Effect.gen(function* () {
           metadata: store,
           makeBucket,
           isRewriting,
-          settings: { "merge.delay.ms": 1, "archive.enable": false }
+          settings: { "merge.delay.ms": 1 }
         }),
         work
       )
-    )
+    ).pipe(Effect.tap(deleteArchive))
   yield* withAgents(false, (cluster) => Effect.all([readyToRewrite(cluster), produce(cluster), flushAll(cluster)]))
   const putBack = snapshot()
   const { seq } = yield* store.tail(0)
@@ -90,7 +96,6 @@ const mergedSinceBackup = Effect.gen(function* () {
       buckets: wrapped,
       entropy,
       region: REGIONS[0],
-      isArchiveEnabled: true,
       freeDelayMs
     }
     let said = ""

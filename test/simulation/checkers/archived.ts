@@ -16,10 +16,9 @@ type Parts = Pick<Simulation, "world" | "cluster">
 /** A bucket that has failed can delay the archive for as long as its calls hang. */
 const CATCH_UP_MS_MAX = 90_000
 
-/** Waits until the archive has the current rows. Returns false if the cluster has no archive. */
+/** Waits until the archive has the current rows. Returns false if the simulation has failed. */
 const awaitArchive = ({ world, cluster }: Parts): boolean => {
   const states = cluster.agents.flatMap(({ running }) => running?.log.state ?? [])
-  if (!cluster.settings.archiveEnabled) return false
   const seq = Math.max(...states.map((state) => state.seq))
   const isArchived = () => cluster.agents.some(({ running }) => (running?.archive.progress.archivedSeq ?? 0) >= seq)
   world.runUntil(world.nowMs + CATCH_UP_MS_MAX, isArchived)

@@ -183,11 +183,6 @@ const withOneBucketAndAcls = withTopology(({ settings, bucketSets }) => {
 
 it.each([
   ["lacks the role serve", (parts: AgentParts): AgentParts => ({ ...parts, roles: ["background"] }), /no reader/],
-  [
-    "has the archive turned off",
-    withTopology(({ settings }) => ({ settings: { ...settings, archiveEnabled: false } })),
-    /no reader/
-  ],
   ["enforces ACLs with one bucket and no peer secret", withOneBucketAndAcls, /no secret protects it/]
 ])("an agent that %s keeps its port closed", (_, changes, reason) => {
   const { records, restart } = inOutage()

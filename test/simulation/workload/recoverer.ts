@@ -148,7 +148,6 @@ const openCluster = (cluster: Cluster, process: Process, away: string | undefine
     entropy: process.entropy,
     region: process.region,
     custody: custodyIn(declared.bucketSets, () => []),
-    isArchiveEnabled: cluster.settings.archiveEnabled,
     freeDelayMs: cluster.settings.freeDelayMs,
     pageRuns: INDEX_PAGE_RUNS
   }

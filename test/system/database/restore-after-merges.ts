@@ -1,5 +1,5 @@
 /**
- * Restores backups of a SQLite database that has no archive, after merging and compaction. One backup is younger than
+ * Restores backups of a SQLite database whose archive is lost, after merging and compaction. One backup is younger than
  * `storage.free.delay.ms`, and the other refers to segments that garbage collection has deleted. Lowered limits shorten
  * the work from minutes to seconds.
  */
@@ -13,6 +13,7 @@ import { until } from "../../support/until.ts"
 import { bucketDirectory, type Cluster, sources } from "../harness.ts"
 import { adminOf } from "../mirror/mirror-source.ts"
 import { type SystemTest } from "../system-test.ts"
+import { deleteArchive } from "./delete-archive.ts"
 import { backUpSqlite, restoreSqlite } from "./sqlite-backup.ts"
 
 const deadlineMs = 180_000
@@ -29,7 +30,6 @@ export const restoreAfterMerges: SystemTest = {
   run: async (context) => {
     const cluster = await context.startCluster({
       settings: {
-        "archive.enable": "false",
         "log.retention.check.interval.ms": "500",
         "merge.delay.ms": "500",
         "storage.free.interval.ms": "500",
@@ -155,6 +155,7 @@ const stepsOn = (cluster: Cluster) => {
     backUp: () => backUpSqlite(cluster.dir),
     restore: async () => {
       await cluster.killEverything()
+      deleteArchive(cluster)
       await restoreSqlite(cluster.dir)
     },
     recover: async (flags: ReadonlyArray<string>, exitCode: number) =>

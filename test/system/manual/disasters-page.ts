@@ -7,7 +7,7 @@
  * the archive completes the old backup. disasters-regions.ts runs the remaining commands.
  */
 import { strict as assert } from "node:assert"
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
 import { RESTORE_GUARD_PREFIX } from "#replication/copies/scrub/restore-guard.ts"
 import { run } from "../../peers/child-process.ts"
@@ -18,6 +18,7 @@ import { metadata } from "../database/metadata-command.ts"
 import { configOf, untilArchived } from "../database/rebuild-steps.ts"
 import { commandsOf, makeEnvironment, shellOf } from "./disasters-shell.ts"
 import { readPage, shellBlocksOf } from "./page-commands.ts"
+import { deleteArchive } from "../database/delete-archive.ts"
 import { type SystemTest } from "../system-test.ts"
 
 export const disastersPage: SystemTest = {
@@ -32,7 +33,7 @@ export const disastersPage: SystemTest = {
     onEnd(server.stop)
     const env = makeEnvironment(dir, server.port)
     await run("createdb", ["meridian"], { env, deadlineMs: 30_000 })
-    const cluster = await startCluster({ metadata: server.url("meridian"), settings: { "archive.enable": "false" } })
+    const cluster = await startCluster({ metadata: server.url("meridian") })
     const shell = shellOf(cluster, env)
     const produce = (numbers: string, topic = "orders") =>
       shell(`seq ${numbers} | kcat -P -b "$AGENT" -t ${topic} -X enable.idempotence=true`)
@@ -51,6 +52,7 @@ export const disastersPage: SystemTest = {
     assert.match(await shell(tryIt), /^(\d+) of \1 segments have 3 copies$[^]*segments .* that the log does not know/m)
 
     await loseDatabase()
+    deleteArchive(cluster)
     await shell(restore)
     const early = await shell(`meridian agent --config topology.yaml ${firstAgentFlagsOf(cluster).join(" ")}`, [1, 2])
     assert.match(early, /database\.older_than_buckets[^]*meridian metadata recover/)
@@ -58,7 +60,6 @@ export const disastersPage: SystemTest = {
     const again = await metadata(["recover", "--config", configOf(cluster)])
     assert.doesNotMatch(again.text, /later database/)
 
-    writeFileSync(configOf(cluster), readFileSync(configOf(cluster), "utf8").replace("  archive.enable: false\n", ""))
     await cluster.startAgain()
     await untilArchived(cluster)
     await produce("201 300")
@@ -72,6 +73,7 @@ export const disastersPage: SystemTest = {
     await cluster.startAgain()
     await produce("401 500")
     await loseDatabase()
+    deleteArchive(cluster)
     await shell(restore)
     assert.match(await shell(commandsOf(/^meridian metadata recover/)), /^agents can start now$/m)
 

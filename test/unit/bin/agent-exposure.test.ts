@@ -21,7 +21,9 @@ const planOf = ({ regions = REGIONS, ...fields } = {}, { settings = [], ...flags
   const document = {
     cluster: "c",
     regions: regions.map((region) => (typeof region === "string" ? { name: region } : region)),
-    buckets: [{ name: "b", region: "us-east-1", url: "file:b" }],
+    buckets: regions
+      .map((region) => region.name ?? region)
+      .map((name) => ({ name, region: name, url: `file:${name}` })),
     metadata: { url: "sqlite:metadata.db" },
     security: { tls: TLS },
     ...fields
@@ -94,6 +96,26 @@ describe("an HTTP port without a token", () => {
     assert.isUndefined(httpHostNames(planOf({ settings: REMOTE })))
     assert.isUndefined(httpHostNames(planOf({ settings: OPEN }, LOCAL)))
   })
+})
+
+it("a cluster with one bucket needs a peer secret for SASL or enforced ACLs", () => {
+  const single = { buckets: [{ name: "b", region: "us-east-1", url: "file:b" }], ...TOKEN }
+  const security = { ...TOKEN.security, peers: { mode: "offer", secret: "${file:secret}" } }
+  assert.isObject(planOf(single, LOCAL))
+  for (const fields of [listening("SASL_SSL"), { settings: { "acl.mode": "enforce" } }]) {
+    assert.match(planOf({ ...single, ...fields }, LOCAL), /set security.peers.secret on all agents, or add a bucket/)
+    assert.isObject(planOf({ ...single, ...fields, security }, LOCAL))
+  }
+})
+
+it("archive.enable is accepted only if it is true", () => {
+  assert.isObject(planOf({ settings: { "archive.enable": true } }, { ...LOCAL, settings: ["archive.enable=true"] }))
+  const { problems } = overridesOf({ MERIDIAN_SETTING_ARCHIVE_ENABLE: "false" }, ["archive.enable=false"])
+  assert.deepEqual(
+    problems.map(({ message }) => message),
+    Array(2).fill("the archive is always on: remove this setting")
+  )
+  assert.throws(() => planOf({ settings: { "archive.enable": false } }, LOCAL))
 })
 
 describe("automatic guest listeners", () => {

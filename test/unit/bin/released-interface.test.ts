@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
 import { join } from "node:path"
 import { assert, beforeAll, describe, it } from "@effect/vitest"
+import { RETIRED_SETTING } from "#core/config/setting-sources.ts"
 import { deploymentInputs } from "../../goldens/interface/deployment.ts"
 import { documentProblems } from "../../goldens/interface/documents.ts"
 import { commandsIn, offered, type Offered } from "../../goldens/interface/offered.ts"
@@ -24,6 +25,7 @@ let present: Offered
 beforeAll(async () => {
   const { stdout } = await runMeridian("--completions", "fish")
   present = { ...commandsIn(stdout), ...offered(), ...deploymentInputs(repository) }
+  present = { ...present, settings: [...present.settings!, RETIRED_SETTING] }
 })
 
 describe.each(["61978b4", "1fd4e1a", "fab56b2", "5021417"])("the release %s", (commit) => {

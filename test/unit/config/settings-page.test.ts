@@ -5,6 +5,7 @@
 import { assert, it } from "vitest"
 import { boundsOf, boundsText, defaultText } from "#core/config/setting-reference.ts"
 import { type Setting } from "#core/config/setting.ts"
+import { RETIRED_SETTING } from "#core/config/setting-sources.ts"
 import { SETTING_SECTIONS, settingsTable } from "#core/config/settings.ts"
 import { keptEqual } from "../../support/generated-docs.ts"
 
@@ -36,5 +37,6 @@ it("docs/reference/settings.md has the table of each section", () => {
 
 it("Terraform's module knows every setting with its bounds", () => {
   const lines = settingsTable.map((setting) => `  "${setting.name}": ${JSON.stringify(boundsOf(setting))}`)
+  lines.push(`  "${RETIRED_SETTING}": ${JSON.stringify({ type: "choice", choices: ["true"] })}`)
   keptEqual("terraform/modules/meridian/settings.json", () => `{\n${lines.join(",\n")}\n}\n`)
 })

@@ -2,32 +2,21 @@
  * Records which timeline of the archive the log belongs to, and the key that encrypts it [pure]
  * (docs/internals/decisions/0062). Everything else about the archive is in the buckets.
  */
+import { type ArchiveSetting, type ArchiveState } from "./setting.ts"
 import { type Local, type LogFeature, type Section } from "../feature.ts"
 import { smallEffect } from "#core/log/format/checks.ts"
 import { byteArray, flag, list, number, optional, record, type Verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 
-export interface ArchiveSetting {
-  /** The number of the newest timeline, or 0 if the log has never been archived. */
-  readonly timeline: number
-  /** It is undefined while the archive is off. */
-  readonly key: Uint8Array | undefined
-  /** Whether anyone who can read one bucket may know the key. */
-  readonly isExposed: boolean
-}
-
-/** Starts a timeline. Without a key, it turns the archive off. A timeline's number is never used twice. */
+/** Starts a timeline. A timeline's number is never used twice. */
 export interface SetArchive extends ArchiveSetting {
   readonly kind: "set-archive"
+  readonly key: Uint8Array
 }
 
 interface ArchiveSet extends ArchiveSetting {
   readonly kind: "archive-set"
-}
-
-interface ArchiveState {
-  archive: ArchiveSetting
 }
 
 const NEVER_ARCHIVED: ArchiveSetting = { timeline: 0, key: undefined, isExposed: false }
@@ -38,6 +27,7 @@ const setting = record<ArchiveSetting>({
   isExposed: flag("whether the archive's key is exposed")
 })
 
+/** An entry of version 0.4.0 can also remove the key of the current timeline. */
 const isNext = (current: ArchiveSetting, { timeline, key }: ArchiveSetting): boolean =>
   timeline > current.timeline || (timeline === current.timeline && key === undefined && current.key !== undefined)
 

@@ -30,7 +30,10 @@ export interface ChangeSecurity {
   }>
 }
 
-/** `conflict` means that a row matches neither `before` nor `after`. */
+/**
+ * `conflict` means that a row matches neither `before` nor `after`. `full` also means that the archive's key is exposed,
+ * so that the tables accept no row. Agents of version 0.4.0 could not decode a further verdict.
+ */
 type ChangeSecurityResult = Verdict<"changed" | "conflict" | "full">
 
 /** Changes credentials or ACLs. */
@@ -122,6 +125,7 @@ export const SECURITY: LogFeature<{
         const open = changes.filter(({ key, after }) => stored.get(key) !== after)
         if (open.length === 0) return { result: "changed" }
         if (open.some(({ key, before }) => stored.get(key) !== before)) return { result: "conflict" }
+        if (overlay.archive.isExposed && open.some(({ after }) => after !== undefined)) return { result: "full" }
         const rows = open.map(({ key, after }) => [key, after] as const)
         const { count, bytes } = stored.sizeWith(rows)
         if (count > logLimits.securityRowsMax[table] || bytes > logLimits.securityTableBytesMax)

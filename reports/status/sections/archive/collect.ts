@@ -32,12 +32,12 @@ export const makeCollector = (status: ArchiveStatus["Service"]): Collector<Archi
       baseLagMs: Math.ceil(status.baseLagMs()),
       repairLagMs: Math.ceil(status.repairLagMs())
     }
-    return { archive: { mode: status.mode(), archivedSeq, ...lags, hasLateChange, failure: status.failure() ?? null } }
+    return { archive: { mode: "on", archivedSeq, ...lags, hasLateChange, failure: status.failure() ?? null } }
   },
   collect: ({ reports, nowMs }) => {
     const all = reportsWith(reports, ArchiveReport).map(({ report }) => report)
     const ofSequencer = all.find(({ sequencer }) => sequencer.isActing)?.archive
-    const archive = combine(all, ofSequencer, ofSequencer?.mode ?? status.mode())
+    const archive = combine(all, ofSequencer)
     return { archive, problems: problemsOf(archive, nowMs) }
   }
 })
@@ -46,24 +46,13 @@ export const section = defineSection(view, Effect.map(ArchiveStatus, makeCollect
 
 const combine = (
   all: ReadonlyArray<ArchiveReport>,
-  ofSequencer: ArchiveReport["archive"] | undefined,
-  mode: ArchiveState["mode"]
+  ofSequencer: ArchiveReport["archive"] | undefined
 ): ArchiveState => {
-  if (mode !== "on")
-    return {
-      mode,
-      archivedSeq: null,
-      lagMs: null,
-      baseLagMs: null,
-      repairLagMs: null,
-      hasUnarchivedChange: false,
-      failure: null
-    }
   const archivedSeq = Math.max(0, ...all.map(({ archive }) => archive.archivedSeq))
   // Only the agent that has responded to a request knows that it has given up waiting. Its view may be outdated.
   const isLate = ({ archive }: ArchiveReport): boolean => archive.hasLateChange && archive.archivedSeq === archivedSeq
   return {
-    mode,
+    mode: ofSequencer?.mode ?? "on",
     archivedSeq: archivedSeq === 0 ? null : archivedSeq,
     lagMs: ofSequencer?.lagMs ?? null,
     baseLagMs: ofSequencer?.baseLagMs ?? null,

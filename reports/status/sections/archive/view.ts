@@ -8,11 +8,11 @@ export interface ArchiveFields {
 }
 
 export interface ArchiveState {
-  /** See `ArchiveMode` in replication/archive/archiver.ts. */
+  /** Only a sequencer of version 0.4.0 reports another mode than `on`. */
   readonly mode: "on" | "disabled" | "unprotected"
-  /** The last archived row. It is null unless the archive is on and is known to have a base. */
+  /** The last archived row. It is null unless the archive is known to have a base. */
   readonly archivedSeq: number | null
-  /** The age of the oldest row that the archive lacks. It is null unless the archive is on and the sequencer has reported. */
+  /** The age of the oldest row that the archive lacks. It is null until the sequencer has reported. */
   readonly lagMs: number | null
   /** The time for which the newest base has lacked rows. It is null in the same cases. */
   readonly baseLagMs: number | null
@@ -26,22 +26,11 @@ export interface ArchiveState {
 
 const LABEL = "archive"
 
-const NEEDS_BACKUPS = "Until then, a lost database can be restored only from a backup."
-
-const ADVICE: Readonly<Record<string, ReadonlyArray<string>>> = {
-  disabled: ["off, because archive.enable is false", `Remove that setting to turn it on. ${NEEDS_BACKUPS}`],
-  unprotected: [
-    "off, because anyone who can read the only bucket could read the users and ACLs in it",
-    `Set security.peers.secret, or add a bucket. ${NEEDS_BACKUPS}`
-  ]
-}
-
 export const section: SectionView<ArchiveFields> = {
   title: "Archive",
   position: 115,
   view: ({ archive, problems }) => {
-    const { mode, failure } = archive
-    if (mode !== "on") return [note(LABEL, ...(ADVICE[mode] ?? [mode]))]
+    const { failure } = archive
     // A problem already includes the failure.
     const isReported = problems.some(({ kind }) => kind === "archive")
     const failed =

@@ -82,7 +82,7 @@ export class ArchiveWorld {
     const set = { name: QUORUM_SET, buckets: members, writes: Math.min(2, members.length), failureDomain: "region" }
     const declared = { buckets, bucketSets: new Map([[QUORUM_SET, set]]) }
     const custody = custodyIn(declared.bucketSets, () => peerSecrets)
-    const settings = { region: "b1", pageRuns: PAGE_RUNS, freeDelayMs: FREE_DELAY_MS, isArchiveEnabled: true }
+    const settings = { region: "b1", pageRuns: PAGE_RUNS, freeDelayMs: FREE_DELAY_MS }
     return { ...settings, declared, buckets, custody, entropy: this.#own.entropy }
   }
 
@@ -131,6 +131,12 @@ export class ArchiveWorld {
     this.pass(1_000)
   }
 
+  /** Appends effects that only a sequencer of version 0.4.0 emits. No agent may be running. */
+  appendAsOldVersion(...effects: Parameters<typeof appendEffects>[2]): void {
+    Object.assign(this.log.backup, { state: this.run(this.log.state) })
+    this.run(appendEffects(this.log.store, this.state, effects))
+  }
+
   /** Moves all runs to index pages. */
   flushIndex(): void {
     const { runOnce } = this.#flusher()
@@ -142,17 +148,11 @@ export class ArchiveWorld {
   }
 
   /** Starts an agent, which by default begins a new epoch. It throws if the agent refuses the database. */
-  start({
-    isEnabled = true,
-    isSequencer = true,
-    times = { baseIntervalMs: BASE_MS, graceMs: GRACE_MS },
-    store = this.log.store
-  } = {}) {
+  start({ isSequencer = true, times = { baseIntervalMs: BASE_MS, graceMs: GRACE_MS }, store = this.log.store } = {}) {
     const [process, scope] = [this.spawn(), Scope.makeUnsafe()]
     const self = { name: "agent", session: process.entropy.uuid(), region: "b1" }
     const options = {
       ...this.cluster,
-      isEnabled,
       zone: "b1",
       readPreference: [],
       incarnationOf: () => undefined,

@@ -180,16 +180,6 @@ describe("rebuild", () => {
     }
   })
 
-  it.each(["open", "closed"])("lists the records that were deleted after the %s archive was turned off", (kind) => {
-    const { w, agent } = start()
-    if (kind === "closed") agent.stop()
-    w.crash()
-    w.set([...w.objects("b1", "segments/").keys()][0], undefined)
-    w.pass(120_000)
-    const options = { ...REBUILD, isArchiveEnabled: false, freeDelayMs: 1_000 }
-    assertChangesNothing(w, options, /offsets 0 to 0 are lost[^]*FAILED: .*--accept-gaps/)
-  })
-
   it.each(["clear", "load", "append"])("is what agents advise if it was interrupted at a call of %s", (last) => {
     const { w } = start()
     w.crash()
@@ -456,22 +446,13 @@ describe("recover", () => {
     assert.equal(tail.ended?.reason, "LogStopped")
   })
 
-  it("stops the running agents even if they have turned the archive off", () => {
+  it("stops the running agents even if an interrupted recovery has left the next claim in one bucket", () => {
     const w = new ArchiveWorld()
     w.start().process.kill()
-    const [{ tail }, existing] = [w.start({ isEnabled: false }), w.newDatabase()]
-    w.run(existing.load({ rows: w.run(w.log.store.read({ shard: 0, after: 0, limit: 100 })) }))
-    assert.include(w.recover({ existing, isArchiveEnabled: false }), STARTS)
-    assert.equal(tail.ended?.reason, "LogStopped")
-  })
-
-  it("stops those agents even if an interrupted recovery has left the next claim in one bucket", () => {
-    const w = new ArchiveWorld()
-    w.start().process.kill()
-    const [{ tail }, existing] = [w.start({ isEnabled: false }), w.newDatabase()]
+    const [{ tail }, existing] = [w.start(), w.newDatabase()]
     w.run(existing.load({ rows: w.run(w.log.store.read({ shard: 0, after: 0, limit: 100 })) }))
     w.set(claimKeyOf(2), JUNK, ["b1"])
-    const options = { existing, isArchiveEnabled: false, withoutArchive: true, without: "b3", acceptGaps: true }
+    const options = { existing, withoutArchive: true, without: "b3", acceptGaps: true }
     assert.include(w.recover(options), STARTS)
     assert.equal(tail.ended?.reason, "LogStopped")
   })

@@ -121,23 +121,14 @@ describe("trimming", () => {
     assert.isEmpty(w.check().differences)
   })
 
-  it("deletes the archive when it is turned off, and starts a new timeline when it is turned on", () => {
+  it("starts a new timeline if version 0.4.0 has turned the archive off, and deletes what is left of the old one", () => {
     const { w, agent } = start()
     agent.stop()
-    const disabled = w.start({ isEnabled: false })
-    const keys = () => ["b1", "b2", "b3"].flatMap((bucket) => w.keys("", bucket))
-    const claims = [claimKeyOf(1), claimKeyOf(1), claimKeyOf(1)]
-    // The starting agent may revoke the close mark after the deletion. The next pass deletes the revoked mark.
-    assert.deepEqual(
-      keys().filter((key) => !key.startsWith(prefixOf(1, "closed"))),
-      claims
-    )
-    assert.match(w.rebuild({ existing: w.newDatabase() }), /FAILED: .*no archive/)
-    w.pass(archiveLimits.maintenanceMs)
-    assert.deepEqual(keys(), claims)
-    disabled.stop()
+    w.appendAsOldVersion({ kind: "archive-set", timeline: 1, key: undefined, isExposed: false })
     w.start()
+    w.pass(GRACE_MS + 2_000)
     assert.deepInclude(w.check(), { timeline: 2, differences: [] })
+    assert.isEmpty(w.keys("0001/"))
   })
 })
 

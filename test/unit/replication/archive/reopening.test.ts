@@ -101,17 +101,15 @@ it("a claim that arrives before the mark is revoked stops the agent", () => {
   assert.isDefined(tail.ended)
 })
 
-it.each([true, false])(
-  "a closed timeline is left without its bucket only if the archive is off (on: %s)",
-  (isEnabled) => {
-    const { w } = stopCleanly({ members: ["b1"] })
-    w.cluster = w.clusterOf(["b1"], ["a peer secret, which needs a new timeline"])
-    const restoreBucket = w.faults.b1.add({ fault: { kind: "bucket-vanished" } })
-    const { hold } = w.start({ isEnabled })
-    w.pass(20_000)
-    assert.strictEqual(hold.isActive(), isEnabled)
-    restoreBucket()
-    w.pass(20_000)
-    assert.isFalse(hold.isActive())
-  }
-)
+it("a closed timeline is not left without its bucket", () => {
+  const { w } = stopCleanly({ members: ["b1"] })
+  w.cluster = w.clusterOf(["b1"], ["a peer secret, which needs a new timeline"])
+  const restoreBucket = w.faults.b1.add({ fault: { kind: "bucket-vanished" } })
+  const { hold } = w.start()
+  w.pass(20_000)
+  assert.isTrue(hold.isActive())
+  assert.equal(w.state.archive.timeline, 1)
+  restoreBucket()
+  w.pass(20_000)
+  assert.isFalse(hold.isActive())
+})

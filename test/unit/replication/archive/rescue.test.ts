@@ -122,13 +122,12 @@ it("an agent writes no rows to a timeline that has no base", () => {
   assert.isEmpty(w.keys("/log/"))
 })
 
-it("an exposed key never encrypts a user that was added and removed before the agent started", () => {
+it("an exposed key never encrypts a user that version 0.4.0 has added and removed again", () => {
   const { w, follow, write, loseDatabase } = start(new ArchiveWorld({ members: ["b1"] }))
   write("a")
   const { seq } = w.state
-  w.grant("credentials", "user ann", "verifier")
-  const removal = { key: "user ann", before: "verifier", after: undefined }
-  w.submit({ kind: "change-security", table: "credentials", changes: [removal] })
+  for (const value of ["verifier", undefined])
+    w.appendAsOldVersion({ kind: "security-changed", table: "credentials", rows: [["user ann", value]] })
   const agent = follow()
   loseDatabase(REFUSES)
   agent.stop()

@@ -74,7 +74,7 @@ describe("with three buckets", () => {
     const [w, forger] = [start(), new ArchiveWorld({ seed: 1e6 })]
     forger.start().stop()
     forger.grant("credentials", "user eve")
-    forger.start({ isEnabled: false }).stop()
+    forger.appendAsOldVersion({ kind: "archive-set", timeline: 1, key: undefined, isExposed: false })
     forger.grant("acls", "eve may do everything")
     forger.start()
     w.crash()
@@ -84,6 +84,25 @@ describe("with three buckets", () => {
     assert.include(w.rebuild(), STARTS)
     assert.deepEqual(usersOf(w), ["user ann", "user bob"])
     assert.isEmpty(w.stateOf().security.acls.rows)
+  })
+
+  it("a recovery after a clean stop replaces the key, and agents delete what the old key opens", () => {
+    const w = new ArchiveWorld()
+    const agent = w.start()
+    w.grant("credentials", "ann")
+    agent.stop()
+    const old = w.state.archive.key!
+    const opened = () =>
+      ["b1", "b2", "b3"].flatMap((name) =>
+        [...w.objects(name)].filter(([key, bytes]) => unseal(old, key, bytes)).map(([key]) => key)
+      )
+    assert.isNotEmpty(opened())
+    assert.include(w.recover(), STARTS)
+    w.start()
+    w.pass(GRACE_MS + 2_000)
+    assert.notDeepEqual(w.state.archive.key, old)
+    assert.isEmpty(opened())
+    assert.deepInclude(w.check(), { timeline: 2, differences: [] })
   })
 
   it("a changed share that yields a wrong key does not hide the link to the right one", () => {
@@ -164,13 +183,37 @@ describe("with a single bucket", () => {
     assert.deepEqual(usersOf(w), ["ann"])
   })
 
-  it.each(["credentials", "acls"] as const)("and no secret, the archive lasts until there are %s", (table) => {
-    const w = new ArchiveWorld({ members: ["b1"] })
-    const { status } = w.start()
-    assert.isEmpty(w.check().differences)
+  it.each(["credentials", "acls"] as const)("and no secret, the sequencer refuses %s until there is one", (table) => {
+    const peerSecrets: Array<string> = []
+    const w = new ArchiveWorld({ members: ["b1"], peerSecrets })
+    const agent = w.start()
     w.grant(table, "ann")
-    assert.equal(status.mode(), "unprotected")
-    assert.deepEqual(w.keys(), [claimKeyOf(1)])
+    assert.isEmpty(w.state.security[table].rows)
+    assert.deepInclude(w.check(), { timeline: 1, differences: [] })
+    agent.stop()
+    peerSecrets.push("secret")
+    w.start()
+    w.grant(table, "ann")
+    assert.equal(w.state.security[table].rows.size, 1)
+    assert.deepInclude(w.check(), { timeline: 2, differences: [] })
+  })
+
+  it("an agent that loses its secret archives nothing under an exposed key, and reports the fix", () => {
+    const peerSecrets = ["secret"]
+    const w = new ArchiveWorld({ members: ["b1"], peerSecrets })
+    const { status } = w.start()
+    w.grant("credentials", "ann")
+    const keys = w.keys()
+    peerSecrets.pop()
+    w.write("a")
+    w.pass(BASE_MS)
+    assert.deepEqual([w.state.archive.timeline, w.keys()], [1, keys])
+    assert.include(status.failure(), "set security.peers.secret")
+    peerSecrets.push("secret")
+    w.write("b")
+    w.pass(30_000)
+    assert.isUndefined(status.failure())
+    assert.equal(status.progress.archivedSeq, w.state.seq)
   })
 
   it.each([
@@ -189,15 +232,11 @@ describe("with a single bucket", () => {
     assert.deepInclude(w.check(), { timeline: 2, differences: [] })
   })
 
-  it("and no secret, the archive skips a user that was added and removed while no agent was running", () => {
+  it("and no secret, the archive skips a user that version 0.4.0 has added and removed again", () => {
     const w = new ArchiveWorld({ members: ["b1"] })
     w.start().stop()
-    w.grant("credentials", "ann", "verifier")
-    w.submit({
-      kind: "change-security",
-      table: "credentials",
-      changes: [{ key: "ann", before: "verifier", after: undefined }]
-    })
+    for (const value of ["verifier", undefined])
+      w.appendAsOldVersion({ kind: "security-changed", table: "credentials", rows: [["ann", value]] })
     w.start()
     w.write("a")
     const contents = [...w.objects("b1")].flatMap(([key, bytes]) => unseal(w.state.archive.key!, key, bytes) ?? [])

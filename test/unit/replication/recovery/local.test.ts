@@ -287,7 +287,6 @@ for (const [second, unavailable, expected] of [
 
 for (const [cluster, level, options] of [
   ["is at format level 6", 6, {}],
-  ["has turned the archive off", 5, { isArchiveEnabled: false }],
   ["is recovered with --without-archive", 5, { withoutArchive: true }]
 ] as const) {
   for (const absence of ["unavailable", "removed"]) {

@@ -38,7 +38,6 @@ interface RecoverOptions extends Partial<RecoverFlags> {
   /** The bucket sets that the topology file declares in addition to `quorum`. */
   readonly otherSets?: ReadonlyArray<TopologyBucketSet>
   readonly freeDelayMs?: number
-  readonly isArchiveEnabled?: boolean
   /** The recovery stops when it has appended this many entries. */
   readonly appendsMax?: number
   /** The recovery does not see the progress notes with this prefix. */
@@ -128,7 +127,6 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
     removed = [],
     otherSets = [],
     freeDelayMs = 1e9,
-    isArchiveEnabled = true,
     appendsMax = Infinity,
     hiddenNotes,
     ...flags
@@ -147,7 +145,6 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
       buckets: declared.filter(({ name }) => !unavailable.includes(name)),
       entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
       region: "b1",
-      isArchiveEnabled,
       freeDelayMs
     }
     let printed = ""

@@ -3,14 +3,12 @@
  * Method: the section's collector combines the written reports of the sequencer and of one other agent.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { type ArchiveMode } from "#replication/archive/archiver.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
 import { makeCollector } from "#reports/status/sections/archive/collect.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { acting, EAST, problemsOf, report, reporting, statusOf, WEST } from "./overview/reported-cluster.ts"
 
 interface Known {
-  readonly mode?: ArchiveMode
   readonly archivedSeq?: number
   readonly lagMs?: number
   readonly baseLagMs?: number
@@ -19,9 +17,8 @@ interface Known {
   readonly failure?: string
 }
 
-const collectorOf = ({ mode = "on", archivedSeq = 7, lagMs = 0, hasLateChange = false, ...rest }: Known) =>
+const collectorOf = ({ archivedSeq = 7, lagMs = 0, hasLateChange = false, ...rest }: Known) =>
   makeCollector({
-    mode: () => mode,
     progress: { archivedSeq, lagMs, hasLateChange },
     failure: () => rest.failure,
     baseLagMs: () => rest.baseLagMs ?? 0,
@@ -74,14 +71,5 @@ describe("the archive in the status", () => {
   it("does not call the archive current without the sequencer's report, or without a base", () => {
     assert.include(statusText(statusWith(undefined)), "archive: the lag is unknown")
     assert.include(statusText(statusWith({ archivedSeq: 0 }, { archivedSeq: 0 })), "archive: not usable until")
-  })
-
-  it.each([
-    ["disabled", "archive.enable is false"],
-    ["unprotected", "Set security.peers.secret"]
-  ] as const)("explains the mode %s, in which the cluster is healthy", (mode, advice) => {
-    const status = statusWith({ mode, lagMs: archiveLimits.lagProblemMs })
-    assert.strictEqual(status.state, "healthy")
-    assert.include(statusText(status), advice)
   })
 })

@@ -8,17 +8,17 @@ import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { bodyOf } from "../../checkpoint/checkpoint-builders.ts"
 import { readGolden, readGoldenBytes } from "../../goldens.ts"
-import { settle, stateWithTopic } from "../../log-builders.ts"
+import { applyEffects, settle, stateWithTopic } from "../../log-builders.ts"
 
 const KEY = Uint8Array.from({ length: 32 }, (_, index) => index)
 
-const set = (state: MutableLogState, timeline: number, key?: Uint8Array): string =>
+const set = (state: MutableLogState, timeline: number, key: Uint8Array): string =>
   settle(state, [{ kind: "set-archive", timeline, key, isExposed: false }])[0]!.result
 
-it("starts only higher timelines, and turns one off once", () => {
+it("starts only higher timelines", () => {
   const state = stateWithTopic()
   assert.deepEqual([set(state, 2, KEY), set(state, 2, KEY), set(state, 1, KEY)], ["set", "refused", "refused"])
-  assert.deepEqual([set(state, 1), set(state, 2), set(state, 2)], ["refused", "set", "refused"])
+  applyEffects(state, [{ kind: "archive-set", timeline: 2, key: undefined, isExposed: false }])
   assert.deepEqual([set(state, 2, KEY), set(state, 3, KEY)], ["refused", "set"])
 })
 
