@@ -7,7 +7,8 @@
  * the agent adds a control record to the response at that offset. This "end marker" belongs to no producer or
  * transaction, and is not stored.
  *
- * A response that ends in a gap of lost offsets (gap-runs.ts) gets the marker for the same reason, wherever the gap is.
+ * A response that ends with an empty batch gets the marker for the same reason, wherever the batch is. Such a batch stands
+ * for abandoned offsets (gap-runs.ts), or for those that a rebuild has skipped (core/log/features/lost-rows).
  */
 import { LOG_EPOCH } from "#core/model/leader-epoch.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"

@@ -9,6 +9,7 @@ import { type RunRef } from "#core/log/state/log-state.ts"
 import { type Budget } from "#core/model/budget.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { type Hold } from "#core/server/request.ts"
 import {
   noteBatchServed,
@@ -38,6 +39,8 @@ export interface PartitionRead {
   readonly nextOffset: number
   /** The base offset of the next batch if `endOffset` has ended the read within a run, and otherwise -1 or absent. */
   readonly followingOffset?: number
+  /** Whether the last batch that was read has no records. */
+  readonly endsEmpty?: boolean
   /** The aborted transactions that a read_committed response lists (`withAborted`). */
   readonly aborted?: ReadonlyArray<AbortedTransaction>
 }
@@ -147,6 +150,7 @@ const slice = (planned: PlannedFetch, loaded: LoadedRuns, reader: RunReader["Ser
     let offsetCount = 0
     let nextOffset = -1
     let followingOffset = -1
+    let endsEmpty = false
     let { errorCode } = each
     for (const [index, run] of runs.entries()) {
       const runBytes = loaded.get(run)
@@ -170,11 +174,14 @@ const slice = (planned: PlannedFetch, loaded: LoadedRuns, reader: RunReader["Ser
       if (part.nextOffset >= 0) nextOffset = part.nextOffset
       followingOffset = part.followingOffset
       bytes += part.bytes
-      if (part.bytes > 0) noteBatchServed(wanted.state, part.lastBatchBytes)
+      if (part.bytes > 0) {
+        noteBatchServed(wanted.state, part.lastBatchBytes)
+        endsEmpty = part.lastBatchBytes === BATCH_HEADER_BYTES
+      }
       reader.noteServed(run, part.isWhole)
       if (!part.isWhole) break
     }
-    const read = { bytes: partitionBytes, offsetCount, nextOffset, followingOffset }
+    const read = { bytes: partitionBytes, offsetCount, nextOffset, followingOffset, endsEmpty }
     results.set(wanted, { errorCode, highWatermark, logStartOffset, records, ...read })
     if (records.length > 0) allRecords.push(records)
   }

@@ -26,6 +26,7 @@ import { type Routes } from "#core/ports/cluster-view.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { withAborted } from "#core/fetch/aborted-transactions.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
@@ -194,8 +195,9 @@ const buildPartitionResponse = (
   if (partitionRead?.errorCode === errorCodes.OFFSET_OUT_OF_RANGE)
     return refused(partitionIndex, partitionRead.errorCode)
   const { highWatermark, logStartOffset } = partitionRead ?? state
-  const { records = [], nextOffset = -1, aborted = [] } = partitionRead ?? {}
-  const mayEndInGap = each.wanted.abandoned !== undefined && records.length > 0
+  const { records = [], nextOffset = -1, aborted = [], endsEmpty = false } = partitionRead ?? {}
+  const mayEndInGap =
+    records.length > 0 && (each.wanted.abandoned !== undefined || (endsEmpty && !isMirrored(state.topic)))
   const mayNeedEndMarker =
     context.apiVersion >= END_MARKER_SINCE_VERSION &&
     (mayEndInGap || endsCompacted(services.log.state, state, nextOffset))

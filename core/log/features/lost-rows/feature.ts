@@ -58,9 +58,10 @@ export const LOST_ROWS: LogFeature<{
       fields: record({}),
       check: nothingToCheck,
       apply: (state) => {
-        // A mirror copies the lost batches from its source again.
-        for (const topic of state.storedTopics().filter((each) => !isMirrored(each))) {
-          for (const partition of topic.partitions) partition.noteLostBatches()
+        for (const { topicId, partitions } of state.storedTopics()) {
+          // A mirror copies the lost batches from its source again. A deleted topic is restored as an ordinary one.
+          if (isMirrored(state.topicById(topicId))) continue
+          for (const partition of partitions) partition.noteLostBatches()
         }
       }
     }

@@ -9,20 +9,38 @@ import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { LOST_BATCHES_FORMAT } from "#core/log/features/lost-rows/feature.ts"
 import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
+import { type Configs } from "#core/log/format/resource.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { checkedEntry, type MutableLogState } from "#core/log/state/log-state.ts"
+import { MIRROR_CONFIG, MIRROR_HOLD_CONFIG } from "#core/model/mirror-config.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { digest } from "../../../../support/log-digest.ts"
 import { restored } from "../../checkpoint/checkpoint-builders.ts"
 import { readGoldenBytes } from "../../goldens.ts"
-import { batchOf, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import {
+  applyEffects,
+  batchOf,
+  commitOf,
+  idempotent,
+  NOW_MS,
+  runOf,
+  settle,
+  stateWithTopic,
+  TOPIC
+} from "../../log-builders.ts"
 import { BOTH_PARTITIONS, inlineCommitOf, packNow, residentRunsOf, setInlineOf } from "../inline/inline-builders.ts"
 
 const COUNT = 10 ** 14
 const SKIP = { kind: "skip-offsets", partitions: BOTH_PARTITIONS, count: COUNT } as const
 const NOTE = { kind: "note-lost-batches" } as const
+
+const MIRRORED: Configs = [[MIRROR_CONFIG, "old"]]
+const HELD: Configs = [[MIRROR_HOLD_CONFIG, "1 first"]]
+
+const configure = (state: MutableLogState, configs: Configs): void =>
+  void applyEffects(state, [{ kind: "configured", resource: { type: "topic", name: TOPIC }, configs }])
 
 const partitionsOf = (state: MutableLogState) => state.storedTopicById(TOPIC)!.partitions
 const endsOf = (state: MutableLogState) => partitionsOf(state).map(({ highWatermark }) => highWatermark)
@@ -53,6 +71,18 @@ describe("skip-offsets", () => {
     settle(state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
     settle(state, [{ ...SKIP, partitions: [1, 2].map((partition) => ({ topicId: TOPIC, partition })) }])
     assert.deepEqual(endsOf(state), [0, COUNT])
+  })
+
+  it("leaves a mirror topic alone, and covers a held topic", () => {
+    for (const [configs, end] of [
+      [MIRRORED, 0],
+      [HELD, COUNT]
+    ] as const) {
+      const state = stateWithTopic()
+      configure(state, configs)
+      settle(state, [SKIP])
+      assert.deepEqual(endsOf(state), [end, end])
+    }
   })
 
   it("stays readable in a pack that has inline records before and after it", () => {
@@ -106,6 +136,37 @@ describe("note-lost-batches", () => {
     assert.deepEqual(send(state, idempotent(7, 0, 2), idempotent(8, 0, 0)), ["accepted", "accepted"])
     const results = send(state, idempotent(7, 0, 5), idempotent(8, 0, 5), idempotent(7, 0, 0))
     assert.deepEqual(results, ["outOfOrderSequence", "outOfOrderSequence", "duplicate"])
+  })
+
+  it("keeps a later batch from overtaking a deferred one, and still recognizes duplicates", () => {
+    const before = stateAfterLoss()
+    configure(before, HELD)
+    assert.deepEqual(send(before, idempotent(7, 0, 1), idempotent(7, 0, 5), idempotent(7, 0, 6)), [
+      "held",
+      "held",
+      "held"
+    ])
+    const state = throughCheckpoint(before)
+    configure(state, [])
+    const results = send(state, idempotent(7, 1, 3), ...[6, 1, 5, 6].map((sequence) => idempotent(7, 0, sequence)))
+    assert.deepEqual(results, ["outOfOrderSequence", "outOfOrderSequence", "duplicate", "accepted", "accepted"])
+  })
+
+  it("lets an authenticated producer continue whose state comes from salvaged batches, which have no owner", () => {
+    const state = stateWithTopic(LOST_BATCHES_FORMAT.level)
+    send(state, idempotent(7, 0, 0))
+    settle(state, [NOTE])
+    const results = send(state, ...[0, 4, 5].map((sequence) => ({ ...idempotent(7, 0, sequence), owner: 99 })))
+    assert.deepEqual(results, ["duplicate", "accepted", "accepted"])
+  })
+
+  it("leaves the producers of a mirror topic alone", () => {
+    const state = stateWithTopic(LOST_BATCHES_FORMAT.level)
+    send(state, idempotent(7, 0, 0))
+    configure(state, MIRRORED)
+    settle(state, [NOTE])
+    configure(state, [])
+    assert.deepEqual(send(state, idempotent(7, 0, 5)), ["outOfOrderSequence"])
   })
 
   it("cannot be written at format level 6", () => {
