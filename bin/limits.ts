@@ -56,6 +56,16 @@ export const programLimits = {
   /** The number of findings that `meridian scrub` lists. It counts the rest. */
   scrubFindingsLogged: 100,
 
+  // --- metadata refused ----------------------------------------------------------------------------------------------
+  /** The rows of the report, one for each topic and reason. Further topics share one row for each reason. */
+  refusedRowsMax: 200,
+  /** The number of unreadable objects that the report names. It counts the rest. */
+  refusedUnreadableMax: 20,
+  /** The number of footers that are read at the same time. An export reads one whole object at a time. */
+  refusedFootersAtOnce: 16,
+  /** The interval between two lines of progress. */
+  refusedProgressMs: 5_000,
+
   // --- metadata store ------------------------------------------------------------------------------------------------
   /** The timeout of the command that prints the database password, and how long its output is reused. */
   passwordCommandMs: 30_000,

@@ -278,9 +278,8 @@ const UPKEEP_SETTINGS = {
     isShared: true,
     defaultValue: false,
     doc:
-      "Whether the scrub deletes all segments that were never committed, including those from before the last " +
-      "recovery of the database. They may hold records that the recovery has skipped, so leave this off after a " +
-      "recovery with gaps."
+      "Whether the scrub also deletes the segments that were never committed and are older than the archive's " +
+      "current timeline. It never deletes those that a rebuild has skipped, which `meridian metadata refused` lists."
   })
 } as const
 

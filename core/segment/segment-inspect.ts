@@ -55,7 +55,7 @@ interface MarkerReport {
   readonly sequences?: SequenceRange
 }
 
-interface BatchReport {
+export interface BatchReport {
   readonly byteOffset: number
   readonly byteLength: number
   /** The offset of the batch's first record, relative to the first offset of the run. */

@@ -4,6 +4,7 @@
  * only copy of acknowledged records, so it must not be deleted as an orphan.
  *
  * Each loss of rows has a number (core/log/tail/log-history.ts). The ends of its range are progress values, which can only grow.
+ * A third value therefore records the end that the range had when an operator deleted its segments.
  */
 import { Effect } from "effect"
 import { readLosses } from "#core/log/tail/log-history.ts"
@@ -16,8 +17,13 @@ type Store = MetadataStore["Service"]
 /** Version 0.4.0 has stored ranges under both names. */
 const KINDS = ["gap", "unsearched"] as const
 
-const endName = (kind: (typeof KINDS)[number], shard: number, loss: number, end: keyof TimeRange): string =>
-  `recovery/${kind}/${shard}/${loss}/${end}`
+const rangeName = (kind: (typeof KINDS)[number], shard: number, loss: number): string =>
+  `recovery/${kind}/${shard}/${loss}`
+
+export interface SkippedRange extends TimeRange {
+  /** The common prefix of the range's progress notes. */
+  readonly name: string
+}
 
 /** A resumed salvage extends the range, and keeps its start. */
 export const noteSkipped = Effect.fnUntraced(function* (
@@ -26,21 +32,29 @@ export const noteSkipped = Effect.fnUntraced(function* (
   { fromMs, untilMs }: TimeRange
 ): Effect.fn.Return<void, MetadataError> {
   const { found } = yield* readLosses(store, shard)
-  yield* store.noteProgress({ name: endName("gap", shard, found, "untilMs"), value: untilMs })
-  const fromName = endName("gap", shard, found, "fromMs")
+  const name = rangeName("gap", shard, found)
+  yield* store.noteProgress({ name: `${name}/untilMs`, value: untilMs })
+  const fromName = `${name}/fromMs`
   if ((yield* store.progress(fromName)) === 0) yield* store.noteProgress({ name: fromName, value: Math.max(1, fromMs) })
 })
 
+/** Ends the protection of the range. */
+export const noteReleased = (store: Store, { name, untilMs }: SkippedRange): Effect.Effect<void, MetadataError> =>
+  store.noteProgress({ name: `${name}/releasedMs`, value: untilMs })
+
+/** Returns the ranges that are still protected. */
 export const readSkippedRanges = Effect.fnUntraced(function* (
   store: Store,
   shard: number
-): Effect.fn.Return<ReadonlyArray<TimeRange>, MetadataError> {
-  const ranges: Array<TimeRange> = []
+): Effect.fn.Return<ReadonlyArray<SkippedRange>, MetadataError> {
+  const ranges: Array<SkippedRange> = []
   const { found } = yield* readLosses(store, shard)
   for (let loss = 1; loss <= found; loss += 1) {
-    for (const kind of KINDS) {
-      const fromMs = yield* store.progress(endName(kind, shard, loss, "fromMs"))
-      if (fromMs > 0) ranges.push({ fromMs, untilMs: yield* store.progress(endName(kind, shard, loss, "untilMs")) })
+    for (const name of KINDS.map((kind) => rangeName(kind, shard, loss))) {
+      const fromMs = yield* store.progress(`${name}/fromMs`)
+      if (fromMs === 0) continue
+      const untilMs = yield* store.progress(`${name}/untilMs`)
+      if (untilMs > (yield* store.progress(`${name}/releasedMs`))) ranges.push({ name, fromMs, untilMs })
     }
   }
   return ranges

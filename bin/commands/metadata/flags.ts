@@ -1,7 +1,16 @@
 /** The flags and help of `meridian metadata`. */
 import { Flag } from "effect/cli"
 import { command, commandGroup, listedIn } from "../shared/command.ts"
-import { config, dryRun, repeated, toggle, topologyFile } from "../shared/common-flags.ts"
+import {
+  config,
+  dryRun,
+  optional,
+  repeated,
+  text,
+  toggle,
+  topicPatterns,
+  topologyFile
+} from "../shared/common-flags.ts"
 
 const load = () => import("./metadata.ts")
 
@@ -97,6 +106,33 @@ const recover = command("recover", {
   run: async (flags) => (await import("./recover-command.ts")).run(flags)
 })
 
+const refused = command("refused", {
+  summary:
+    "Lists, exports or deletes the records that a rebuild has kept in the buckets instead of restoring them; exits with 1 if it could not process all of them",
+  changes: "irreversibly",
+  examples: [
+    "meridian metadata refused --config topology.yaml",
+    "meridian metadata refused --config topology.yaml --export refused.jsonl --topic orders",
+    "meridian metadata refused --config topology.yaml --delete --accept"
+  ],
+  flags: {
+    config,
+    exportFile: optional(
+      text("export").pipe(Flag.withMetavar("FILE")),
+      "New file that gets one line of JSON for each record, with keys and values in base64"
+    ),
+    topics: topicPatterns("topic", 0, "to list or export, or a topic's id (default: all)"),
+    set: optional(
+      text("set"),
+      "Bucket set to list or export (default: all). Pinned records are exported only with their set, local=REGION"
+    ),
+    isDelete: toggle("delete", "Deletes all of these records from all buckets; needs --accept"),
+    dryRun: dryRun("what would be exported or deleted"),
+    accept: toggle("accept", "Confirm that the records are deleted for good")
+  },
+  run: async (flags) => (await import("./refused/refused.ts")).run(flags)
+})
+
 const sql = command("sql", {
   summary: "Prints every SQL statement that Meridian can send; each ends with a semicolon at the end of a line",
   changes: "nothing",
@@ -118,5 +154,6 @@ export const metadata = commandGroup("metadata", "Manages and checks the metadat
   check,
   rebuild,
   recover,
+  refused,
   sql
 ]).pipe(listedIn("prepare", 4))

@@ -13,7 +13,7 @@ export const scrub = command("scrub", {
     deep: toggle("deep", "Read every copy in full and check its bytes, not only its size"),
     deleteOrphans: toggle(
       "delete-orphans",
-      "Delete segments that the log does not refer to; refused if a bucket was used with a later log than the database has"
+      "Delete segments that the log does not refer to, except those that a rebuild has skipped; refused if a bucket was used with a later log than the database has"
     ),
     set: optional(text("set"), "Bucket set to scrub (default: all)")
   },

@@ -1,4 +1,5 @@
 /** Formats the report and the error message of `meridian scrub` [pure]. */
+import { plural } from "#core/model/text/formatting.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type CopyResult } from "#replication/copies/copy-engine.ts"
 import { type ScrubFinding } from "#replication/copies/scrub/bucket-scrub.ts"
@@ -107,6 +108,10 @@ const notesOf = (scrubbed: Scrubbed): ReadonlyArray<string> => {
   }
   if (!report.isListed) {
     notes.push("this log is older than its segment lists, so the scrub cannot search for orphans")
+  }
+  const kept = report.sets.flatMap(({ buckets }) => buckets).reduce((sum, { counters }) => sum + counters.kept, 0)
+  if (kept > 0) {
+    notes.push(`${plural(kept, "object")} kept, which a rebuild may have skipped (see: meridian metadata refused)`)
   }
   const { unresolved } = findings
   notes.push(...unresolved.named().map(lineOf))

@@ -31,7 +31,7 @@ interface ScrubParts {
 
 export const scrubOpened = Effect.fnUntraced(function* (parts: ScrubParts): Effect.fn.Return<Scrubbed, CommandFailed> {
   const { flags, log, buckets } = parts
-  const risk = flags.deleteOrphans ? yield* findOrphanDeletionRisk(log.source.store, buckets) : undefined
+  const risk = flags.deleteOrphans ? yield* findOrphanDeletionRisk(log.source, buckets) : undefined
   if (risk !== undefined) return yield* failed(`--delete-orphans: ${risk}`)
   const findings = { unresolved: new ScrubFindings(), repaired: new ScrubFindings() }
   const report = yield* Effect.mapError(scrubAll(yield* makeScrub(parts, findings)), explainLog)

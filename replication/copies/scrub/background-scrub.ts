@@ -490,6 +490,7 @@ const continueWalk = Effect.fnUntraced(function* (
 
 const makeScrubber = (scrub: BackgroundScrub, worker: Worker, set: TopologyBucketSet): BucketScrubber => ({
   engine: scrub.engine,
+  shard: scrub.shard,
   set,
   repairs: "recorded",
   deletesOrphansAfterMs: () => (scrub.deletesOrphans ? -1 : certainAfterMs(scrub)),

@@ -9,7 +9,8 @@
  * agents of that region.
  *
  * Orphans are deleted one page at a time. Their rows in `missing_copies` are deleted first, because a row that outlived
- * all copies would report a lost segment forever. Every step may be interrupted and repeated.
+ * all copies would report a lost segment forever. Every step may be interrupted and repeated. An orphan that a salvage
+ * may have skipped is never deleted (replication/recovery/skipped-ranges.ts).
  */
 import { Array as Arr, Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
@@ -22,6 +23,7 @@ import { paced, withReserved } from "#core/runtime/limiting.ts"
 import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
+import { isInRange, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { type CopyEngine, type CopyResult, recordMissing } from "../copy-engine.ts"
 import { replaceCopy, verifyCopy } from "../copy-replacement.ts"
 import { type Expectations, type ExpectedSegment, shouldHave } from "../expected.ts"
@@ -31,6 +33,7 @@ import { type CopyTask, deleteCopies, type DueCopy, type Outcome, reconcile, row
 
 export interface BucketScrubber {
   readonly engine: CopyEngine
+  readonly shard: number
   readonly set: TopologyBucketSet
   /**
    * With `now`, the scrub copies segments itself. With `recorded`, it records the missing copies in the database, and
@@ -89,6 +92,8 @@ export class ScrubCounters {
   /** The orphans that are not deleted yet. In a dry run, that is all of them. */
   orphans = 0
   orphansDeleted = 0
+  /** The unreferenced segments in a range that a salvage has skipped. They do not count as orphans. */
+  kept = 0
   undecided = 0
   foreign = 0
 }
@@ -225,11 +230,14 @@ const findDamage = Effect.fnUntraced(function* (
 const deleteOrphans = Effect.fnUntraced(function* (
   scrubber: BucketScrubber,
   bucket: Bucket,
-  orphans: ReadonlyArray<SegmentAddress>
+  unreferenced: ReadonlyArray<SegmentAddress>
 ): Effect.fn.Return<void, ObjectStoreError | MetadataError> {
   const { counters, set } = scrubber
   const { store } = scrubber.engine
-  if (orphans.length === 0) return
+  if (unreferenced.length === 0) return
+  const skipped = yield* readSkippedRanges(store, scrubber.shard)
+  const orphans = unreferenced.filter((address) => !isInRange(skipped, address))
+  counters.kept += unreferenced.length - orphans.length
   counters.orphans += orphans.length
   const afterMs = scrubber.deletesOrphansAfterMs()
   const deletable = orphans.filter(({ createdAtMs }) => createdAtMs > afterMs)

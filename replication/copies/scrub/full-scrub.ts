@@ -8,10 +8,11 @@
  */
 import { Effect, Result } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
+import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { paced } from "#core/runtime/limiting.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -19,12 +20,13 @@ import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
 import { CLUSTER_KEY } from "#replication/buckets/bucket-identity.ts"
 import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
 import { WRITE_CHECK_PREFIX } from "#replication/quorum/write-check.ts"
+import { REFUSED_PREFIX } from "#replication/recovery/refused-keys.ts"
 import { type Expectations, readExpectations, type ScrubSource, shouldHave } from "../expected.ts"
 import { afterSetOf, listPage, withRetries } from "../present.ts"
 import { type BucketScrubber, scrubBucket, ScrubCounters, type ScrubFinding } from "./bucket-scrub.ts"
 import { laterLogText, readRestoreGuards, RESTORE_GUARD_PREFIX } from "./restore-guard.ts"
 
-export interface FullScrub extends Omit<BucketScrubber, "set" | "counters" | "listRate"> {
+export interface FullScrub extends Omit<BucketScrubber, "shard" | "set" | "counters" | "listRate"> {
   readonly source: ScrubSource
   /**
    * The bucket sets to scrub. The scrub searches for foreign objects only if this list has all sets of the topology.
@@ -131,7 +133,8 @@ const scrubOne = Effect.fnUntraced(function* (
     report.failure = "it could not be opened"
     return NONE
   }
-  const scrubber = { ...scrub, set, counters: report.counters, listRate: scrub.listRateOf(report.bucket) }
+  const { shard } = scrub.source
+  const scrubber = { ...scrub, shard, set, counters: report.counters, listRate: scrub.listRateOf(report.bucket) }
   const scrubbed = yield* Effect.result(scrubBucket(scrubber, bucket, expectations))
   if (Result.isSuccess(scrubbed)) return scrubbed.success
   const { failure } = scrubbed
@@ -182,14 +185,14 @@ export interface FoundBucket {
 /** Returns whether a key belongs to one of the objects other than segments that agents store in buckets. */
 export const isOwnKey = (key: string): boolean =>
   key === CLUSTER_KEY ||
-  [ARCHIVE_PREFIX, RESTORE_GUARD_PREFIX, WRITE_CHECK_PREFIX].some((prefix) => key.startsWith(prefix))
+  [ARCHIVE_PREFIX, REFUSED_PREFIX, RESTORE_GUARD_PREFIX, WRITE_CHECK_PREFIX].some((prefix) => key.startsWith(prefix))
 
 /**
  * Returns why deleting orphans is unsafe, or undefined if it is safe. Every bucket must confirm that it was not used
- * with a later log.
+ * with a later log, and no salvage may be pending, because it commits unreferenced segments.
  */
 export const findOrphanDeletionRisk = (
-  store: MetadataStore["Service"],
+  { store, shard }: Pick<ScrubSource, "store" | "shard">,
   found: ReadonlyArray<FoundBucket>
 ): Effect.Effect<string | undefined> => {
   const buckets = found.flatMap(({ bucket }) => bucket ?? [])
@@ -199,11 +202,13 @@ export const findOrphanDeletionRisk = (
       `every bucket must first confirm that it was not used with a later log. ${skipped.join("; ")}`
     )
   }
-  return Effect.match(readRestoreGuards(store, buckets), {
+  return Effect.match(Effect.all([readRestoreGuards(store, buckets), readLosses(store, shard)]), {
     onFailure: ({ message }) => message,
-    onSuccess: ({ later }) => later && laterLogText(later)
+    onSuccess: ([{ later }, losses]) => (later ? laterLogText(later) : isOpen(losses) ? UNFINISHED_SALVAGE : undefined)
   })
 }
+
+export const UNFINISHED_SALVAGE = "the database has lost rows: first complete `meridian metadata rebuild` or `recover`"
 
 /** Returns whether the finding still needs attention. Orphans never do. */
 export const isUnresolved = ({ kind, outcome }: ScrubFinding): boolean =>

@@ -9,6 +9,7 @@ import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { scrubLimits } from "#replication/copies/limits.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
+import { acceptLoss, openLoss } from "#core/log/tail/log-history.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -20,6 +21,7 @@ import { defaultSettings } from "#core/config/settings.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
 import * as BackgroundScrub from "#replication/copies/scrub/background-scrub.ts"
 import { decodeWalk } from "#replication/copies/scrub/scrub-plan.ts"
+import { noteSkipped } from "#replication/recovery/skipped-ranges.ts"
 import { agentIn, makeWorld, peersOf } from "../../quorum/quorum-world.ts"
 import { ScrubLog, listResidentSegments } from "./scrub-world.ts"
 
@@ -288,6 +290,26 @@ describe("an orphan from just before a change of the sequencer", () => {
   it.effect("is kept after a recovery", () => Effect.map(isKept(2, true), (kept) => assert.isTrue(kept)))
   it.effect("is kept until the archive has accepted the log", () =>
     Effect.map(isKept(1, false), (kept) => assert.isTrue(kept))
+  )
+})
+
+describe("with scrub.delete.orphans", () => {
+  it.effect("a segment in a skipped range is kept, and is not counted as an orphan", () =>
+    Effect.gen(function* () {
+      const { world, log, pass, status } = yield* start(undefined, { deletesOrphans: true })
+      const laid = yield* Effect.forEach([9, 10, 20, 21], (createdAtMs) => log.put({ createdAtMs }))
+      const losses = yield* openLoss(log.store, 0)
+      yield* noteSkipped(log.store, 0, { fromMs: 10, untilMs: 20 })
+      yield* acceptLoss(log.store, 0, losses)
+      yield* pass(2 * limits.orphanHorizonMs)
+      yield* log.lay()
+      yield* log.flushIndex()
+      yield* log.flushIndex()
+      yield* pass(4 * scrubLimits.orphanGraceMs)
+      const isThere = yield* Effect.forEach(laid, ({ key }) => Effect.isSuccess(world.buckets[0]!.inner.head(key)))
+      assert.deepEqual(isThere, [false, true, true, false])
+      assert.include(status.counters.b1, { kept: 2, orphans: 0, orphansDeleted: 2 })
+    })
   )
 })
 

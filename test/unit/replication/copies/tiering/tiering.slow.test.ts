@@ -13,7 +13,7 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { tieringLimits } from "#replication/copies/limits.ts"
 import { HOUR_MS, emptiedName, movedName } from "#replication/copies/tiering/tiering-plan.ts"
 import { incarnationName } from "#replication/buckets/incarnation.ts"
-import { noteGap } from "#replication/recovery/gap-notes.ts"
+import { noteSkipped } from "#replication/recovery/skipped-ranges.ts"
 import { restoreGuardKey } from "#replication/copies/scrub/restore-guard.ts"
 import { withLimits } from "../../../../support/limits.ts"
 import {
@@ -106,7 +106,7 @@ describe("segments", () => {
       const orphan = yield* lay(bench, ["b2"])
       const { createdAtMs } = leftOut.address
       yield* openLoss(bench.world.metadata, 0)
-      yield* noteGap(bench.world.metadata, 0, { fromMs: createdAtMs, untilMs: createdAtMs })
+      yield* noteSkipped(bench.world.metadata, 0, { fromMs: createdAtMs, untilMs: createdAtMs })
       yield* confirmNow(bench)
       yield* begin(bench)
       yield* pass(LEAVES_MS + tieringLimits.zoneLeftoversMs + limits.zoneCheckMs)
