@@ -35,7 +35,8 @@
  *     replication/mirror/ownership/inherited-placement.ts   a new copy of a deleted mirror topic inherits its pin
  *     replication/mirror/sync/source-restrictions.ts   a copy gets the pin of its source, or no records
  *     core/log/features/ownership/reserved-names.ts   the name of a deleted topic keeps its pin
- *     replication/recovery/recovered-topics.ts        a recovery pins the topics that it finds in a local set
+ *     replication/recovery/recovered-topics.ts        a salvage pins a lost topic that it finds in a local set
+ *     replication/recovery/salvage.ts                 it refuses pinned records for a topic with another placement
  */
 
 export const PLACEMENT_CONFIG = "meridian.placement"

@@ -2,6 +2,8 @@
 import { KiB, MiB } from "#core/model/byte-units.ts"
 
 export const produceLimits = {
+  /** A segment's creation time may be this far ahead of the clock, so that it follows that of the lane's previous segment. */
+  creationAheadMsMax: 100,
   /** The maximum total uncompressed size of one request's batches. Validating this amount takes about a second. */
   requestBytesUncompressedMax: 512 * MiB,
   /**

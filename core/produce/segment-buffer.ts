@@ -61,7 +61,8 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
     const name = placementText(placement)
     let lane = lanes.get(name)
     if (lane === undefined) {
-      lane = new SegmentLane(services, { ...options, placement, path: paths[placement.kind], hasNeighbours })
+      const placed = { placement, path: paths[placement.kind], hasNeighbours, isForMirrors: forClients === undefined }
+      lane = new SegmentLane(services, { ...options, ...placed })
       lanes.set(name, lane)
       fork(lane.run)
     }

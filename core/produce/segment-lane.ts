@@ -16,6 +16,7 @@ import { Deferred, Effect, type Exit, Fiber, Latch } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { assert } from "#core/model/assert.ts"
 import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
+import { mirroredIdOf } from "#core/segment/segment-id.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type CommitPath, type ReadyToCommit } from "./commit-path.ts"
 import { type BatchFailure, behindLost, type ClientBatch, keyOf, notCommitted } from "./produced-batch.ts"
@@ -40,6 +41,7 @@ interface PlacedOptions extends SegmentLaneOptions {
   readonly path: CommitPath
   /** Returns whether the agent uses other lanes too. */
   readonly hasNeighbours: () => boolean
+  readonly isForMirrors: boolean
 }
 
 interface OpenSegment {
@@ -102,6 +104,7 @@ export class SegmentLane implements Lane {
   /** The start times of the writes that are waiting for the buckets, oldest first. */
   readonly writing = new Map<OpenSegment, number>()
   hasLastWriteFailed = false
+  lastCreatedAtMs = 0
 
   constructor(services: LaneServices, options: PlacedOptions) {
     this.services = services
@@ -253,10 +256,18 @@ const flushInOrder = (lane: SegmentLane, segment: OpenSegment, previous: Turn): 
     )
   )
 
+/** A salvage orders segments by this time, so it rises with each segment, unless the clock has been set back. */
+const nextCreationMs = (lane: SegmentLane): number => {
+  const nowMs = lane.services.log.nowMs()
+  const aheadMs = lane.lastCreatedAtMs + 1 - nowMs
+  return (lane.lastCreatedAtMs = aheadMs > 0 && aheadMs <= produceLimits.creationAheadMsMax ? nowMs + aheadMs : nowMs)
+}
+
 const flush = Effect.fnUntraced(function* (lane: SegmentLane, segment: OpenSegment, previous: Turn) {
   if (segment.failure !== undefined) return yield* segment.failure
-  const segmentId = lane.services.written.segmentIdOf(lane.services.entropy.uuid())
-  const createdAtMs = lane.services.log.nowMs()
+  const authoredId = lane.services.written.segmentIdOf(lane.services.entropy.uuid())
+  const segmentId = lane.options.isForMirrors ? mirroredIdOf(authoredId) : authoredId
+  const createdAtMs = nextCreationMs(lane)
   const sealed = segment.builder.seal({ segmentId, createdAtMs }, (bytes) => bufferPool.allocate(bytes))
   segment.body = sealed.chunks[0]
   for (const pending of segment.waiting) pending.noteCopied()

@@ -56,7 +56,7 @@ export interface SequenceRange {
 }
 
 /**
- * Stores in a marker which batches it ends, so that a recovery can find them without the commit log. The range replaces
+ * Stores in a marker which batches it ends, so that they can be found without the commit log. The range replaces
  * the base offset and the leader epoch, which the CRC does not cover, and which are overwritten when the marker is
  * read.
  *

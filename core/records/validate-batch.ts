@@ -200,7 +200,7 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
   return checkProducerFields(batch, 0)
 }
 
-/** A recovery treats a stored batch that fails this check as a mirror's copy, so the check must never get stricter. */
+/** A salvage skips a segment with a batch that fails this check, so the check must never get stricter. */
 export const checkProducerFields = (batch: Buffer, at: number): BatchRefused | undefined => {
   const producerId = batchHeader.producerId(batch, at)
   if (producerId < 0) return undefined

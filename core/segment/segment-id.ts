@@ -5,7 +5,7 @@
  *
  *     id  4 random digits · 8 digits of the session · the remaining digits of a version 4 UUID
  *
- * Both ends stay random, because repair divides its work by an id's first digits, and recovery hashes its last digits.
+ * The start stays random, because repair divides its work by an id's first digits.
  * The author is only a hint. If an id matches a session by chance, that agent reads the segment from a bucket.
  */
 import { type Uuid, VERSION_DIGIT, versionOf, withVersion } from "#core/model/uuid.ts"
@@ -32,3 +32,8 @@ export const authorAmong = <Agent extends { readonly session: Uuid }>(
 export const packIdOf = (random: Uuid): Uuid => withVersion(random, "7")
 
 export const isPackId = (segmentId: Uuid): boolean => versionOf(segmentId) === "7"
+
+/** The segments of mirrors have version 6, so that a salvage need not guess who wrote a segment. Up to 0.4.0, they had version 4. */
+export const mirroredIdOf = (segmentId: Uuid): Uuid => withVersion(segmentId, "6")
+
+export const isMirroredId = (segmentId: Uuid): boolean => versionOf(segmentId) === "6"

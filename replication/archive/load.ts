@@ -37,16 +37,15 @@ export const isLoading = (store: Store): Effect.Effect<boolean, MetadataError> =
 interface LoadOptions {
   /** Whether the command is `metadata rebuild`, which starting agents then advise to finish. */
   readonly isRebuild: boolean
-  readonly onProgress: (done: number, total: number) => Effect.Effect<void>
-  /** The load counts as finished only after this step, so the next command repeats it if this one is killed. */
-  readonly beforeFinish: Effect.Effect<void, LoadError>
+  readonly onProgress: (done: number, total: number) => void
 }
 
+/** Returns the write that finishes the load. If the command is killed before it, the next one repeats the steps in between. */
 export const loadBase = Effect.fnUntraced(function* (
   reader: BaseReader,
   store: Store,
-  { isRebuild, onProgress, beforeFinish }: LoadOptions
-): Effect.fn.Return<void, LoadError> {
+  { isRebuild, onProgress }: LoadOptions
+): Effect.fn.Return<Effect.Effect<void, MetadataError>, LoadError> {
   const { base } = reader
   const steps = [
     [clear(reader, store, isRebuild)],
@@ -57,14 +56,13 @@ export const loadBase = Effect.fnUntraced(function* (
     if (index < stepsDone) continue
     yield* Effect.all(copies, { concurrency: "unbounded", discard: true })
     yield* store.noteProgress({ name: loadNoteOf(load, base.name.key), value: index + 1 })
-    yield* onProgress(index + 1, steps.length)
+    onProgress(index + 1, steps.length)
   }
   yield* loadRecords(reader, store)
   // The table of missing copies is not archived, so a scrub must find those copies again.
   yield* store.noteProgress({ name: WALK_REQUESTED, value: Math.ceil(yield* store.now) })
   yield* startLogAt(store, base, yield* reader.readChunks())
-  yield* beforeFinish
-  yield* store.noteProgress({ name: LOADS_FINISHED, value: load })
+  return store.noteProgress({ name: LOADS_FINISHED, value: load })
 })
 
 /** Continues the last load if it is unfinished and has the same base. */

@@ -11,7 +11,7 @@ import { Effect, Semaphore } from "effect"
 import { type CommandRefused, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { movedOutIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"
+import { outputIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
 import { bucketSetOfTopic, isForeignTopic, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -23,7 +23,7 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { mirrorFileHint, topicsText } from "#regions/pinned-topics.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
-import { putOrReplace } from "../recovery/segment-loader.ts"
+import { putOrReplace } from "../copies/any-copy.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type BuiltOutput, OutputBuilder } from "../rewrite/output-builder.ts"
 import { type StoredRun, unfit } from "../rewrite/rewrite-kind.ts"
@@ -143,7 +143,7 @@ const rewriteFirstRuns = Effect.fnUntraced(function* (
   const { log, entropy, partition, loss } = restore
   const { rewrittenRanges } = partition
   const stored = yield* loadFirstRuns(restore, range)
-  const output = { segmentId: movedOutIdOf(entropy.uuid()), pieces: [pieceOf(partition, generation, stored)] }
+  const output = { segmentId: outputIdOf(entropy.uuid()), pieces: [pieceOf(partition, generation, stored)] }
   const bucketSet = bucketSetOfTopic(partition.topic.configs)
   // Without parameters, compaction treats the restored records as dirty.
   const plan: RewritePlan = { kind: "move", createdAtMs: log.nowMs(), bucketSet, parameters: [], outputs: [output] }

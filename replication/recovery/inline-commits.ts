@@ -1,127 +1,87 @@
 /**
- * Rebuilds the inline commits that a restored database lacks from the packs, in the order of their creation.
+ * Rebuilds the inline commits that the log lacks from the packs, in the order of their creation.
  *
- * Each batch in a pack carries the id and the creation time of its commit (core/log/features/inline/inline-id.ts), so the replay
- * can treat a commit like a small segment. The log recognizes a commit that it already has, whether from the backup or
- * from an interrupted recovery, and the commit takes its place among the segments by its creation time.
- *
- * Invariant: a commit is returned at most once, although it is in several packs if a pack had to be written again.
+ * A pack is never committed again. Each of its batches carries the id and the creation time of its commit
+ * (core/log/features/inline/inline-id.ts), so a salvage can treat a commit like a small segment. It does not matter whether the
+ * lost rows accepted the pack, because a pack contains only batches that were committed.
  */
 import { Effect } from "effect"
 import { sealInline } from "#core/log/features/inline/inline-command.ts"
-import { readInlineId } from "#core/log/features/inline/inline-id.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { declinedIdOf, type InlineIdentity, readInlineId } from "#core/log/features/inline/inline-id.ts"
 import { assert } from "#core/model/assert.ts"
-import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
 import { REFUSED, SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { bytesOfRun, type FoundSegment, foundSegmentOf, weightOf } from "./found-segment.ts"
+import { batchesOf, type FoundCommit, withTransactions } from "./found-commit.ts"
 import { recoveryLimits } from "./limits.ts"
-import { openPacks, type StoredPack } from "./pack-reader.ts"
+import { type SalvageParts } from "./salvage-parts.ts"
+import { type NextSegment, type ReadSegment } from "./segment-loader.ts"
 
-type State = Pick<LogState, "segments" | "abandoned">
+type Parts = Pick<SalvageParts, "state" | "ledger">
 
 export class InlineCommits {
-  /** The creation time of the newest pack that could not be read. pack-reader.ts reports such packs. */
-  unreadablePackMs = -1
-  readonly #state: State
+  readonly #parts: Parts
   /** Undefined after the last pack. */
-  #nextPack: Effect.Effect<StoredPack | undefined, ObjectStoreError> | undefined
-  /** The commits that have been read and not taken, newest first, and their total weight. */
-  readonly #waiting: Array<FoundSegment> = []
-  #weight = 0
-  /** The ids of the last commits that have been read. The replay may not have committed them yet. */
-  readonly #seen = new BoundedMap<Uuid, true>(recoveryLimits.recoveryInlineIdsRemembered)
+  #nextPack: NextSegment | undefined
+  /** The commits that have been read and not taken, newest first. */
+  readonly #waiting: Array<FoundCommit> = []
+  #waitingBytes = 0
   #newestMs = -1
 
-  constructor(state: State, nextPack?: Effect.Effect<StoredPack | undefined, ObjectStoreError>) {
-    this.#state = state
+  constructor(parts: Parts, nextPack: NextSegment) {
+    this.#parts = parts
     this.#nextPack = nextPack
   }
 
-  /** Removes and returns some of the oldest commits that were created by this time. It is empty if there are no more. */
+  /** Returns the oldest commit if it was created by this time. A commit is returned twice if its pack was written twice. */
   readonly take = Effect.fnUntraced(function* (this: InlineCommits, untilMs: number) {
     while (this.#nextPack !== undefined && this.#mayLackOlder(untilMs)) {
       const pack = yield* this.#nextPack
       if (pack === undefined) this.#nextPack = undefined
       else this.#add(pack)
     }
-    const taken: Array<FoundSegment> = []
-    while (
-      taken.length < recoveryLimits.recoverySegmentsAtOnce &&
-      (this.#waiting.at(-1)?.createdAtMs ?? NaN) <= untilMs
-    ) {
-      if (taken.length > 0 && this.#nextPack !== undefined && this.#mayLackOlder(untilMs)) break
-      const commit = this.#waiting.pop()!
-      this.#weight -= weightOf(commit)
-      taken.push(commit)
-    }
-    return taken
+    const oldest = this.#waiting.at(-1)
+    if (oldest === undefined || oldest.command.createdAtMs > untilMs) return undefined
+    this.#waitingBytes -= oldest.bytes.length
+    return this.#waiting.pop()
   })
 
-  /**
-   * Returns whether an unread pack may have a commit that must be taken next. Packs are in the order of the log, and a
-   * commit is decided within `limits.commandResolveMs` of its creation.
-   */
+  /** Packs are in the order of the log, and a commit is decided within `limits.commandResolveMs` of its creation. */
   #mayLackOlder(untilMs: number): boolean {
-    const nextMs = Math.min(untilMs, this.#waiting.at(-1)?.createdAtMs ?? Infinity)
-    const isPassed = this.#newestMs > nextMs + limits.commandResolveMs + recoveryLimits.recoveryClockSkewMs
-    return !isPassed && this.#weight < recoveryLimits.recoveryBatchesAhead
+    const nextMs = Math.min(untilMs, this.#waiting.at(-1)?.command.createdAtMs ?? Infinity)
+    const isPassed = this.#newestMs > nextMs + limits.commandResolveMs + recoveryLimits.clockSkewMs
+    return !isPassed && this.#waitingBytes < recoveryLimits.inlineBytesAhead
   }
 
-  #add({ stored, copy }: StoredPack): void {
-    if (typeof copy === "string") return void (this.unreadablePackMs = stored.address.createdAtMs)
-    const lacking = new Map<Uuid, { readonly builder: SegmentBuilder; readonly createdAtMs: number }>()
-    for (const run of copy.summary.runs) {
-      const bytes = bytesOfRun(copy.bytes, run)
-      let index = 0
-      batchHeader.walkBatches(bytes, (at, length) => {
-        const summary = run.batches[index++]!
-        if (batchHeader.isControl(bytes, at)) return
-        const { segmentId, createdAtMs } = readInlineId(bytes, at)
-        this.#newestMs = Math.max(this.#newestMs, createdAtMs)
-        if (this.#isKnown(segmentId, createdAtMs)) return
-        if (!lacking.has(segmentId)) lacking.set(segmentId, { builder: new SegmentBuilder(), createdAtMs })
-        // The batch must look as its producer sent it, or it would be mistaken for a mirror's copy.
-        const batch = Buffer.from(bytes.subarray(at, at + length))
-        stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
-        const { topicId, partition, timestampType } = run
-        const ticket = lacking.get(segmentId)!.builder.add({ topicId, partition, timestampType, batch, summary })
-        assert(ticket !== REFUSED, "the batches of an inline commit must fit into one builder")
-      })
+  #add({ stored, copy }: ReadSegment): void {
+    if (typeof copy === "string") return this.#parts.ledger.skipped(stored.key, copy)
+    const lacking = new Map<Uuid, { readonly builder: SegmentBuilder; readonly identity: InlineIdentity }>()
+    for (const each of copy.summary.runs.flatMap((run) => batchesOf(copy.bytes, run))) {
+      // Markers and skipped offsets belong to no commit.
+      if (batchHeader.isControl(each.batch, 0) || batchHeader.recordCount(each.batch, 0) === 0) continue
+      const identity = readInlineId(each.batch, 0)
+      this.#newestMs = Math.max(this.#newestMs, identity.createdAtMs)
+      if (isDecided(this.#parts.state, identity)) continue
+      const commit = lacking.getOrInsertComputed(identity.segmentId, () => ({
+        builder: new SegmentBuilder(),
+        identity
+      }))
+      stampBatch(each.batch, 0, { baseOffset: 0, leaderEpoch: -1 })
+      assert(commit.builder.add(each) !== REFUSED, "the batches of an inline commit must fit into one builder")
     }
-    for (const [segmentId, { builder, createdAtMs }] of lacking) {
-      const { command } = sealInline(builder, { segmentId, createdAtMs })
-      const address = { ...stored.address, segmentId, createdAtMs }
-      const found = foundSegmentOf(command, { ...stored, address }, command.bytes)
-      this.#seen.set(segmentId, true)
-      this.#waiting.push(found)
-      this.#weight += weightOf(found)
+    for (const { builder, identity } of lacking.values()) {
+      const { command } = sealInline(builder, identity)
+      const { bytes } = command
+      const runs = command.runs.map((run) => withTransactions(bytes, run))
+      this.#waiting.push({ command: { ...command, runs }, bytes, bucketSet: stored.address.bucketSet })
+      this.#waitingBytes += bytes.length
     }
-    this.#waiting.sort((left, right) => right.createdAtMs - left.createdAtMs)
-  }
-
-  #isKnown(segmentId: Uuid, createdAtMs: number): boolean {
-    const { segments } = this.#state
-    return createdAtMs <= segments.forgottenMs || segments.has(segmentId) || this.#seen.has(segmentId)
+    this.#waiting.sort((left, right) => right.command.createdAtMs - left.command.createdAtMs)
   }
 }
 
-export const openInlineCommits = (buckets: ReadonlyArray<Bucket>, state: State) =>
-  Effect.map(openPacks(buckets, state), (nextPack) => new InlineCommits(state, nextPack))
-
-/** Returns the number of inline commits that the log lacks, and whether an unreadable pack is newer than the log. */
-export const countInlineCommits = Effect.fnUntraced(function* (
-  buckets: ReadonlyArray<Bucket>,
-  state: State & Pick<LogState, "timeMs">
-) {
-  const commits = yield* openInlineCommits(buckets, state)
-  let count = 0
-  for (let some = yield* commits.take(Infinity); some.length > 0; some = yield* commits.take(Infinity))
-    count += some.length
-  return { count, mayBeMore: commits.unreadablePackMs > state.timeMs }
-})
+/** Returns whether the log has decided this segment or inline commit, or no longer knows. */
+export const isDecided = ({ segments }: Parts["state"], { segmentId, createdAtMs }: InlineIdentity): boolean =>
+  createdAtMs <= segments.forgottenMs || segments.has(segmentId) || segments.has(declinedIdOf(segmentId))

@@ -14,9 +14,9 @@ import {
 } from "../garbage-collection/garbage-lists.ts"
 import { markLive } from "../garbage-collection/mark.ts"
 import { type IndexUnreadable } from "../garbage-collection/page-walk.ts"
-import { type Stores } from "./segment-loader.ts"
+import { type SalvageParts } from "./salvage-parts.ts"
 
-type ListParts = Omit<Stores, "buckets">
+type ListParts = Pick<SalvageParts, "store" | "state" | "bucketSets">
 
 /**
  * Deletes the segment lists that belong to the lost log entries after a hole in the log.

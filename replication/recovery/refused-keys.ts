@@ -13,6 +13,8 @@ export const REFUSED_PREFIX = "meridian-refused/"
 /** Each text completes the sentence "The records are refused, because". */
 export const REFUSAL_TEXTS = {
   transaction: "their transaction had not ended in the restored log, and is aborted",
+  duplicate:
+    "the log has a batch of their producer with the same sequence numbers, so they are almost certainly a retry",
   sequence: "earlier records of their producer are missing, or the producer had begun a later epoch",
   topic: "their topic is deleted, or could not be created",
   mirror: "a mirror's source may own their topic",

@@ -9,7 +9,9 @@ import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type Bucket } from "#core/ports/object-store.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
+import { type Topology } from "#regions/topology/topology.ts"
 import { ArchiveBuckets, type ArchiveError } from "../archive/archive-buckets.ts"
 import { BaseWriter, setNamesOf, type WriteError } from "../archive/base-writer.ts"
 import { markClosed } from "../archive/close-marks.ts"
@@ -25,9 +27,12 @@ import {
   listClaims,
   timelineIn
 } from "../archive/timelines.ts"
-import { type SetSources } from "./recovery-sets.ts"
 
-export interface SuccessionParts extends Omit<SetSources, "store"> {
+export interface SuccessionParts {
+  /** The buckets and sets of the topology file. */
+  readonly declared: Pick<Topology, "buckets" | "bucketSets">
+  /** All available buckets, whether or not they are members of a set. */
+  readonly buckets: ReadonlyArray<Bucket>
   readonly entropy: Entropy["Service"]
   readonly custody: KeyCustody
 }
@@ -47,8 +52,6 @@ export const openOfflineAccess = (
 interface Recovered {
   readonly store: MetadataStore["Service"]
   readonly state: MutableLogState
-  /** Set if the agents had stopped cleanly. The new timeline is then closed too, until an agent starts. */
-  readonly closedAtMs?: number | undefined
 }
 
 export interface Succession {
@@ -58,7 +61,7 @@ export interface Succession {
   readonly claimAfter: (state: LogState) => Effect.Effect<Timeline | undefined, ArchiveError | RecoveryFailed>
   /** Records the new timeline in the log. */
   readonly begin: (state: MutableLogState, recovery: LogRecovery) => Effect.Effect<void, ArchiveError | RecoveryFailed>
-  /** Writes the timeline's first base. The log must be complete. */
+  /** Writes the timeline's first base, and closes the timeline until an agent starts. No further row may follow. */
   readonly finish: (recovered: Recovered) => Effect.Effect<void, WriteError | RecoveryFailed>
 }
 
@@ -93,7 +96,7 @@ export const makeSuccession = (
     const { result } = yield* recovery.submit({ kind: "set-archive", ...setting })
     if (result !== "set") return yield* new RecoveryFailed({ message: `the log rejects timeline ${number}` })
   })
-  const finish = Effect.fnUntraced(function* ({ store, state, closedAtMs }: Recovered) {
+  const finish = Effect.fnUntraced(function* ({ store, state }: Recovered) {
     const timeline = timelineIn(state)
     if (timeline === undefined) return
     const ofTimeline = { ...(yield* openOfflineAccess(parts, state)), timeline }
@@ -101,7 +104,8 @@ export const makeSuccession = (
     const writer = new BaseWriter({ ...ofTimeline, store, state, bucketSets, barrier: Effect.void, epoch: state.epoch })
     yield* storeKey(ofTimeline)
     if (archive !== undefined) yield* linkKey(ofTimeline, archive.timeline)
-    if (closedAtMs !== undefined) yield* markClosed({ ...ofTimeline, store }, { seq: state.seq, closedAtMs })
+    const closedAtMs = Math.ceil(Math.max(yield* store.now, state.timeMs))
+    yield* markClosed({ ...ofTimeline, store }, { seq: state.seq, closedAtMs })
     if (continuesArchive) yield* writer.adopt(archive!.base)
     const { seq } = yield* writer.write(true)
     if (isKnownToExist(yield* findSuccessor(ofTimeline))) return yield* new RecoveryFailed({ message: OVERTAKEN })

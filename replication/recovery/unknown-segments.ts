@@ -7,9 +7,9 @@
  * each listing is in memory at a time.
  */
 import { Effect } from "effect"
-import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
@@ -20,8 +20,6 @@ export interface StoredSegment {
   readonly address: SegmentAddress
   readonly key: string
   readonly copies: ReadonlyArray<{ readonly bucket: Bucket; readonly bytes: number }>
-  /** The bytes of a segment that the recovery has built itself, and that a dry run does not write. */
-  readonly unwritten?: Buffer
 }
 
 /** A range of creation times. Both ends are included. */
@@ -30,66 +28,19 @@ export interface TimeRange {
   readonly untilMs: number
 }
 
-/**
- * Returns the creation times of the segments that the log can still commit. Older segments are either committed already
- * or never will be.
- */
-export const committableRange = ({ segments }: Pick<LogState, "segments">): TimeRange => ({
-  fromMs: segments.forgottenMs + 1,
+/** Returns the creation times of the segments that the log can still commit. Older ones are committed already or never will be. */
+export const committableRange = ({ segments, timeMs }: Pick<LogState, "segments" | "timeMs">): TimeRange => ({
+  fromMs: Math.max(segments.forgottenMs + 1, timeMs - limits.orphanHorizonMs),
   untilMs: Infinity
 })
 
-/**
- * `rewritten` means an output of merging or compaction, which repeats records of other segments. A `pack` has
- * inline records and transaction markers, which may or may not be in the log (pack-reader.ts). An `abandoned` segment
- * was never committed, and `region abandon` has ruled out that it ever will be.
- */
-export const segmentStatusOf = (
+/** The output of a rewrite only repeats records, and `region abandon` has ruled out that an abandoned segment is committed. */
+export const isUnknown = (
   { segments, abandoned }: Pick<LogState, "segments" | "abandoned">,
   address: SegmentAddress
-): "committed" | "rewritten" | "pack" | "abandoned" | "unknown" => {
-  const { segmentId } = address
-  if (isPackId(segmentId)) return "pack"
-  if (isOutputId(segmentId)) return "rewritten"
-  if (segments.has(segmentId)) return "committed"
-  return abandoned.has(address) ? "abandoned" : "unknown"
-}
+): boolean => !isOutputId(address.segmentId) && !segments.has(address.segmentId) && !abandoned.has(address)
 
 export const bytesOf = ({ copies }: StoredSegment): number => Math.max(...copies.map(({ bytes }) => bytes))
-
-/** The numbers of segments that the buckets have in the committable range. */
-export class SegmentCounts {
-  committed = 0
-  rewritten = 0
-  pack = 0
-  /** The creation time of the last pack. */
-  lastPackMs = 0
-  abandoned = 0
-  unknown = 0
-  unknownBytes = 0
-  /** The creation times of the first and the last unknown segment. */
-  firstMs = Infinity
-  lastMs = 0
-}
-
-export const countSegments = (
-  buckets: ReadonlyArray<Bucket>,
-  state: Pick<LogState, "segments" | "abandoned">
-): Effect.Effect<Readonly<SegmentCounts>, ObjectStoreError> =>
-  Effect.suspend(() => {
-    const counts = new SegmentCounts()
-    const count = (segment: StoredSegment): void => {
-      const status = segmentStatusOf(state, segment.address)
-      counts[status] += 1
-      if (status === "pack") counts.lastPackMs = segment.address.createdAtMs
-      if (status !== "unknown") return
-      counts.unknownBytes += bytesOf(segment)
-      counts.firstMs = Math.min(counts.firstMs, segment.address.createdAtMs)
-      counts.lastMs = segment.address.createdAtMs
-    }
-    const listed = listSegments(buckets, committableRange(state), (some) => Effect.sync(() => some.forEach(count)))
-    return Effect.as(listed, counts)
-  })
 
 interface Copy extends Pick<StoredSegment, "address" | "key"> {
   readonly bucket: Bucket

@@ -9,7 +9,6 @@ import { Effect } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import {
   comparePartitions,
-  movedOutIdOf,
   outputIdOf,
   REWRITE_KINDS,
   type RewritePlan,
@@ -21,7 +20,7 @@ import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
-import { bucketSetOfTopic, isLocalSet, QUORUM_SET } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
@@ -161,12 +160,8 @@ const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: Rewri
   return result === "done"
 })
 
-const outputsFor = ({ log, kind, entropy }: Planning, pieces: ReadonlyArray<RewritePiece>): RewritePlan["outputs"] => {
-  const leavesRegion = ({ topicId }: RewritePiece): boolean =>
-    log.state.moves.get(topicId)?.sources.some(isLocalSet) === true
-  const idOf = kind === "move" && pieces.some(leavesRegion) ? movedOutIdOf : outputIdOf
-  return layOut(log.state, pieces).map((some) => ({ segmentId: idOf(entropy.uuid()), pieces: some }))
-}
+const outputsFor = ({ log, entropy }: Planning, pieces: ReadonlyArray<RewritePiece>): RewritePlan["outputs"] =>
+  layOut(log.state, pieces).map((some) => ({ segmentId: outputIdOf(entropy.uuid()), pieces: some }))
 
 /**
  * Assigns the pieces of a rewrite plan to its output segments. A piece is an offset range of one partition that

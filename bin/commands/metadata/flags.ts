@@ -53,7 +53,7 @@ const check = command("check", {
 
 const acceptGaps = toggle(
   "accept-gaps",
-  "With --accept: continues although the records that it lists may be lost, repeated or misplaced"
+  "With --accept: continues although the verdict is incomplete, and salvages the records that the buckets have"
 )
 
 const topicName = repeated(
@@ -72,7 +72,7 @@ const rebuild = command("rebuild", {
   ],
   flags: {
     config,
-    dryRun: dryRun("what would be restored (the default)"),
+    dryRun: dryRun("the verdict, and what would be restored (the default)"),
     accept: toggle("accept", "Fills the database. Agents can no longer use any earlier database of the cluster"),
     acceptGaps,
     topicName
@@ -82,7 +82,7 @@ const rebuild = command("rebuild", {
 
 const recover = command("recover", {
   summary:
-    "Reports what is lost and recovers the cluster after the database has lost acknowledged rows, as in a failover to a lagging standby",
+    "Like rebuild, but continues from a database that has lost rows, such as a restored backup or a lagging standby",
   changes: "irreversibly",
   examples: [
     "meridian metadata recover --config topology.yaml --dry-run",
@@ -90,13 +90,9 @@ const recover = command("recover", {
   ],
   flags: {
     config,
-    dryRun: dryRun("what is lost and what would be restored (the default)"),
-    accept: toggle("accept", "Restores the records that the buckets still have, and allows agents to start again"),
+    dryRun: dryRun("the verdict, and what would be restored (the default)"),
+    accept: toggle("accept", "Adds the archived rows that the database lacks, and allows agents to start again"),
     acceptGaps,
-    searchAgain: toggle(
-      "search-again",
-      "Also searches the buckets that an earlier recovery could not reach, for topics that became async or pinned after its backup"
-    ),
     withoutArchive: toggle(
       "without-archive",
       "Continues from the database alone, and gives up the changes that only the archive has. Use it if the archive is damaged"

@@ -1,16 +1,18 @@
 /**
- * Brings a database to the end of the archive, and then runs the recovery (recover.ts) for what came later. Both
- * `meridian metadata rebuild` and `meridian metadata recover` do this.
+ * The one procedure of `meridian metadata rebuild` and `recover`. It brings a database to the end of the archive, gives a
+ * verdict on that log, and continues it (recover.ts).
  *
  *     the database                                   what happens first
  *     is empty, or older than the archived rows      its contents are replaced by the newest base
  *     lacks some of the archived rows                those rows are replayed
- *     has all archived rows                          nothing
+ *     has all archived rows, or there is no archive  nothing
  *     has continued differently                      the command refuses
  *
  * Invariants:
- * - Nothing is changed before every object that the command needs has been read once.
- * - The recovered log continues in a new timeline, and agents can start only when that timeline has a base.
+ * - Nothing is changed before every object of the archive that the command needs has been read once.
+ * - The verdict that counts is given after the agents of earlier databases have stopped. An incomplete log is continued
+ *   only with `--accept-gaps`.
+ * - The log continues in a new timeline, and agents can start only when that timeline has a base.
  */
 import { Effect, type Scope } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
@@ -19,7 +21,6 @@ import { isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { deriveAllSets } from "#regions/active-bucket-sets.ts"
 import { ArchiveGap } from "#replication/archive/archive-buckets.ts"
 import { wouldExposeAccess } from "#replication/archive/key-shares.ts"
 import { readClosedAtMs } from "#replication/archive/close-marks.ts"
@@ -31,33 +32,34 @@ import { readPart } from "#replication/archive/parts.ts"
 import { replayRows } from "#replication/archive/replay.ts"
 import { type ArchiveAccess, listClaims } from "#replication/archive/timelines.ts"
 import { type ArchiveView, openView } from "#replication/archive/view.ts"
+import { parseTopicNames } from "#replication/recovery/recovered-topics.ts"
 import { findStanding, type Standing } from "#replication/recovery/standing.ts"
-import {
-  makeSuccession,
-  openOfflineAccess,
-  type Succession,
-  type SuccessionParts
-} from "#replication/recovery/succession.ts"
+import { makeSuccession, openOfflineAccess, type Succession } from "#replication/recovery/succession.ts"
+import { findVerdict, readVerdict, type Verdict, verdictText } from "#replication/recovery/verdict.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
-import { openLog, SHARD } from "../shared/offline-log.ts"
+import { openLog, readOn, SHARD } from "../shared/offline-log.ts"
+import { countedStep, type Report, step } from "./progress.ts"
 import {
+  continueLog,
   discardAfterEnd,
   explain,
   type OpenedCluster,
-  type RecoverFlags,
+  type OpenedLog,
   type Recovering,
-  recoverOpened,
   type RecoveryError,
-  type Report,
-  requireNoAgents
+  rehearseSalvage,
+  requireNoAgents,
+  requireQuorum
 } from "./recover.ts"
+import { describeLoss, nextStepText, type RecoverFlags } from "./recover-text.ts"
 
 type Store = MetadataStore["Service"]
 
-export interface ArchivedCluster extends Omit<OpenedCluster, "store" | "log">, SuccessionParts {
+export interface ArchivedCluster extends OpenedCluster {
   /** The database. For a rebuild, it is undefined if its file or its tables do not exist yet. */
   readonly existing: Store | undefined
   readonly create: Effect.Effect<Store, CommandFailed>
+  readonly freeDelayMs: number
   /** The simulation and tests shorten the wait for the agents of the replaced database. */
   readonly claimWaitMs?: number
 }
@@ -67,9 +69,12 @@ interface Run {
   readonly flags: RecoverFlags
   readonly report: Report
   readonly succession: Succession
+  /** Undefined if the command continues from the database alone. */
+  readonly source: Source | undefined
+  readonly standing: Exclude<Standing, "forked">
 }
 
-interface ArchiveRun extends Run {
+interface Source {
   readonly archive: OpenedArchive
   readonly view: ArchiveView
 }
@@ -79,7 +84,7 @@ export const recoverFromArchive = (
   flags: RecoverFlags,
   report: Report
 ): Effect.Effect<void, CommandFailed> =>
-  Effect.scoped(recover(cluster, flags, report)).pipe(
+  Effect.scoped(Effect.flatMap(openRun(cluster, flags, report), recover)).pipe(
     Effect.catchTag("ArchiveGap", ({ message }) =>
       failed(`the archive has a gap: ${message}. ${GAP_FIX[flags.command ?? "recover"]}`)
     ),
@@ -92,29 +97,183 @@ const GAP_FIX = {
   recover: "Make the other buckets available, or add --without-archive to continue from the database alone"
 }
 
-const recover = Effect.fnUntraced(function* (
+const openRun = Effect.fnUntraced(function* (
   cluster: ArchivedCluster,
   flags: RecoverFlags,
   report: Report
-): Effect.fn.Return<void, RecoveryError, Scope.Scope> {
+): Effect.fn.Return<Run, RecoveryError, Scope.Scope> {
+  const { existing, pageRuns } = cluster
+  if (flags.accept && existing !== undefined) yield* requireNoAgents(existing)
   const declared = yield* openOfflineAccess(cluster)
   const access = yield* chooseAccess(cluster, declared)
-  const archive = flags.withoutArchive === true ? undefined : yield* openArchive(access)
+  const opening = step(report, { label: "opening the archive" }, openArchive(access))
+  const archive = flags.withoutArchive === true ? undefined : yield* opening
   const run = { cluster, flags, report, succession: makeSuccession(cluster, access, archive) }
-  if (archive === undefined) return yield* recoverWithoutArchive(run)
-  const view = yield* openView(archive, { scratch: yield* MemoryMetadata.make, pageRuns: cluster.pageRuns })
+  if (archive === undefined) {
+    if (flags.command === "rebuild") return yield* failed(NO_ARCHIVE)
+    if (yield* isLoading(existing!)) return yield* invalid(UNFINISHED_LOAD)
+    return { ...run, source: undefined, standing: "current" }
+  }
+  const scratch = yield* MemoryMetadata.make
+  const view = yield* step(report, { label: "reading the archive" }, openView(archive, { scratch, pageRuns }))
   if (access !== declared && !access.buckets.hasSameMembers((yield* openOfflineAccess(cluster, view.state)).buckets))
     return yield* failed(OUTDATED_QUORUM)
   yield* requireNoForgedAccess(cluster, view.state)
   const { seq, timeMs } = view.state
   yield* report(`the archive ends at row ${seq} of timeline ${archive.timeline.number}, at about ${isoTime(timeMs)}\n`)
-  if (view.ignored !== undefined) yield* report(ignoredText(view.ignored.key))
-  return yield* continueFrom({ ...run, archive, view })
+  const source = { archive, view }
+  const standing = existing === undefined ? "empty" : yield* inspectDatabase(source, flags, existing)
+  yield* report(STANDING_TEXTS[standing])
+  return { ...run, source, standing }
 })
 
-const ignoredText = (key: string): string =>
-  `uncertain: ${key} is ignored, because it is damaged and only a minority of the buckets has it. ` +
-  "If a lost bucket had it too, its changes may have been reported as archived\n"
+const NO_ARCHIVE =
+  "the buckets have no archive. Check the topology file. If the cluster ran a version before 0.5.0 without an archive, " +
+  "restore a backup, and run `meridian metadata recover`"
+
+const UNFINISHED_LOAD =
+  "an interrupted command has begun to replace the contents of this database with the archive: repeat that command, or restore the backup again"
+
+const recover = Effect.fnUntraced(function* (run: Run): Recovering {
+  const { cluster, flags, report, source, standing } = run
+  if (isReplaced(run)) yield* verifyParts(source!, report)
+  const log = yield* openEnd(run, standing === "current" ? cluster.existing! : source!.view.store)
+  yield* requireQuorum(log)
+  const expected = yield* judge(run, log, standing === "current" ? undefined : source!.view.gap)
+  yield* reportVerdict(run, log, expected)
+  if (!flags.accept || lacksConsent(flags, expected)) return yield* rehearse(run, log, expected)
+  if (expected.kind === "incomplete" && log.topicNames.size > 0)
+    yield* requireNamesUsed(yield* openEnd(run, log.store), expected)
+  const { final, gap } = standing === "current" ? yield* takeOver(run, log) : yield* restore(run, source!)
+  const verdict = yield* judge(run, final, gap)
+  if (verdictText(verdict) !== verdictText(expected)) yield* reportVerdict(run, final, verdict)
+  if (lacksConsent(flags, verdict))
+    return yield* failed(`the verdict has changed, and agents cannot start: ${nextStepText(flags, true)}`)
+  yield* continueLog(final, verdict, run.succession)
+})
+
+const isReplaced = ({ standing }: Run): boolean => standing !== "current" && standing !== "behind"
+
+const lacksConsent = ({ acceptGaps }: RecoverFlags, { kind }: Verdict): boolean =>
+  kind === "incomplete" && acceptGaps !== true
+
+const openEnd = Effect.fnUntraced(function* (run: Run, store: Store): Recovering<OpenedLog> {
+  const { cluster, flags, report, source, standing } = run
+  const { tail } = yield* step(report, { label: "reading the log" }, openLog(store, "up to a hole"))
+  const topicNames = parseTopicNames(flags.topicName ?? [], tail.state)
+  if (typeof topicNames === "string") return yield* invalid(topicNames)
+  const followsArchive = source !== undefined && (source.view.gap === undefined || standing === "current")
+  return { ...cluster, store, tail, topicNames, followsArchive, report }
+})
+
+/** A log that has the rows of an interrupted command keeps that command's verdict. Only an archive proves one complete. */
+const judge = Effect.fnUntraced(function* (
+  { source, standing }: Run,
+  { store, tail, buckets }: OpenedLog,
+  gap: string | undefined
+): Recovering<Verdict> {
+  const recorded = standing === "current" ? yield* readVerdict(store, SHARD) : undefined
+  if (recorded !== undefined && (source !== undefined || recorded.kind === "incomplete")) return recorded
+  return yield* findVerdict({ archive: source?.archive, gap, buckets }, tail.state)
+})
+
+const reportVerdict = Effect.fnUntraced(function* (run: Run, log: OpenedLog, verdict: Verdict): Recovering {
+  const { cluster, report, source } = run
+  yield* report(`${verdictText(verdict)}\n`, verdict)
+  if (verdict.kind === "complete") return
+  const ignored = source?.view.ignored?.key
+  if (ignored !== undefined)
+    yield* report(`can be missing: the rows in ${ignored}, of which only a damaged copy exists\n`)
+  yield* report(yield* describeLoss(log, cluster.freeDelayMs))
+})
+
+/** A dry run fails if the operator has something to accept. */
+const rehearse = Effect.fnUntraced(function* (run: Run, log: OpenedLog, verdict: Verdict): Recovering {
+  const { cluster, flags, report, standing } = run
+  const { existing } = cluster
+  if (verdict.kind === "incomplete") yield* report(`the result would be:\n${yield* requireNamesUsed(log, verdict)}`)
+  if (existing !== undefined && (yield* existing.agents).length > 0)
+    yield* report("agents are still using this database, so the verdict can change when they have stopped\n")
+  yield* report(`nothing was changed: ${nextStepText(flags, verdict.kind === "incomplete")}\n`)
+  if (standing === "superseded" && !flags.accept) return yield* failed(SUPERSEDED)
+  if (lacksConsent(flags, verdict))
+    return yield* failed(
+      "acknowledged commits may be lost: remove the cause that the verdict names, or add --accept-gaps"
+    )
+  if (existing === undefined || !isOpen(yield* readLosses(existing, SHARD))) return
+  const state = flags.command === "rebuild" ? "the rebuild has not finished" : "the database has lost acknowledged rows"
+  return yield* failed(`${state}. Agents cannot start until you run this command with --accept`)
+})
+
+const SUPERSEDED =
+  "agents cannot start with this database. If the cluster has a newer one, correct metadata.url. Only otherwise, add --accept"
+
+/** Rehearses the salvage, and returns its report. Fails if it would not use every `--topic-name`. */
+const requireNamesUsed = Effect.fnUntraced(function* (
+  log: OpenedLog,
+  verdict: Parameters<typeof rehearseSalvage>[1]
+): Recovering<string> {
+  const lines = yield* rehearseSalvage(log, verdict)
+  const unused = [...log.topicNames].filter(([topicId]) => log.tail.state.topicById(topicId) === undefined)
+  if (unused.length === 0) return lines
+  const flags = unused.map(([topicId, name]) => `--topic-name ${topicId}=${name}`).join(", ")
+  return yield* invalid(
+    `${flags}: the salvage creates no such topic. Use an id that the dry run prints, or remove the flag`
+  )
+})
+
+interface Restored {
+  readonly final: OpenedLog
+  readonly gap: string | undefined
+}
+
+/** A database that has all archived rows may be a copy or a promoted standby, whose original still has agents. */
+const takeOver = Effect.fnUntraced(function* (run: Run, log: OpenedLog): Recovering<Restored> {
+  const { source, succession } = run
+  const { store, tail } = log
+  yield* Effect.andThen(requireNoAgents(store), openLoss(store, SHARD))
+  const claimed = yield* succession.claimAfter(tail.state)
+  const claimedAtMs = yield* monotonicMs
+  if (source !== undefined && tail.state.archive.timeline === source.archive.timeline.number) {
+    yield* awaitOldAgents(run, source, claimedAtMs)
+    if ((yield* readEnd(source)) !== source.view.state.seq) return yield* failed(HAS_GROWN)
+  } else if (claimed !== undefined) yield* awaitClaim(run, claimedAtMs)
+  yield* Effect.andThen(readOn(tail), discardAfterEnd(log))
+  return { final: log, gap: undefined }
+})
+
+/** Gives the database the archived rows that it lacks. */
+const restore = Effect.fnUntraced(function* (run: Run, source: Source): Recovering<Restored> {
+  const { cluster, flags, report } = run
+  const { archive, view } = source
+  const store = cluster.existing ?? (yield* cluster.create)
+  yield* requireNoAgents(store)
+  if (!isReplaced(run)) yield* openLoss(store, SHARD)
+  yield* run.succession.claim(0)
+  const claimedAtMs = yield* monotonicMs
+  const load = (onProgress: (done: number, total: number) => void) =>
+    loadBase(view.reader, store, { isRebuild: flags.command === "rebuild", onProgress })
+  const finishLoad = isReplaced(run) ? yield* countedStep(report, "loading the archive", load) : Effect.void
+  yield* Effect.andThen(awaitOldAgents(run, source, claimedAtMs), finishLoad)
+  const final = yield* openEnd(run, store)
+  const { state } = final.tail
+  yield* discardAfterEnd(final)
+  const target = { store, state, pageRuns: cluster.pageRuns }
+  const replay = readLog(archive, { from: state }, (rows) => replayRows(target, rows, true))
+  const detail = (): string => `row ${state.seq} of ${view.state.seq}`
+  const { end, gap } = yield* step(report, { label: "replaying the archive", detail }, replay)
+  yield* requireNoForgedAccess(cluster, state)
+  if ((yield* readNewestBase(archive)).seq > end.seq) return yield* failed(HAS_GROWN)
+  if (gap !== undefined && end.seq < view.state.seq)
+    return yield* new ArchiveGap({
+      message: `${gap}. The database has the rows up to ${end.seq}, and agents cannot start`
+    })
+  const lacking = gap ?? (end.seq === view.state.seq ? view.gap : undefined)
+  return { final: { ...final, followsArchive: lacking === undefined }, gap: lacking }
+})
+
+const HAS_GROWN =
+  "agents of another database have archived more rows meanwhile. They have stopped, so run the command again"
 
 /** The topology file may still list an evacuated region. Only a log shows that its bucket has left the quorum. */
 const chooseAccess = Effect.fnUntraced(function* (cluster: ArchivedCluster, declared: ArchiveAccess) {
@@ -137,77 +296,6 @@ const requireNoForgedAccess = ({ custody }: ArchivedCluster, state: LogState): E
       )
     : Effect.void
 
-const recoverWithoutArchive = Effect.fnUntraced(function* (run: Run): Recovering {
-  const { cluster, flags, report, succession } = run
-  if (flags.command === "rebuild") {
-    return yield* failed(
-      "the buckets have no archive, because the cluster was below format level 6, or version 0.4.0 had turned it off: " +
-        "restore a backup, and run `meridian metadata recover`"
-    )
-  }
-  const store = cluster.existing!
-  if (yield* isLoading(store))
-    return yield* invalid(`${UNFINISHED_LOAD}: repeat that command, or restore the backup again`)
-  const log = yield* openLog(store, "up to a hole")
-  const stopOtherAgents = stopUnarchived(run, log.tail.state)
-  yield* recoverOpened({ ...cluster, store, log, succession, stopOtherAgents }, flags, report)
-})
-
-const UNFINISHED_LOAD = "an interrupted command has begun to replace the contents of this database with the archive"
-
-const continueFrom = Effect.fnUntraced(function* (run: ArchiveRun): Recovering {
-  const { cluster, flags, report, archive, view } = run
-  const { existing } = cluster
-  const standing = existing === undefined ? "empty" : yield* inspectDatabase(run, existing)
-  yield* report(STANDING_TEXTS[standing])
-  if (view.gap !== undefined && standing !== "current") {
-    if (flags.acceptGaps !== true)
-      return yield* new ArchiveGap({
-        message: `${view.gap}. --accept-gaps would give up the changes after row ${view.state.seq}`
-      })
-    yield* report(`${view.gap}: the changes after row ${view.state.seq} are lost, except for records\n`)
-  }
-  const isReplaced = standing === "empty" || standing === "outdated" || standing === "superseded"
-  if (isReplaced) yield* verifyParts(run)
-  if (standing === "current") return yield* recoverRest(run, existing!, view.state.seq, stopOriginal(run))
-  if (!flags.accept && standing === "superseded")
-    return yield* Effect.andThen(rehearse(run, undefined), failed(SUPERSEDED))
-  if (!flags.accept) return yield* rehearse(run, existing)
-  if (isReplaced) yield* requireNoGapAhead(run)
-  const store = existing ?? (yield* cluster.create)
-  yield* requireNoAgents(store)
-  if (!isReplaced) yield* openLoss(store, SHARD)
-  yield* run.succession.claim(0)
-  const awaitStop = awaitOldAgents(run, yield* monotonicMs)
-  const load = {
-    isRebuild: flags.command === "rebuild",
-    onProgress: progressOf(report, "loaded"),
-    beforeFinish: awaitStop
-  }
-  if (isReplaced) yield* report("loading the newest base of the archive\n")
-  yield* isReplaced ? loadBase(view.reader, store, load) : awaitStop
-  const { tail } = yield* openLog(store, "up to a hole")
-  yield* report(`replaying the archived rows after row ${tail.state.seq}\n`)
-  yield* discardAfterEnd({ store, bucketSets: deriveAllSets(cluster.declared, new Map()), report }, tail)
-  const target = { store, state: tail.state, pageRuns: cluster.pageRuns }
-  const { end, gap } = yield* readLog(archive, { from: tail.state }, (rows) => replayRows(target, rows, true))
-  yield* requireNoForgedAccess(cluster, tail.state)
-  if ((yield* readNewestBase(archive)).seq > end.seq) return yield* failed(HAS_GROWN)
-  if (gap !== undefined && (flags.acceptGaps !== true || end.seq < view.state.seq))
-    return yield* new ArchiveGap({
-      message: `${gap}. The database has the rows up to ${end.seq}, and agents cannot start`
-    })
-  yield* report(`the database has the archived rows up to ${end.seq}\n`)
-  yield* report("checking the database, and preparing it for the agents\n")
-  yield* recoverRest(run, store, end.seq)
-})
-
-const SUPERSEDED =
-  "agents cannot start with this database. If the cluster has a newer one, correct metadata.url. Only otherwise, add --accept"
-
-const HAS_GROWN =
-  "agents of another database have archived more rows meanwhile. They have stopped, so run the command again"
-
 const STANDING_TEXTS: Readonly<Record<Exclude<Standing, "forked">, string>> = {
   empty: "",
   outdated: "the database is older than the archived rows, so the archive replaces its contents\n",
@@ -222,7 +310,8 @@ export const hasLog = (store: Store): Effect.Effect<boolean, MetadataError> =>
   Effect.zipWith(isLoading(store), store.tail(SHARD), (loading, { seq }) => !loading && seq > 0)
 
 const inspectDatabase = Effect.fnUntraced(function* (
-  { flags, archive, view }: ArchiveRun,
+  { archive, view }: Source,
+  flags: RecoverFlags,
   store: Store
 ): Recovering<Exclude<Standing, "forked">> {
   if (!(yield* hasLog(store))) return "empty"
@@ -249,57 +338,22 @@ const inspectDatabase = Effect.fnUntraced(function* (
   )
 })
 
-/** Returns a function that reports about every tenth of a long task. */
-const progressOf = (report: Report, what: string) => (done: number, total: number) => {
-  const step = Math.max(Math.ceil(total / 10), PROGRESS_STEP_MIN)
-  return done % step === 0 ? report(`${Math.floor((100 * done) / total)} % of the archive is ${what}\n`) : Effect.void
-}
+const verifyParts = ({ archive, view }: Source, report: Report): Effect.Effect<void, RecoveryError> =>
+  countedStep(
+    report,
+    "verifying the archive",
+    Effect.fnUntraced(function* (onProgress) {
+      const parts = yield* view.reader.readAllParts()
+      let done = 0
+      const count = (): void => onProgress((done += 1), parts.length)
+      yield* Effect.forEach(parts, (part) => Effect.map(readPart(archive.buckets, part), count), {
+        concurrency: archiveLimits.objectsInFlight,
+        discard: true
+      })
+    })
+  )
 
-const PROGRESS_STEP_MIN = 8
-
-const verifyParts = Effect.fnUntraced(function* ({ archive, view, report }: ArchiveRun): Recovering {
-  const parts = yield* view.reader.readAllParts()
-  const onProgress = progressOf(report, "verified")
-  let done = 0
-  const count = Effect.suspend(() => onProgress((done += 1), parts.length))
-  yield* Effect.forEach(parts, (part) => Effect.andThen(readPart(archive.buckets, part), count), {
-    concurrency: archiveLimits.objectsInFlight,
-    discard: true
-  })
-})
-
-/** A dry run recovers the view instead of the database. */
-const rehearse = Effect.fnUntraced(function* (run: ArchiveRun, store: Store | undefined): Recovering {
-  const isLost = store !== undefined && run.flags.command !== "rebuild" && isOpen(yield* readLosses(store, SHARD))
-  if (isLost) yield* openLoss(run.view.store, SHARD)
-  yield* recoverRest(run, run.view.store, run.view.state.seq)
-})
-
-/** Replacing the database stops the agents of the old one, so a recovery that would stop at a gap must not begin. */
-const requireNoGapAhead = Effect.fnUntraced(function* (run: ArchiveRun): Recovering {
-  if (run.flags.acceptGaps === true) return
-  let text = ""
-  const report: Report = (more) => Effect.sync(() => void (text += more))
-  const dryRun = rehearse({ ...run, flags: { ...run.flags, accept: false }, report }, undefined)
-  yield* Effect.tapError(dryRun, () => run.report(text))
-})
-
-/** A database that has all archived rows may be a copy or a promoted standby, whose original still has agents. */
-const stopOriginal = Effect.fnUntraced(function* (run: ArchiveRun): Recovering {
-  const { cluster, archive, view, succession } = run
-  const { state } = (yield* openLog(cluster.existing!, "up to a hole")).tail
-  if (state.archive.timeline !== archive.timeline.number) return yield* stopUnarchived(run, state)
-  yield* succession.claimAfter(state)
-  yield* awaitOldAgents(run, yield* monotonicMs)
-  if ((yield* readEnd(run)) !== view.state.seq) return yield* failed(HAS_GROWN)
-})
-
-/** Without the archive of this log, nothing shows whether the agents of another database are running. */
-const stopUnarchived = Effect.fnUntraced(function* (run: Run, state: LogState): Recovering {
-  if ((yield* run.succession.claimAfter(state)) !== undefined) yield* awaitClaim(run, yield* monotonicMs)
-})
-
-const readEnd = ({ archive, view }: ArchiveRun) =>
+const readEnd = ({ archive, view }: Source) =>
   Effect.zipWith(
     readLog(archive, { from: view.state }, () => Effect.void),
     readNewestBase(archive),
@@ -307,8 +361,8 @@ const readEnd = ({ archive, view }: ArchiveRun) =>
   )
 
 /** Only a closed archive shows that no agent is running. One may have started since the view was opened. */
-const awaitOldAgents = Effect.fnUntraced(function* (run: ArchiveRun, claimedAtMs: number) {
-  if ((yield* readClosedAtMs(run.archive, yield* readEnd(run))) === undefined) yield* awaitClaim(run, claimedAtMs)
+const awaitOldAgents = Effect.fnUntraced(function* (run: Run, source: Source, claimedAtMs: number) {
+  if ((yield* readClosedAtMs(source.archive, yield* readEnd(source))) === undefined) yield* awaitClaim(run, claimedAtMs)
 })
 
 /** Waits until a running sequencer has seen the claim of the next timeline. */
@@ -317,17 +371,4 @@ const awaitClaim = Effect.fnUntraced(function* ({ cluster, report }: Run, claime
   if (waitMs <= 0) return
   yield* report(`waiting ${Math.ceil(waitMs / 1_000)} s, so that agents which still use the old database stop\n`)
   yield* Effect.sleep(waitMs)
-})
-
-const recoverRest = Effect.fnUntraced(function* (
-  run: ArchiveRun,
-  store: Store,
-  seq: number,
-  stopOtherAgents?: OpenedCluster["stopOtherAgents"]
-): Recovering {
-  const { cluster, flags, report, archive, view, succession } = run
-  const log = yield* openLog(store, "up to a hole")
-  const closedAtMs = yield* readClosedAtMs(archive, seq)
-  const archiveEnd = { seq, timeMs: view.state.timeMs, closedAtMs, hasGap: view.gap !== undefined }
-  yield* recoverOpened({ ...cluster, store, log, succession, archiveEnd, stopOtherAgents }, flags, report)
 })

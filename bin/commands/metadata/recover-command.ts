@@ -1,9 +1,12 @@
 /** `meridian metadata recover | rebuild`: opens the database and the buckets, and runs from-archive.ts on them. */
+import { setFlagsFromString } from "node:v8"
 import { Effect, Result, Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
+import { type Verdict } from "#replication/recovery/verdict.ts"
 import { type CommandFailed, explainMetadata, failed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { readKeyCustody } from "../../security/agent-credentials.ts"
@@ -12,21 +15,27 @@ import { openLog } from "../shared/offline-log.ts"
 import { print, quietly, report as printReport } from "../shared/output.ts"
 import { hasLog, recoverFromArchive } from "./from-archive.ts"
 import { openIfPresent, openOrCreate, openToRead } from "./metadata.ts"
-import { type RecoverFlags, type Report } from "./recover.ts"
-import { setFlagsFromString } from "node:v8"
+import { type Report } from "./progress.ts"
+import { type RecoverFlags } from "./recover-text.ts"
 
 /** The recovery describes its findings while it runs, and the JSON repeats those lines. */
 export const run = Effect.fnUntraced(function* (flags: RecoverFlags & { readonly dryRun: boolean }) {
   if (flags.dryRun && flags.accept) return yield* invalid("--dry-run and --accept exclude each other: use one of them")
   if (flags.command === "rebuild") yield* keepHeapSmall
   let text = ""
-  const outcome = yield* Effect.result(
-    recover(flags, (more) => Effect.tap(print(more), () => Effect.sync(() => (text += more))))
-  )
+  let verdict: Verdict | undefined
+  const collect: Report = (more, stated) =>
+    Effect.map(print(more), () => {
+      text += more
+      verdict = stated ?? verdict
+    })
+  const outcome = yield* Effect.result(recover(flags, collect))
   const failure = Result.isFailure(outcome) ? outcome.failure : undefined
   if (failure?.exitCode === 2) return yield* failure
   const result = {
     isRecovered: flags.accept && failure === undefined,
+    verdict: verdict?.kind,
+    incompleteAfter: verdict?.kind === "incomplete" ? isoTime(verdict.afterMs) : undefined,
     problem: failure?.message,
     lines: text.split("\n").filter(Boolean)
   }

@@ -7,7 +7,6 @@
 import { type CheckpointVersion } from "../checkpoint/checkpoint-chunks.ts"
 import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
 import { type Dictionary, type Field, type ResultCodec } from "../format/field.ts"
-import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { type BaseOverlay } from "../state/base-overlay.ts"
 import { type BaseState } from "../state/base-state.ts"
 import { type PartitionLog } from "../state/partition-log.ts"
@@ -183,9 +182,6 @@ export interface DecideContext<OwnEffect = never, Overlay = SharedOverlay> {
   readonly databaseMs: number
   readonly reportedMs: number
   readonly stateLimits: StateLimits
-  readonly isRecovery: boolean
-  /** The batches that a recovery does not restore. */
-  readonly omitted: ReadonlySet<BatchSummary> | undefined
 }
 
 /** One list of the log state in a checkpoint (checkpoint/checkpoint-sections.ts). An empty list is not stored. */

@@ -24,7 +24,6 @@ import {
 } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
-import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { createOverlay, type LogOverlay, type MutableLogState } from "#core/log/state/log-state.ts"
 import { NO_LIMITS, type StateLimits } from "#core/log/state/state-size.ts"
 import { type LogTimes } from "#core/log/tail/log-clock.ts"
@@ -39,15 +38,8 @@ export interface Decided {
 export interface DecideOptions extends LogTimes {
   /** The entries that `entriesNeeded` listed, by seq. */
   readonly entries?: ReadonlyMap<number, Uint8Array>
-  /**
-   * True during a recovery. A recovery commits mirrored runs even if the topic is not a mirror topic in the restored
-   * log. The only requirement is then that the run starts at the end of its partition.
-   */
-  readonly isRecovery?: boolean
-  /** Only the sequencer sets limits. A recovery must not, because it restores what the cluster has already accepted. */
+  /** The limits follow from the memory of the live agents, so only the sequencer knows them. */
   readonly stateLimits?: StateLimits
-  /** A recovery accepts every transactional batch, and every batch without a producer id, except these. */
-  readonly omitted?: ReadonlySet<BatchSummary>
 }
 
 /** The entries that precede an entry although they have not been applied yet (lookahead.ts). */
@@ -71,7 +63,7 @@ export const decide = (
   options: DecideOptions,
   { overlay, inFlight }: Ahead = { overlay: createOverlay(state), inFlight: [] }
 ): Decided => {
-  const { entries = NO_ENTRIES, isRecovery = false } = options
+  const { entries = NO_ENTRIES } = options
   const nowMs = Math.max(options.nowMs, state.timeMs)
   const effects: Array<SharedEffect> = []
   const context: DecideContext = {
@@ -83,9 +75,7 @@ export const decide = (
     nowMs,
     databaseMs: Math.min(options.databaseMs ?? nowMs, nowMs),
     reportedMs: options.reportedMs ?? nowMs,
-    stateLimits: options.stateLimits ?? NO_LIMITS,
-    isRecovery,
-    omitted: options.omitted
+    stateLimits: options.stateLimits ?? NO_LIMITS
   }
   for (const prepare of BEFORE_COMMANDS) prepare(context)
   const results = commands.map((command) =>

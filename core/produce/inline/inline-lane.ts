@@ -152,7 +152,7 @@ export class InlineLane implements Lane {
 
   #seal(builder: SegmentBuilder): SealedInline {
     const { log, entropy } = this.#services
-    // A recovery orders the commits by this time, so no two commits of the lane have the same.
+    // A salvage orders the commits by this time, so no two commits of the lane have the same.
     const createdAtMs = (this.#createdAtMs = Math.max(log.nowMs(), this.#createdAtMs + 1))
     const identity = { segmentId: inlineIdOf(entropy.uuid(), createdAtMs), createdAtMs }
     return sealInline(builder, identity, this.#commits.at(-1)?.command.segmentId)

@@ -11,7 +11,6 @@ import { type Uuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker, markerOf } from "#core/records/transaction-marker.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
-import { stampBatch } from "#core/records/stamp-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type TransactionStep } from "#core/segment/run-summary.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -52,20 +51,8 @@ export const splitBatches = ({ fromOffset, batches }: SourceBatches, bytes: numb
 
 export const hasTransactions = (batches: Buffer): boolean => batchHeader.someBatch(batches, batchHeader.isTransactional)
 
-/**
- * Gives the batch at offset 0 a leader epoch if it has none, as after a conversion from format 0 or 1. A recovery would
- * otherwise treat it as a producer's batch. Consumers never see the stored epoch.
- */
-const withFirstEpoch = (batches: Buffer): Buffer => {
-  if (batchHeader.baseOffset(batches, 0) > 0 || batchHeader.leaderEpoch(batches, 0) >= 0) return batches
-  const stamped = Buffer.from(batches)
-  stampBatch(stamped, 0, { baseOffset: 0, leaderEpoch: 0 })
-  return stamped
-}
-
 /** The batches must be complete, valid and sorted by offset. The first batch must end after `expectedOffset`. */
-export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, original: Buffer): Copy => {
-  const batches = withFirstEpoch(original)
+export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, batches: Buffer): Copy => {
   const transactions: Array<TransactionStep> = []
   /**
    * The producers whose transaction is known to be open. Only the first batch of a transaction needs to be recorded.

@@ -76,13 +76,13 @@ const configure = (context: DecideContext, command: Configure): ConfigureResult 
 }
 
 /** The cluster keeps its own records as configs of brokers. Clients that fill the table must not block them. */
-const takeRoom = ({ overlay, stateLimits, isRecovery }: DecideContext, command: Configure): boolean => {
+const takeRoom = ({ overlay, stateLimits }: DecideContext, command: Configure): boolean => {
   const { resource, before, after } = command
   const { type, name } = resource
   // There is one resource for each agent, and a fixed number for the cluster, such as the states of its regions.
   const isFixed = type === "broker" && !name.includes("/")
   // A promotion checks the limit before it seals its topics, because it cannot be undone after that.
-  if (isRecovery || isFixed || isPromotionResource(resource)) return true
+  if (isFixed || isPromotionResource(resource)) return true
   if (type !== "topic" && before.length === 0 && overlay.configuredCount >= limits.configResourcesMax) return false
   const configBytes = configBytesOf(after, name) - configBytesOf(before, name)
   return (type === "broker" && !isAssignmentResource(resource)) || overlay.takeRoom(stateLimits, { configBytes })

@@ -209,17 +209,16 @@ export const timesPassed = (
   context: DecideContext,
   uncountedMs: number
 ): ReadonlyArray<OffsetsCommitted | TimePassed> => {
-  const { nowMs, databaseMs, effects, isRecovery } = context
+  const { nowMs, databaseMs, effects } = context
   const state = context.overlay.applied
   const passed: Array<OffsetsCommitted | TimePassed> = []
   // Other effects carry only the database's time. The log's time must therefore be recorded explicitly if it is ahead
   // of the database's time, or if no entry has advanced it for a while.
   const isLate = nowMs - state.timeMs >= logLimits.timeNotedMs
   // A segment that is newer than the log's time is evidence of lost rows, so a pack must advance that time too.
-  const hasPack = !isRecovery && effects.some(({ kind }) => kind === "runs-packed")
-  // A recovery compares the start of a move with the creation times of segments, to recognize old copies.
-  const hasMove =
-    !isRecovery && effects.some((effect) => effect.kind === "configured" && changesBucketSet(state, effect))
+  const hasPack = effects.some(({ kind }) => kind === "runs-packed")
+  // The start of a move is compared with the creation times of segments, to recognize old copies.
+  const hasMove = effects.some((effect) => effect.kind === "configured" && changesBucketSet(state, effect))
   if (databaseMs < nowMs || isLate || hasPack || hasMove) passed.push(timeEffectOf(nowMs))
   if (uncountedMs >= logLimits.producerTimeStepMs) {
     passed.push({ kind: "time-passed", elapsedMs: uncountedMs })

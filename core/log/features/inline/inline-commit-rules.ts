@@ -105,9 +105,7 @@ export const commitInline = (
   return resultOfCommit(effect)
 }
 
-/** A recovery keeps within the limits of an entry itself, and may restore records whose topic is no longer inline. */
 const isAdmitted = (context: DecideContext, command: CommitInline): boolean => {
-  if (context.isRecovery) return true
   if (mayOvertakePrevious(context, command)) return false
   return hasRoom(context, command) && command.runs.every(({ topicId }) => allowsInline(context, topicId))
 }

@@ -13,9 +13,8 @@ import { isWrittenOff } from "../risks/sole-copies.ts"
 import { type SharedEffect, type SharedState } from "../shared.ts"
 import { ALL_BROKERS, type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 
-/** A recovery must pin a topic whatever the state of its region, or agents would copy its records to all regions. */
-export const isEvacuated = ({ overlay, isRecovery }: DecideContext, region: string | undefined): boolean =>
-  region !== undefined && !isRecovery && evacuatedIn(overlay.configsOf(REGIONS_RESOURCE)).includes(region)
+export const isEvacuated = ({ overlay }: DecideContext, region: string | undefined): boolean =>
+  region !== undefined && evacuatedIn(overlay.configsOf(REGIONS_RESOURCE)).includes(region)
 
 /** Returns whether the change pins topics to an evacuated region, or evacuates a region that topics need. */
 export const conflictsWithEvacuation = (context: DecideContext, { resource, before, after }: Configure): boolean => {

@@ -147,11 +147,3 @@ export const sharePartition = (one: RewritePlan, other: RewritePlan): boolean =>
 export const outputIdOf = (random: Uuid): Uuid => withVersion(random, "8")
 
 export const isOutputId = (segmentId: Uuid): boolean => versionOf(segmentId) === "8"
-
-/**
- * Returns the id for an output of a move out of a local set. If that region is lost, such an output can have the only
- * copy of its records, so a recovery finds it by its key, and reports those records.
- */
-export const movedOutIdOf = (random: Uuid): Uuid => withVersion(random, "8eeeeeee")
-
-export const isMovedOutId = (segmentId: Uuid): boolean => movedOutIdOf(segmentId) === segmentId

@@ -84,9 +84,8 @@ export const isTooLate = (context: DecideContext, command: CommitBatches): boole
   (command.kind === "commit-segment" && context.overlay.risks.abandoned.has(command))
 
 /** An evacuation does not wait for the copies of segments that were created after its notice period. */
-const hasOutdatedQuorum = ({ overlay, isRecovery }: DecideContext, command: CommitBatches): boolean =>
+const hasOutdatedQuorum = ({ overlay }: DecideContext, command: CommitBatches): boolean =>
   command.kind === "commit-segment" &&
-  !isRecovery &&
   command.ackedBuckets.some((bucket) => {
     const removedAtMs =
       removedAtMsOf(overlay.applied.configsOf(REGIONS_RESOURCE), bucket, command.bucketSet) ?? Infinity
@@ -105,14 +104,13 @@ export const refuseAll = (command: CommitBatches, batchResult: "clockAhead" | "d
 const NOTHING_EXCLUDED: ReadonlyArray<ExcludedBatch> = []
 
 const decideRun = (context: DecideContext, command: CommitBatches, run: RunSummary): CommittedRun => {
-  const { overlay, databaseMs, isRecovery } = context
+  const { overlay, databaseMs } = context
   const topic = overlay.topic(run.topicId)
   if (topic === undefined) return refuseRun(run, "unknownTopic")
   const partition = topic.partition(run.partition)
   if (partition === undefined) return refuseRun(run, "unknownPartition")
   const baseOffset = partition.nextOffset
-  const isRecoveredCopy = isRecovery && run.copied?.expectedOffset === baseOffset
-  const ofMirror = isRecoveredCopy ? undefined : mirrorRefusal(overlay, run, baseOffset)
+  const ofMirror = mirrorRefusal(overlay, run, baseOffset)
   if (ofMirror !== undefined) return refuseRun(run, ofMirror)
   if (run.carried !== undefined && !isNextCarryStep(overlay, run, run.carried)) return refuseRun(run, "notNext")
   if (isOvertakenByRetry(partition, run)) return refuseRun(run, "notNext")
@@ -128,9 +126,7 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
       continue
     }
     if (mustAwait(overlay, batch, refused.result)) partition.expectFirstBatch(batch)
-    // A recovery acknowledges nothing.
-    const unsafe =
-      isDuplicate(refused.result) && !isRecovery ? duplicateRefusal(context, command, run, batch) : undefined
+    const unsafe = isDuplicate(refused.result) ? duplicateRefusal(context, command, run, batch) : undefined
     excluded ??= []
     excluded.push({ index, ...(unsafe === undefined ? refused : refusal(unsafe)) })
   }
@@ -144,14 +140,13 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
 
 /** Returns the reason why the batch is excluded, or undefined if it is accepted. */
 const exclusionOf = (
-  { overlay, isRecovery, omitted }: DecideContext,
+  { overlay }: DecideContext,
   run: RunSummary,
   partition: PartitionOverlay,
   batch: BatchSummary
 ): Exclusion | undefined => {
-  if (run.copied === undefined && !isRecovery && isHeldByRollback(overlay, run, batch.producerId))
-    return refusal("held")
-  if (batch.producerId < 0) return omitted?.has(batch) === true ? refusal("duplicateWithoutOffset") : undefined
+  if (run.copied === undefined && isHeldByRollback(overlay, run, batch.producerId)) return refusal("held")
+  if (batch.producerId < 0) return undefined
   const transactionStart = partition.transactionStartOf(batch.producerId)
   if (batch.transaction === undefined) {
     if (mayBeUntracked(overlay.applied, (key) => partition.producer(key), batch)) return refusal("unverifiable")
@@ -160,8 +155,6 @@ const exclusionOf = (
       transactionStart !== undefined && overlay.transactions.ofProducer(batch.producerId) !== undefined
     return isInTransaction ? refusal("notInTransaction") : sequenceExclusion(partition, batch)
   }
-  // A recovery has checked the sequences itself, and the transactional ids may be lost.
-  if (isRecovery) return omitted?.has(batch) === true ? refusal("notInTransaction") : undefined
   const ofTransaction = transactionalBatchRefusal(overlay, run, batch)
   if (ofTransaction !== undefined) return refusal(ofTransaction)
   if (isHeldBackInEntry(overlay, batch.producerId, run.topicId)) return refusal("snapshotPending")

@@ -2,7 +2,7 @@
  * The commands, effects and checkpoint section of transactions [pure]. format.ts explains them, transaction-rules.ts
  * decides the commands, and transaction-table.ts has the state.
  */
-import { type Coordinated, type FixedSection, type Internal, type LogFeature, type Sent } from "../feature.ts"
+import { type Coordinated, type FixedSection, type LogFeature, type Sent } from "../feature.ts"
 import { type SharedState } from "../shared.ts"
 import {
   always,
@@ -14,7 +14,6 @@ import {
   isTime,
   OFFSET_BYTES_MAX,
   offsetsBytesMax,
-  smallEffect,
   stringBytesMax,
   stringsBytesMax
 } from "#core/log/format/checks.ts"
@@ -39,7 +38,6 @@ import { type Dated, type TransactionOutcome } from "#core/segment/run-summary.t
 import { assert, assertCount } from "#core/model/assert.ts"
 import {
   type AbortTransaction,
-  type EndRecoveredTransaction,
   type EndTransaction,
   type ExpireTransactionalIds,
   type ExtendTransaction,
@@ -54,7 +52,6 @@ import {
 import {
   abortTransaction,
   decideBy,
-  endRecoveredTransaction,
   endTransaction,
   expireTransactionalIds,
   extendTransaction,
@@ -221,7 +218,6 @@ export const TRANSACTIONS: LogFeature<{
     | Sent<AbortTransaction, TransactionResult>
     | Sent<WriteAbortMarker, TransactionResult>
     | Sent<ExpireTransactionalIds, TransactionResult>
-    | Internal<EndRecoveredTransaction, TransactionResult>
   effects: TransactionEffect
   state: TransactionsState
   view: TransactionsView
@@ -318,12 +314,6 @@ export const TRANSACTIONS: LogFeature<{
       check: (command) => assertCount(command.seenSeq, "seenSeq"),
       bytesMax: (command) => TRANSACTION_BYTES_MAX + stringsBytesMax(command.transactionalIds),
       decide: decideBy(expireTransactionalIds)
-    },
-    "end-recovered-transaction": {
-      route: "internal",
-      check: assertIdentity,
-      bytesMax: smallEffect,
-      decide: endRecoveredTransaction
     }
   },
   effects: {

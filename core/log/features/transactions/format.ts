@@ -89,21 +89,6 @@ export interface ExpireTransactionalIds extends Dated {
   readonly transactionalIds: ReadonlyArray<string>
 }
 
-/**
- * Ends a transaction during a recovery, which has checked the transaction's records itself. Its transactional id may be
- * lost. The identity is the one that the markers get.
- */
-export interface EndRecoveredTransaction extends ProducerIdentity {
-  readonly kind: "end-recovered-transaction"
-  readonly outcome: TransactionOutcome
-  /** The partitions that get a marker. */
-  readonly partitions: ReadonlyArray<TopicPartition>
-  /** The timestamp of the markers. The default is the log's time. */
-  readonly timestampMs?: number
-  /** Whether the offsets that the producer has staged are committed. Otherwise they are discarded. */
-  readonly commitsOffsets: boolean
-}
-
 /** The array index is the number that agents send to each other, so an index must never be reused. */
 export const TRANSACTION_RESULTS = [
   "done",

@@ -20,7 +20,6 @@ import { logLimits } from "#core/log/limits.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import {
   type AbortTransaction,
-  type EndRecoveredTransaction,
   type EndTransaction,
   type ExpireTransactionalIds,
   type ExtendTransaction,
@@ -53,7 +52,6 @@ import { type CommittedRun, type ProducerIdentity } from "#core/log/format/run.t
 import { type BatchSummary, type TransactionOutcome } from "#core/segment/run-summary.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { transactionRangeOf } from "#core/log/state/producer-states.ts"
-import { assert } from "#core/model/assert.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { buildMarker, writeSequenceRange } from "#core/records/transaction-marker.ts"
 import { mayBeEvicted } from "./evicted-producers.ts"
@@ -296,21 +294,8 @@ const emitEnd = ({ overlay, emit, databaseMs }: Context, end: Omit<TransactionEn
   emit(effect)
 }
 
-export const endRecoveredTransaction = (context: Context, command: EndRecoveredTransaction): TransactionResult => {
-  const { producerId, producerEpoch } = command
-  assert(context.isRecovery, "only a recovery may end a transaction without its transactional id")
-  writeMarkers(context, command, command.partitions)
-  const producer = context.overlay.transactions.ofProducer(producerId)
-  if (producer?.producerId === producerId && producer.open !== undefined) {
-    emitEnd(context, { producerId, outcome: command.commitsOffsets ? "committed" : "aborted", next: undefined })
-  }
-  return { result: "done", producerId, producerEpoch }
-}
-
 interface Marker extends ProducerIdentity {
   readonly outcome: TransactionOutcome
-  /** The default is the database's time. */
-  readonly timestampMs?: number
 }
 
 /** Returns whether this entry, and the memory for inline runs, have room for this many more markers. */
@@ -322,14 +307,12 @@ export const hasRoomForMarkers = ({ overlay: { inline } }: DecideContext, count:
  * Appends the marker to each partition, as one `runs-inlined` effect. A deleted topic that can still be restored gets
  * the marker too, so that a restore brings back the transaction's real outcome.
  *
- * Each stored marker states the sequences of the transaction's batches, from which a recovery restores the transaction.
- * A recovery's own abort markers state none, because they do not show how the transaction really ended.
+ * Each stored marker states the sequences of the transaction's batches, which `meridian segment inspect` shows.
  */
 export const writeMarkers = (context: DecideContext, marker: Marker, places: ReadonlyArray<TopicPartition>): void => {
-  const { overlay, databaseMs } = context
-  const { producerId, producerEpoch, outcome, timestampMs = databaseMs } = marker
+  const { overlay, databaseMs: timestampMs } = context
+  const { producerId, producerEpoch, outcome } = marker
   const template = buildMarker({ producerId, producerEpoch, outcome, timestampMs })
-  const hasRanges = !context.isRecovery || outcome === "committed"
   const transaction = { kind: "marker", outcome } as const
   const batches: ReadonlyArray<BatchSummary> = [
     { offsetCount: 1, maxTimestampMs: timestampMs, producerId, producerEpoch, baseSequence: -1, transaction }
@@ -344,7 +327,7 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
     const stored = bytes.subarray(byteOffset, byteOffset + template.length)
     const baseOffset = partition.nextOffset
     template.copy(stored)
-    const hasRange = hasRanges && partition.transactionStartOf(producerId) !== undefined
+    const hasRange = partition.transactionStartOf(producerId) !== undefined
     writeSequenceRange(stored, hasRange ? transactionRangeOf(partition.producer(producerId)) : undefined)
     partition.addMarker(marker)
     const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }
@@ -354,7 +337,7 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
   const used = bytes.subarray(0, runs.length * template.length)
   overlay.inline.markerCount += runs.length
   overlay.inline.addBytes(used.length)
-  context.emit({ kind: "runs-inlined", appendTimeMs: databaseMs, bytes: used, runs })
+  context.emit({ kind: "runs-inlined", appendTimeMs: timestampMs, bytes: used, runs })
 }
 
 /** Returns the producer of the request's transactional id, if the request has that producer's current identity. */

@@ -186,8 +186,8 @@ export class TransactionTable {
   }
 
   /**
-   * Adds the partition of an accepted transactional batch to its producer's transaction. A recovery commits batches
-   * whose producer is not in the table, and those are ignored.
+   * Adds the partition of an accepted transactional batch to its producer's transaction. Recoveries up to 0.4.0 have committed
+   * batches whose producer is not in the table, and those are ignored.
    */
   noteRecords(producerId: number, partition: TopicPartition, moment: Moment): void {
     const known = this.ofProducer(producerId)
