@@ -46,7 +46,7 @@ const readRun = (segment: Buffer, run: SegmentRun): RunSummary | undefined => {
   if (crc32c(bytes) !== crc) return undefined
   const batches: Array<BatchSummary> = []
   batchHeader.walkBatches(bytes, (at) => void batches.push(summarizeBatch(bytes, at, timestampType)))
-  // `slice` drops the spare capacity of the array. A recovery holds many thousands of these summaries.
+  // `slice` drops the spare capacity of the array. A salvage holds many of these summaries.
   return { topicId, partition, byteOffset, byteLength, crc, timestampType, batches: batches.slice() }
 }
 

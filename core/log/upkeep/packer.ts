@@ -8,7 +8,7 @@
  * previous pack had to end early. A cluster without inline runs writes nothing.
  *
  * If a write fails while the next index flush is waiting for a pack, the packer defers that window's packs. It writes
- * deferred packs before any new pack, oldest first, so that a recovery finds no gap between the packs in the buckets.
+ * deferred packs before any new pack, oldest first, so that a salvage finds no gap between the packs in the buckets.
  *
  * The packer has no state that a successor would need. Each attempt builds a new segment from the log state, and the
  * sequencer accepts only a pack that starts at the oldest unpacked entry and is within the orphan horizon. A crash, a

@@ -217,7 +217,7 @@ const sweepHour = Effect.fnUntraced(function* (
  * - The referenced segments are read from the log state first, and from the database's segment lists second.
  * - If the log does not refer to a segment and a target lacks it, the segment is deleted only if no bucket was used
  *   with a later log (docs/internals/decisions/0018).
- * - A segment that a recovery did not restore is not deleted, because a later recovery may still restore it.
+ * - A segment that a salvage has skipped is not deleted, because it may have the only copy of acknowledged records.
  * - A copy that is recorded as damaged is treated as missing, even if it has the right size.
  *
  * Returns the segments that all targets have, and the range that it checked. It stops early when it

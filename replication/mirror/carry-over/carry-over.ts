@@ -102,7 +102,7 @@ export const carryOver = Effect.fnUntraced(function* (
   return { ...counts, nextOffset, offsetsLeft: offsetCountOf(remaining()), isBlocked, isFedBack }
 })
 
-/** Skips the offsets whose records a recovery has restored, or ends the step before them. */
+/** Skips the offsets whose records a recovery of 0.4.0 has restored, or ends the step before them. */
 const readUnrestoredStep: typeof readStep = (mirror, late, { fromOffset, nextOffset }) => {
   const message =
     foreignReadProblem(late.state.topic, mirror.directory.self.region) ??

@@ -6,7 +6,8 @@
  * end a transaction that the promotion has aborted in this cluster.
  *
  * The reverse feed watches the partitions that it feeds (reverse/source-check.ts). If it is ended, the count
- * includes the foreign ranges that it has found. It omits the feed's own batches, and the records that a recovery has restored.
+ * includes the foreign ranges that it has found. It omits the feed's own batches, and the records that a recovery of 0.4.0
+ * has restored.
  */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster.ts"

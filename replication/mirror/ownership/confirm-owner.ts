@@ -174,7 +174,7 @@ const allRecordsOf = ({ logStartOffset, highWatermark }: PartitionState, doubt: 
 /**
  * Finds the records of a recovered partition that its source is not shown to have.
  *
- * The log shows how far the partition was copied or fed at the time of the backup. A recovery can change the offsets and
+ * The log shows how far the partition was copied or fed before it lost rows. A salvage can change the offsets and
  * the order of the later records, so they are matched by content with the source's records after that position.
  *
  * Invariant: a record that could not be compared counts as unshared.

@@ -69,7 +69,7 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
     ({ topic }) => !fed.has(topic) && !mirrored.has(topic) && input.state.topicByName(topic) !== undefined
   )
   const unconfirmed = unconfirmedTopicsOf(input.state, name)
-  // A topic that the mirror created after a backup is held by the recovery without a note of a promotion.
+  // A recovery of 0.4.0 holds a topic that the mirror created after the backup, without a note of a promotion.
   const noted = new Set(promoted.map(({ topic }) => topic))
   const unnoted = unconfirmed.flatMap(({ name: topic }) => {
     if (noted.has(topic)) return []

@@ -15,7 +15,7 @@ export const unfinishedPass = (partition: PartitionState): Progress | undefined 
   return last && Math.max(last.nextOffset, partition.logStartOffset) < last.pass.endOffset ? last : undefined
 }
 
-/** A move or a recovery can write a generation above those of merging without compacting its records. */
+/** A move or a recovery of 0.4.0 can write a generation above those of merging without compacting its records. */
 export const isCompacted = ({ parameters }: RewrittenRange): boolean => parameters.length > 0
 
 /**

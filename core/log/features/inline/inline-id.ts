@@ -5,7 +5,7 @@
  *
  * Only 12 bytes of an id vary, so they fit into the header fields of a batch that are overwritten when the batch is
  * served: the base offset and the leader epoch. Every stored inline batch carries the id of its commit in this way. A
- * recovery can therefore rebuild the commits from a pack, and the log recognizes those that it already has.
+ * salvage can therefore rebuild the commits from a pack, and the log recognizes those that it already has.
  */
 import { type Uuid, withVersion } from "#core/model/uuid.ts"
 import { AT_BASE_OFFSET, AT_LEADER_EPOCH } from "#core/records/batch-header.ts"

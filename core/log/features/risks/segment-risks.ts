@@ -56,7 +56,7 @@ export interface LostOffsets {
 /** The region of the gaps that `meridian metadata recover` records. */
 export const NO_REGION = ""
 
-/** What one run of `meridian region abandon`, or one step of a recovery, has given up. */
+/** What one run of `meridian region abandon`, or one step of a recovery of 0.4.0, has given up. */
 export interface Abandonment {
   readonly region: string
   readonly abandonedAtMs: number
