@@ -1,7 +1,7 @@
 /**
- * Determines which committed offsets may depend on a transaction that a recovery would abort.
+ * Determines which committed offsets may depend on a transaction that an incomplete rebuild would abort.
  *
- * A commit marker is only in the database until it is packed. If the source had the transaction's offsets before that,
+ * A commit marker is normally archived by the time it is packed. If the source had the transaction's offsets before that,
  * the group could skip input whose output is lost. A later commit covers the same input, so it has to wait too.
  *
  * Commits and markers are ordered by seq, because the database's clock can go back in a failover. The log state does not

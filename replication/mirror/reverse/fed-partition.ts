@@ -270,7 +270,7 @@ export class FedPartition {
 /**
  * Holds back a partition's transactional batches until the buckets have their commit markers.
  *
- * A marker is only in the database until it is packed. If the database is lost before that, the recovery aborts the
+ * A marker is normally archived by the time it is packed. If it is lost before that, an incomplete rebuild aborts the
  * transaction, so the source must not have any of its records.
  *
  * The gate samples the last stable offset together with the seq of the partition's last marker. When that entry is
