@@ -48,6 +48,8 @@ import { type ArchiveOptions, openAgentAccess } from "#replication/archive/agent
 import * as ArchivedPages from "#replication/archive/archived-pages.ts"
 import * as Archiver from "#replication/archive/archiver.ts"
 import * as ArchiveClosing from "#replication/archive/closing.ts"
+import * as EpochMarkers from "#replication/archive/epoch-markers.ts"
+import * as FinalStatement from "#replication/archive/final-statement.ts"
 import * as ArchiveReopening from "#replication/archive/reopening.ts"
 import { requireNewestHistory } from "#replication/archive/history-check.ts"
 import { custodyIn, type KeyCustody } from "#replication/archive/key-shares.ts"
@@ -165,7 +167,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(DatabaseSecret.layer),
     andThen(membership(parts).pipe(Layer.provide(setUpLog(parts)))),
     andThen(Layer.effectDiscard(parts.onJoined ?? Effect.void)),
-    andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveReopening.layer))),
+    andThen(Layer.unwrap(Effect.map(archiveOptions(parts), aroundSequencer))),
     andThen(regionBlocks(parts)),
     andThen(overrides?.writeCache ?? Layer.empty),
     andThen(WriteCheck.layer({ buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! })),
@@ -271,6 +273,10 @@ const archiveOptions = ({ settings, copies }: Parts): Effect.Effect<ArchiveOptio
     custody,
     times: { freeDelayMs: settings.freeDelayMs }
   }))
+
+/** The parts of the archive that start before the commit log, and stop after it. */
+const aroundSequencer = (options: ArchiveOptions) =>
+  Layer.mergeAll(ArchiveReopening.layer(options), EpochMarkers.layer(options), FinalStatement.layer(options))
 
 export const custodyOf = (bucketSets: BucketSets): Effect.Effect<KeyCustody> =>
   PeerSecurity.useSync(({ secrets }) => custodyIn(bucketSets, () => secrets?.() ?? []))

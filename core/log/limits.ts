@@ -212,6 +212,8 @@ export const logLimits = {
    */
   handOverMs: 2_000,
   handOverQuietMs: 2_000,
+  /** The steps of a stopping sequencer that need the database leave this much time for its last writes to the buckets. */
+  stopReserveMs: 2_000,
   /** The initial and the maximum backoff before commands are resent. */
   submitRetryMs: 20,
   submitRetryMaxMs: 500,

@@ -23,6 +23,7 @@ import {
 } from "./upkeep/transaction-expiry.ts"
 import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
+import { EpochMarker } from "#core/ports/epoch-marker.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { runUntilDefect, startBackgroundTask } from "#core/runtime/background-task.ts"
@@ -180,7 +181,8 @@ const make = Effect.fnUntraced(function* (
     writer,
     queue,
     stateLimits,
-    depth
+    depth,
+    marker: yield* EpochMarker
   })
   yield* trackStateLimits(tail.state, stateLimits)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)

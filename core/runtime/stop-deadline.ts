@@ -6,9 +6,13 @@ export const StopTimeLeftMs = Context.Reference<() => number>("meridian/core/run
   defaultValue: () => () => Infinity
 })
 
-/** Runs a step of a finalizer for at most `limitMs`, or for less if the earlier steps have used up the time. */
+/**
+ * Runs a step of a finalizer for at most `limitMs`, or for less if the earlier steps have used up the time. It leaves
+ * `reserveMs` to the later steps.
+ */
 export const withinStopTime = <A, E, R>(
   step: Effect.Effect<A, E, R>,
-  limitMs: number
+  limitMs: number,
+  reserveMs = 0
 ): Effect.Effect<A, E | Cause.TimeoutError, R> =>
-  StopTimeLeftMs.use((leftMs) => Effect.timeout(step, Math.max(0, Math.min(limitMs, leftMs()))))
+  StopTimeLeftMs.use((leftMs) => Effect.timeout(step, Math.max(0, Math.min(limitMs, leftMs() - reserveMs))))

@@ -79,6 +79,15 @@ export class ArchiveBuckets {
     return this.#options.buckets.filter(({ name }) => buckets.includes(name))
   }
 
+  /** Includes the members that this process could not open. */
+  memberNames(): ReadonlyArray<string> {
+    return this.#options.bucketSet().buckets
+  }
+
+  bucketNamed(name: string): Bucket | undefined {
+    return this.#options.buckets.find((bucket) => bucket.name === name)
+  }
+
   /** Returns the members, and the former members that may still have objects. */
   holders(): ReadonlyArray<Bucket> {
     const names = this.#holderNames()
@@ -99,6 +108,16 @@ export class ArchiveBuckets {
 
   put(key: string, bytes: Buffer, how?: "put" | "replace"): Effect.Effect<void, ArchiveUnavailable> {
     return this.inQuorum(`write ${key}`, (bucket) => this.putIn(bucket, key, bytes, how))
+  }
+
+  /** Sends the object to all members, and succeeds as soon as one has it. Nothing repairs the other copies. */
+  putInAny(key: string, bytes: Buffer): Effect.Effect<void, ArchiveUnavailable> {
+    const call: Call<void> = (bucket) => this.putIn(bucket, key, bytes)
+    const gather = Effect.suspend(() => this.#gather(this.members(), call, 0, () => true))
+    return Effect.flatMap(gather, ({ results, errors }) => {
+      const reasons = [`could not write ${key} to any bucket`, ...errors.map(({ message }) => message)]
+      return results.size > 0 ? Effect.void : new ArchiveUnavailable({ message: reasons.join("; ") })
+    })
   }
 
   /** Makes a change in all of these buckets, and waits for a quorum. Only a member's failure schedules a repair. */
@@ -196,24 +215,25 @@ export class ArchiveBuckets {
     )
   }
 
-  /** Returns when all calls have ended, or `patienceMs` after those of a quorum have succeeded. */
+  /** Returns when all calls have ended, or `patienceMs` after enough of them have succeeded, by default a quorum. */
   readonly #gather = Effect.fnUntraced(function* <A>(
     this: ArchiveBuckets,
     buckets: ReadonlyArray<Bucket>,
     call: Call<A>,
-    patienceMs: number
+    patienceMs: number,
+    areEnough: (succeeded: Iterable<Bucket>) => boolean = (succeeded) => this.isQuorum(succeeded)
   ) {
     const results = new Map<Bucket, A>()
     const errors: Array<ObjectStoreError> = []
-    const hasQuorum = Latch.makeUnsafe()
+    const hasEnough = Latch.makeUnsafe()
     const callOne = (bucket: Bucket): Effect.Effect<void> =>
       Effect.match(call(bucket), {
-        onSuccess: (result) => void (this.isQuorum(results.set(bucket, result).keys()) && hasQuorum.openUnsafe()),
+        onSuccess: (result) => void (areEnough(results.set(bucket, result).keys()) && hasEnough.openUnsafe()),
         onFailure: (error) => void errors.push(error)
       })
     const fibers = yield* Effect.forEach(buckets, (bucket) => Effect.forkIn(callOne(bucket), this.#options.scope))
     const patience = patienceMs > 0 ? Effect.sleep(patienceMs) : Effect.void
-    yield* Effect.raceFirst(Fiber.awaitAll(fibers), Effect.andThen(hasQuorum.await, patience))
+    yield* Effect.raceFirst(Fiber.awaitAll(fibers), Effect.andThen(hasEnough.await, patience))
     return { results: new Map(results) as ReadonlyMap<Bucket, A>, errors }
   })
 }

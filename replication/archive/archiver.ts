@@ -1,8 +1,7 @@
 /**
  * Keeps the archive of the log in the buckets (docs/internals/decisions/0062). Every agent runs these tasks:
  *
- *     recent-rows.ts     keeps the applied rows until they are archived
- *     rescue.ts          archives those rows if the database does not respond, and when the agent stops
+ *     rescue.ts          archives the rows of recent-rows.ts if the database does not respond, and when the agent stops
  *     history-check.ts   stops the log if a rebuild has replaced the database
  *
  * The agent that holds the current epoch has a *term*, which lasts while the epoch, the timeline and the protection of
@@ -14,11 +13,13 @@
 import { Clock, Context, Effect, Latch, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { NEEDS_PROTECTED_ARCHIVE } from "#core/log/features/archive/setting.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
 import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
+import { EpochMarker } from "#core/ports/epoch-marker.ts"
 import { WriteHold } from "#core/ports/write-hold.ts"
 import { retryUntilDone, startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -34,7 +35,7 @@ import { resumeArchive } from "./log-writer.ts"
 import { archivedNoteOf } from "./notes.ts"
 import { Pace, urgencyOf } from "./pace.ts"
 import { ArchiveProgress } from "./progress.ts"
-import { RecentRows } from "./recent-rows.ts"
+import { KeptRows, type RecentRows } from "./recent-rows.ts"
 import { startRescue } from "./rescue.ts"
 import { newSecret } from "./sealing.ts"
 import { mayHaveSuccessor, timelineIn } from "./timelines.ts"
@@ -45,6 +46,8 @@ export class ArchiveStatus extends Context.Service<
     readonly progress: Pick<ArchiveProgress, "archivedSeq" | "lagMs" | "hasLateChange">
     /** Returns why the last attempt to write has failed. Only the sequencer's agent knows this. */
     readonly failure: () => string | undefined
+    /** Returns why this agent could not act as the sequencer, if no other agent has done so since. */
+    readonly markerFailure: () => string | undefined
     /** Returns for how long the newest base has lacked rows. Only the sequencer's agent knows this. */
     readonly baseLagMs: () => number
     /** Returns for how long the sequencer has been unable to copy or delete objects in some bucket. */
@@ -66,7 +69,7 @@ interface Archiver extends AgentAccess {
   readonly failures: Map<string, string>
 }
 
-type Services = FollowedLog | CommitLog | Membership | Entropy
+type Services = FollowedLog | CommitLog | Membership | Entropy | KeptRows
 
 export const layer = (options: ArchiveOptions): Layer.Layer<ArchiveStatus, never, Services> =>
   Layer.effectContext(start(options))
@@ -89,7 +92,7 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const progress = new ArchiveProgress({ store, state, clock })
   const { submit } = yield* CommitLog
   const hold = yield* WriteHold
-  const parts = { submit, progress, hold, agents, recent: new RecentRows(), pace: new Pace() }
+  const parts = { submit, progress, hold, agents, recent: yield* KeptRows, pace: new Pace() }
   const initial = { failures: new Map(), appliedBytes: 0, flush: undefined, keeper: undefined }
   const archiver: Archiver = { ...access, ...parts, ...initial }
   const isHolder = (): boolean => state.holder?.session === self.session
@@ -106,8 +109,6 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const unsubscribe = tail.onApplied((applied, row) => {
     progress.noteApplied(applied)
     if (termName() !== term.name) term.hasEnded.openUnsafe()
-    if (row === undefined) archiver.recent.skip()
-    else archiver.recent.add(row)
     if (!isHolder()) return
     archiver.appliedBytes += row?.entry.length ?? 0
     archiver.pace.note(urgencyOf(applied), row?.entry.length)
@@ -131,7 +132,7 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const failure = (): string | undefined => archiver.failures.values().next().value ?? archiver.keeper?.repairFailure
   const repairLagMs = (): number => archiver.keeper?.repairLagMsAt(monotonicMsOf(clock)) ?? 0
   const baseLagMs = (): number => archiver.keeper?.lagMsAt(monotonicMsOf(clock)) ?? 0
-  const status = { progress, failure, baseLagMs, repairLagMs }
+  const status = { progress, failure, markerFailure: (yield* EpochMarker).failure, baseLagMs, repairLagMs }
   // The listeners open after this wait, so clients normally get no error, and see no row that the agent does not keep.
   yield* Effect.timeoutOption(Effect.all([hold.ended, rowsAreKept], { concurrency: 2 }), archiveLimits.startCheckMs)
   return Context.make(ArchiveStatus, status).pipe(Context.add(ArchiveWaits, waitsOf(archiver)))
@@ -140,7 +141,7 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
 const flushAtStop = ({ flush, options, state }: Archiver): Effect.Effect<void> =>
   flush === undefined || writableTimelineOf(options, state) === undefined
     ? Effect.void
-    : Effect.ignore(withinStopTime(flush, archiveLimits.stopFlushMs))
+    : Effect.ignore(withinStopTime(flush, archiveLimits.stopFlushMs, logLimits.stopReserveMs))
 
 /** Each read costs a request, so agents other than the sequencer start with their nearest bucket. */
 const checkClaim = Effect.fnUntraced(function* (archiver: Archiver, isHolder: () => boolean) {

@@ -7,6 +7,8 @@
  *     meridian-archive/T/bases/EPOCH-NUMBER-SEQ-ID    the manifest of a base (base.ts)
  *     meridian-archive/T/log/FIRST-LAST-EPOCH         consecutive rows of the log (log-objects.ts)
  *     meridian-archive/T/closed/SEQ                   the last agent has stopped at this row (close-marks.ts)
+ *     meridian-archive/T/final/EPOCH-HOLDER           the last rows of a sequencer that has stopped (final-statement.ts)
+ *     meridian-archive/epochs/T-EPOCH-HOLDER          a sequencer may have appended rows (epoch-markers.ts)
  *     meridian-archive/parts/ID                       a part of one or more bases (parts.ts)
  *
  * Numbers have a fixed width, so a listing returns them in order.
@@ -16,6 +18,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 export const ARCHIVE_PREFIX = "meridian-archive/"
 export const CLAIMS_PREFIX = `${ARCHIVE_PREFIX}claims/`
 export const PARTS_PREFIX = `${ARCHIVE_PREFIX}parts/`
+export const MARKERS_PREFIX = `${ARCHIVE_PREFIX}epochs/`
 
 const DIGITS = 15
 
@@ -30,10 +33,10 @@ const numbersOf = (key: string, count: number): ReadonlyArray<number> | undefine
   return isValid ? numbers : undefined
 }
 
-export const prefixOf = (timeline: number, folder: "keys" | "bases" | "log" | "closed"): string =>
+export const prefixOf = (timeline: number, folder: "keys" | "bases" | "log" | "closed" | "final"): string =>
   `${ARCHIVE_PREFIX}${numbersText(timeline)}/${folder}/`
 
-/** Returns the timeline that an object belongs to. Claims and parts belong to none. */
+/** Returns the timeline that an object belongs to. Claims, epoch markers and parts belong to none. */
 export const timelineOf = (key: string): number | undefined => numbersOf(key.split("/")[1] ?? "", 1)?.[0]
 
 export const claimKeyOf = (timeline: number): string => CLAIMS_PREFIX + numbersText(timeline)
@@ -50,6 +53,27 @@ export const isLinkOf = (timeline: number, key: string): boolean => key.startsWi
 export const parseNumberedKey = (key: string): number | undefined => numbersOf(key, 1)?.[0]
 
 export const partKeyOf = (id: Uuid): string => PARTS_PREFIX + id
+
+export interface EpochName {
+  readonly timeline: number
+  readonly epoch: number
+  /** A number that is derived from the session of the epoch's sequencer. */
+  readonly holderId: number
+}
+
+export const compareEpochs = (left: EpochName, right: EpochName): number =>
+  left.timeline - right.timeline || left.epoch - right.epoch
+
+export const statementKeyOf = ({ timeline, epoch, holderId }: EpochName): string =>
+  prefixOf(timeline, "final") + numbersText(epoch, holderId)
+
+export const markerKeyOf = ({ timeline, epoch, holderId }: EpochName): string =>
+  MARKERS_PREFIX + numbersText(timeline, epoch, holderId)
+
+export const parseMarkerKey = (key: string): EpochName | undefined => {
+  const numbers = key.startsWith(MARKERS_PREFIX) ? numbersOf(key, 3) : undefined
+  return numbers && { timeline: numbers[0]!, epoch: numbers[1]!, holderId: numbers[2]! }
+}
 
 export interface BaseName {
   readonly key: string

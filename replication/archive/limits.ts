@@ -91,6 +91,8 @@ export const archiveLimits = {
   claimCheckMs: 10_000,
   /** A rebuild gives such agents this long to stop and to archive their last entries. */
   claimWaitMs: 13_000,
+  /** A bucket that was found empty up to this long before the log's last row may have lost an epoch marker. */
+  emptiedMarginMs: 60_000,
 
   /** An operator's change waits this long for its own entry, if the agent has not applied that entry yet. */
   changeBarrierMs: 1_000,
@@ -111,11 +113,12 @@ export const archiveLimits = {
   deletionWaitMs: 20_000,
   deletionPollMs: 250,
   /**
-   * The time that a stopping agent has for the sequencer's last rows, for a rescue, for the database, and to close the
-   * archive. It has less if its process must exit sooner (core/runtime/stop-deadline.ts).
+   * The time that a stopping agent has for the sequencer's last rows, for a rescue, for the database, to close the
+   * archive, and for its final statement. It has less if its process must exit sooner (core/runtime/stop-deadline.ts).
    */
   stopFlushMs: 1_500,
   stopRescueMs: 3_000,
   stopDatabaseMs: 1_000,
-  stopCloseMs: 5_000
+  stopCloseMs: 5_000,
+  stopStatementMs: 3_000
 } as const

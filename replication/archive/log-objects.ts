@@ -25,7 +25,7 @@ export interface LogPlace extends LogTail {
 
 export const placeOf = ({ seq, nonce, epoch }: LogPlace): LogPlace => ({ seq, nonce, epoch })
 
-const ROWS = list(
+export const ROWS = list(
   "rows",
   37,
   record<Omit<LogRow, "isUnconfirmed">>({

@@ -20,9 +20,12 @@ import {
   ARCHIVE_PREFIX,
   claimKeyOf,
   CLAIMS_PREFIX,
+  compareEpochs,
+  type EpochName,
   isLinkOf,
   type LogObjectName,
   parseLogObjectName,
+  parseMarkerKey,
   parseNumberedKey,
   partKeyOf,
   prefixOf,
@@ -105,6 +108,8 @@ export const obsolescenceOf = (
   const isIn = (key: string, folder: Parameters<typeof prefixOf>[1]) =>
     key.startsWith(prefixOf(timeline.number, folder))
   return (key, bucket) => {
+    const marker = parseMarkerKey(key)
+    if (marker !== undefined) return isSuperseded(marker, bucket, listing)
     if (isIn(key, "log")) return (parseLogObjectName(key)?.lastSeq ?? 0) <= seq
     if (isIn(key, "closed")) return (parseNumberedKey(key) ?? 0) < seq
     if (needsLinks && key.includes("/keys/")) return false
@@ -112,6 +117,13 @@ export const obsolescenceOf = (
     return !needed.has(key)
   }
 }
+
+/** Returns whether the bucket has a later marker than this one. */
+const isSuperseded = (marker: EpochName, bucket: Bucket, { holders }: Listing): boolean =>
+  holders.entries().some(([key, buckets]) => {
+    const other = parseMarkerKey(key)
+    return other !== undefined && compareEpochs(other, marker) > 0 && buckets.includes(bucket)
+  })
 
 /** Deletes the listed objects that are obsolete, unless a later timeline exists. Claims are never deleted. */
 export const deleteObsolete = Effect.fnUntraced(function* (

@@ -4,7 +4,7 @@
  *
  * Invariant: the rows are consecutive, and end with the last row that the agent has applied.
  */
-import { Effect } from "effect"
+import { Context, Effect } from "effect"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { chainAfter } from "#core/log/tail/row-chain.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
@@ -13,6 +13,9 @@ import { type LogRow, type MetadataError } from "#core/ports/metadata-store.ts"
 import { archiveLimits } from "./limits.ts"
 
 const bytesOf = ({ entry }: LogRow): number => entry.length + archiveLimits.recentRowOverheadBytes
+
+/** The rows of this agent. final-statement.ts keeps them, because the sequencer applies rows after the archiver has stopped. */
+export class KeptRows extends Context.Service<KeptRows, RecentRows>()("meridian/replication/archive/KeptRows") {}
 
 export class RecentRows {
   #rows: Array<LogRow> = []

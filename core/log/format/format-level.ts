@@ -53,7 +53,10 @@ export const FEATURE_LEVELS = {
   /** Several rows may be in flight, so the table of the log may have holes and strays near its end. */
   pipeline: 6,
   /** The log is archived in the buckets. */
-  archive: 6
+  archive: 6,
+
+  /** Every new sequencer writes an epoch marker, so a final statement can prove that the archive is complete. */
+  epochMarkers: 7
 } as const
 
 export type FeatureName = keyof typeof FEATURE_LEVELS

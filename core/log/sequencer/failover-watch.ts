@@ -12,6 +12,7 @@ import { type Clock, Effect, Random } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Broadcaster } from "./broadcaster.ts"
 import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
@@ -347,5 +348,5 @@ const leave = (state: State): Effect.Effect<void> =>
     if (!state.sequencer.isActing) return Effect.void
     const successor = successorOnLeaving(successorsOf(state))
     if (successor === undefined) return Effect.void
-    return Effect.asVoid(Effect.timeoutOption(handOver(state, successor), logLimits.handOverMs))
+    return Effect.ignore(withinStopTime(handOver(state, successor), logLimits.handOverMs, logLimits.stopReserveMs))
   })

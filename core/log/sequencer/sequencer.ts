@@ -11,11 +11,13 @@
  * - A row that starts an epoch is the only row in flight.
  * - A new sequencer acts only after the database has confirmed that the log ends with its row. Otherwise an agent that
  *   was paused could take a slot that other agents had filled and trimmed in the meantime.
+ * - A new sequencer, also after a handover, acts only after a bucket has its epoch marker (core/ports/epoch-marker.ts).
  * - A deposed sequencer is fenced by compare-and-set, not by a clock, however long it was paused. The slot after its
  *   last row holds the row that started the next epoch, and such rows are never trimmed. The rows that direct-log.ts
  *   may insert between those two rows are never trimmed either.
  */
 import { type Clock, Deferred, Effect, Latch, Result } from "effect"
+import { type EpochMarker } from "#core/ports/epoch-marker.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -55,18 +57,25 @@ export class Sequencer {
    */
   private unverifiedEpoch: number | undefined
   private unverifiedRow: LogRow | undefined
+  private readonly marker: EpochMarker
+  /** True from the start of an epoch that needs a marker until this agent has written it. */
+  private isUnmarked: boolean
+  /** Opens when an epoch begins or the log ends. */
+  private readonly superseded = Latch.makeUnsafe()
   private readonly health = new AppendHealth()
   private readonly beginFailure = new PersistentFailure()
   private readonly appendedListeners: Array<(rows: ReadonlyArray<LogRow>) => void> = []
   private readonly changeListeners = new Set<() => void>()
 
-  constructor(parts: PipelineOptions & { readonly self: EpochHolder }) {
+  constructor(parts: PipelineOptions & { readonly self: EpochHolder; readonly marker: EpochMarker }) {
     this.self = parts.self
     this.clock = parts.clock
     this.logClock = parts.logClock
     this.tail = parts.tail
     this.writer = parts.writer
     this.queue = parts.queue
+    this.marker = parts.marker
+    this.isUnmarked = this.marker.isRequired()
     this.pipeline = new Pipeline({
       ...parts,
       health: this.health,
@@ -75,7 +84,9 @@ export class Sequencer {
     })
     this.tail.onEnded((error) => this.endAll(error))
     this.tail.onEpoch(() => {
+      this.isUnmarked = this.marker.isRequired()
       this.health.forget()
+      this.superseded.openUnsafe()
       this.work.openUnsafe()
       this.emitChange()
     })
@@ -87,8 +98,13 @@ export class Sequencer {
     return holder !== undefined && holder.session === this.self.session && holder.name === this.self.name
   }
 
-  /** True if this agent may append: it is the sequencer of the current epoch, `verify` is not pending, and the log runs. */
+  /** True if this agent may append. */
   get isActing(): boolean {
+    return this.isVerified && !this.isUnmarked
+  }
+
+  /** True if this agent is the sequencer of the current epoch, `verify` is not pending, and the log runs. */
+  private get isVerified(): boolean {
     return this.isHolder && this.unverifiedEpoch !== this.tail.state.epoch && this.tail.ended === undefined
   }
 
@@ -136,7 +152,8 @@ export class Sequencer {
   offer(command: Command, resume: (outcome: Outcome) => void, options?: OfferOptions): Submission {
     const submission = new Submission(command, resume, options?.stream)
     if (this.tail.ended !== undefined) submission.end({ kind: "failed", error: this.tail.ended })
-    else if (!this.isActing) submission.end(NOT_SEQUENCER)
+    // Commands wait for the marker, because a refusal would add their senders' backoff to every handover.
+    else if (!this.isVerified) submission.end(NOT_SEQUENCER)
     else if (!this.queue.offer(submission, options)) submission.end({ kind: "refused", why: "overloaded" })
     else this.work.openUnsafe()
     return submission
@@ -165,6 +182,7 @@ export class Sequencer {
       if (this.isActing && this.epochRequest === undefined) yield* this.serveCommands()
       else if (!this.pipeline.isIdle) yield* this.work.await
       else if (this.epochRequest !== undefined) yield* this.serveEpochRequest(this.epochRequest)
+      else if (this.isVerified) yield* this.mark()
       // An epoch also needs verification if another agent handed the epoch over while this agent was trying to take it.
       else if (this.isHolder) yield* this.verify()
       else {
@@ -240,6 +258,23 @@ export class Sequencer {
     }
   })
 
+  /** Retries until a bucket has the epoch's marker, or until another epoch has started. */
+  private readonly mark = Effect.fnUntraced(function* (this: Sequencer) {
+    const { epoch } = this.tail.state
+    const isCurrent = (): boolean => this.tail.state.epoch === epoch
+    const untilWritten = Effect.gen({ self: this }, function* () {
+      for (let attempt = 1; isCurrent() && !(yield* this.marker.write); attempt += 1) {
+        this.queue.endAll(NOT_SEQUENCER)
+        yield* backoff(attempt)
+      }
+      if (!isCurrent()) return
+      this.isUnmarked = false
+      this.emitChange()
+    })
+    this.superseded.closeUnsafe()
+    yield* Effect.raceFirst(untilWritten, this.superseded.await)
+  })
+
   private emitChange(): void {
     for (const listener of this.changeListeners) listener()
   }
@@ -251,6 +286,7 @@ export class Sequencer {
   private endAll(error: CommitLogError): void {
     this.pipeline.end(error)
     if (this.epochRequest !== undefined) Deferred.doneUnsafe(this.epochRequest.done, Effect.succeed("not-begun"))
+    this.superseded.openUnsafe()
     this.work.openUnsafe()
     this.emitChange()
   }

@@ -37,6 +37,8 @@ export const holderField = record<EpochHolder>({
 export interface BaseView {
   /** The seq of the last applied entry, or 0 before the first. */
   readonly seq: number
+  /** The nonce of the last applied row. */
+  readonly nonce: Uuid
   /** The highest epoch seen. */
   readonly epoch: number
   /** The sequencer of the current epoch, or undefined before the first epoch. */
@@ -109,7 +111,6 @@ export type StateScalars = Readonly<
 export class BaseState implements BaseView {
   readonly shard: number
   seq = 0
-  /** The nonce of the last applied row. */
   nonce: Uuid = UUID_ZERO
   epoch = 0
   /**

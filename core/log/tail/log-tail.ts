@@ -391,7 +391,7 @@ export class LogTail {
     this.ended = error
     for (const wait of this.barriers) Deferred.doneUnsafe(wait.done, Exit.fail(error))
     for (const listener of this.endListeners) listener(error)
-    for (const slot of this.slots.takeAll()) slot.wake()
+    this.slots.wakeAll()
     this.pollSoon.openUnsafe()
     this.barrierRequested.openUnsafe()
   }

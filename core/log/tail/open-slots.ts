@@ -9,6 +9,7 @@
  * - A row runs ahead only of an anchor that is trimmed before the row's slot is. However late its INSERT arrives, it
  *   cannot leave a stray among trimmed rows, which a lagging agent would take for a loss of its own rows.
  */
+import { takeWhile } from "effect/Array"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow, type RowSpan } from "#core/ports/metadata-store.ts"
 import { type BaseState } from "#core/log/state/base-state.ts"
@@ -20,6 +21,8 @@ export interface OpenSlot {
   readonly anchor: RowSpan
   /** `lost` includes a row that is in the slot, but has no effect because its epoch had already ended. */
   outcome: "unknown" | "mine" | "lost"
+  /** True if the row's INSERT has definitely failed, and the writer will not send it again. */
+  isGivenUp?: boolean
   /** Called once the outcome is known and the listeners of the log have seen it, or when the log ends. */
   readonly wake: () => void
 }
@@ -39,6 +42,11 @@ export class OpenSlots {
   get anchor(): RowSpan {
     const { seq, nonce } = this.state
     return { lastSeq: seq, nonces: seq === 0 ? [] : [...this.earlier, nonce] }
+  }
+
+  /** The rows that may be in the log, although this agent has not applied them. They remain after the log has ended. */
+  get rowsInFlight(): ReadonlyArray<LogRow> {
+    return takeWhile(this.slots, ({ isGivenUp }) => isGivenUp !== true).map(({ row }) => row)
   }
 
   /** Adds a slot. It replaces the slots from its seq on, whose rows the writer has given up. */
@@ -73,13 +81,13 @@ export class OpenSlots {
     return this.loseAll()
   }
 
-  /** Removes and returns all slots, without deciding them. */
-  takeAll(): ReadonlyArray<OpenSlot> {
-    return this.slots.splice(0)
+  /** Wakes the writers of all slots, without deciding them. */
+  wakeAll(): void {
+    for (const slot of [...this.slots]) slot.wake()
   }
 
   private loseAll(): ReadonlyArray<OpenSlot> {
     for (const slot of this.slots) slot.outcome = "lost"
-    return this.takeAll()
+    return this.slots.splice(0)
   }
 }

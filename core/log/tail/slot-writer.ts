@@ -124,7 +124,8 @@ export class SlotWriter {
     for (let attempt = 1; ; attempt += 1) {
       if (Result.isSuccess(inserted) && inserted.success === "appended") this.tail.applyRows([row])
       else if (Result.isFailure(inserted) && isOpen()) {
-        if (attempt === 1 && this.mayGiveUp(slot, inserted.failure)) return inserted.failure
+        slot.isGivenUp = attempt === 1 && this.mayGiveUp(slot, inserted.failure)
+        if (slot.isGivenUp) return inserted.failure
         if (attempt >= logLimits.appendAttemptsMax) onDoubt?.(inserted.failure)
       }
       // Read even after the database has responded with `taken`, because an earlier delivery of this same row may have

@@ -28,6 +28,10 @@ export const METADATA_EVENTS = {
   "archive.rows_not_rescued": warning(
     "the agent could not archive its newest rows: a rebuild lacks them, unless another agent archives them"
   ),
+  "archive.statement_written": info("the stopping sequencer has recorded its last rows in the buckets"),
+  "archive.statement_failed": warning(
+    "the stopping sequencer could not record its last rows: if the database is lost now, a rebuild is incomplete"
+  ),
   "archive.copy_damaged": warning("an object of the archive is damaged in a bucket: the agent replaces that copy"),
   "archive.objects_lost": error("no bucket has some objects of the archive: the agent writes the whole archive again"),
   "archive.pages_in_use": info("the database does not respond: the agent locates older records in the archive"),

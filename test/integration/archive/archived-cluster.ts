@@ -9,6 +9,7 @@ import { ArchiveBuckets } from "#replication/archive/archive-buckets.ts"
 import { readClosedAtMs } from "#replication/archive/close-marks.ts"
 import { openArchive } from "#replication/archive/open-archive.ts"
 import { openView } from "#replication/archive/view.ts"
+import { type Fault, make as makeFaultyMetadata } from "../../fakes/faulty-metadata-store.ts"
 import { FaultPlan, make as makeFaulty } from "../../fakes/faulty-object-store.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
@@ -41,7 +42,8 @@ export const settings = settingsOf({ "membership.ttl.ms": 1_000 })
 /** `faults` applies to all buckets. */
 export const startFirstAgent = Effect.gen(function* () {
   const nowMs = yield* steppedClock
-  const metadata = yield* makeMemoryMetadata
+  const database: { fault?: Fault } = {}
+  const metadata = makeFaultyMetadata(yield* makeMemoryMetadata, () => database.fault)
   const faults = new FaultPlan()
   const stores = REGIONS.map((name) => {
     return { name, region: name, zone: name, store: makeFaulty(makeMemoryBucket({ bucket: name }), faults) }
@@ -51,5 +53,5 @@ export const startFirstAgent = Effect.gen(function* () {
     Effect.provide(startStoppable({ name: region, region, settings, metadata, stores, ...options }), logs.layer)
   const first = yield* start(REGIONS[0])
   yield* untilArchived(stores)
-  return { nowMs, metadata, faults, stores, logs, start, first }
+  return { nowMs, metadata, database, faults, stores, logs, start, first }
 })

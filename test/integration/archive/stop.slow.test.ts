@@ -9,6 +9,7 @@ import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { StopTimeLeftMs } from "#core/runtime/stop-deadline.ts"
 import { registerOwnAddress } from "#regions/broker-ids.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
+import { programLimits } from "../../../bin/limits.ts"
 import { untilStepped } from "../../support/until.ts"
 import { REGIONS, type TestAgent } from "../cluster.ts"
 import { readArchive, startFirstAgent } from "./archived-cluster.ts"
@@ -16,6 +17,8 @@ import { readArchive, startFirstAgent } from "./archived-cluster.ts"
 /** The second of two such entries would be archived only after the interval of a trickle. */
 const trickle = ({ log }: TestAgent) =>
   Effect.repeat(Effect.delay(log.submit({ kind: "allocate-producer-ids" }), 200), { times: 1 })
+
+const DOWN = { kind: "fail-before", reason: "Unavailable", outcome: "indefinite" } as const
 
 const readAgents = (store: MetadataStore["Service"]) => store.knownAgents()
 
@@ -61,6 +64,31 @@ describe("a clean stop", () => {
       yield* first.stop
       assert.closeTo(nowMs(), endMs, 200)
       assert.deepStrictEqual(logs.fieldsOf("archive.close_failed"), [{ why: "the buckets did not respond in time" }])
+    }).pipe(Effect.provideService(StopTimeLeftMs, () => deadline.leftMs()))
+  })
+})
+
+describe("a stop without the database", () => {
+  it.effect.each([
+    ["hangs", "together"],
+    ["hangs", "one after the other"],
+    ["is down", "together"]
+  ] as const)("leaves a final statement in time if it %s, and the agents stop %s", ([failure, order]) => {
+    const deadline = { leftMs: (): number => Infinity }
+    return Effect.gen(function* () {
+      const { nowMs, database, faults, logs, start, first } = yield* startFirstAgent
+      const all = [first, yield* start(REGIONS[1]), yield* start(REGIONS[2])]
+      yield* trickle(first.agent)
+      faults.add({ fault: { kind: "delay", ms: 200 } })
+      database.fault = failure === "hangs" ? { kind: "hang-before" } : DOWN
+      const stopInTime = (stop: Effect.Effect<void>) =>
+        Effect.suspend(() => {
+          const endMs = nowMs() + programLimits.agentEndMs - programLimits.agentEndReserveMs
+          deadline.leftMs = () => endMs - nowMs()
+          return stop
+        })
+      yield* Effect.forEach(all, ({ stop }) => stopInTime(stop), { concurrency: order === "together" ? 3 : 1 })
+      assert.lengthOf(logs.fieldsOf("archive.statement_written"), 1)
     }).pipe(Effect.provideService(StopTimeLeftMs, () => deadline.leftMs()))
   })
 })

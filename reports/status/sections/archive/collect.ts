@@ -19,7 +19,8 @@ const ArchiveReport = Schema.Struct({
     baseLagMs: Schema.Finite,
     repairLagMs: Schema.Finite,
     hasLateChange: Schema.Boolean,
-    failure: Schema.NullOr(Schema.String)
+    failure: Schema.NullOr(Schema.String),
+    markerFailure: Schema.optionalKey(Schema.String)
   })
 })
 type ArchiveReport = typeof ArchiveReport.Type
@@ -32,13 +33,15 @@ export const makeCollector = (status: ArchiveStatus["Service"]): Collector<Archi
       baseLagMs: Math.ceil(status.baseLagMs()),
       repairLagMs: Math.ceil(status.repairLagMs())
     }
-    return { archive: { mode: "on", archivedSeq, ...lags, hasLateChange, failure: status.failure() ?? null } }
+    const markerFailure = status.markerFailure()
+    const failures = { failure: status.failure() ?? null, ...(markerFailure === undefined ? {} : { markerFailure }) }
+    return { archive: { mode: "on", archivedSeq, ...lags, hasLateChange, ...failures } }
   },
   collect: ({ reports, nowMs }) => {
     const all = reportsWith(reports, ArchiveReport).map(({ report }) => report)
     const ofSequencer = all.find(({ sequencer }) => sequencer.isActing)?.archive
     const archive = combine(all, ofSequencer)
-    return { archive, problems: problemsOf(archive, nowMs) }
+    return { archive, problems: [...(ofSequencer ? [] : markerProblemsOf(all)), ...problemsOf(archive, nowMs)] }
   }
 })
 
@@ -60,6 +63,13 @@ const combine = (
     hasUnarchivedChange: all.some(isLate),
     failure: ofSequencer?.failure ?? null
   }
+}
+
+const markerProblemsOf = (all: ReadonlyArray<ArchiveReport>): ReadonlyArray<StatusProblem> => {
+  const [failure] = all.flatMap(({ archive }) => archive.markerFailure ?? [])
+  if (failure === undefined) return []
+  const why = `All writes fail until it can write to one bucket of the set quorum. It reports: ${failure}`
+  return [{ kind: "archive", name: "", text: "the new sequencer reaches no bucket", why, since: null }]
 }
 
 const problemsOf = (archive: ArchiveState, nowMs: number): ReadonlyArray<StatusProblem> => {

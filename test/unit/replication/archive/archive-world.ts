@@ -21,6 +21,7 @@ import { Membership } from "#regions/membership.ts"
 import { openAgentAccess } from "#replication/archive/agent-access.ts"
 import * as Archiver from "#replication/archive/archiver.ts"
 import * as Closing from "#replication/archive/closing.ts"
+import * as FinalStatement from "#replication/archive/final-statement.ts"
 import * as Reopening from "#replication/archive/reopening.ts"
 import { requireNewestHistory } from "#replication/archive/history-check.ts"
 import { custodyIn } from "#replication/archive/key-shares.ts"
@@ -65,13 +66,18 @@ export class ArchiveWorld {
   readonly #agents: Array<ReturnType<ArchiveWorld["start"]>> = []
   #processes = 0
 
-  constructor({ members = ["b1", "b2", "b3"], peerSecrets = new Array<string>(), seed = testSeed() } = {}) {
+  constructor({
+    members = ["b1", "b2", "b3"],
+    peerSecrets = new Array<string>(),
+    seed = testSeed(),
+    formatLevel = FORMAT_LEVEL
+  } = {}) {
     this.world = new World({ seed, trace: "none" })
     this.#own = this.spawn()
     this.log = this.run(makeTransactionWorld(2))
     this.cluster = this.clusterOf(members, peerSecrets)
     this.pass(0)
-    this.submit({ kind: "raise-format", level: FORMAT_LEVEL })
+    this.submit({ kind: "raise-format", level: formatLevel })
   }
 
   /** Returns what a topology file with these buckets and secrets would say. */
@@ -169,6 +175,7 @@ export class ArchiveWorld {
     })
     const layer = Archiver.layer(options).pipe(
       Layer.provide(Layer.effect(CommitLog, takeOver)),
+      Layer.provide(FinalStatement.layer(options)),
       Layer.provideMerge(Reopening.layer(options)),
       Layer.provide(Closing.layer(options)),
       Layer.provideMerge(FollowedLog.layer({ shard: 0, pollIntervalMs: HOUR_MS })),

@@ -15,6 +15,7 @@ interface Known {
   readonly repairLagMs?: number
   readonly hasLateChange?: boolean
   readonly failure?: string
+  readonly markerFailure?: string
 }
 
 const collectorOf = ({ archivedSeq = 7, lagMs = 0, hasLateChange = false, ...rest }: Known) =>
@@ -22,6 +23,7 @@ const collectorOf = ({ archivedSeq = 7, lagMs = 0, hasLateChange = false, ...res
     progress: { archivedSeq, lagMs, hasLateChange },
     failure: () => rest.failure,
     baseLagMs: () => rest.baseLagMs ?? 0,
+    markerFailure: () => rest.markerFailure,
     repairLagMs: () => rest.repairLagMs ?? 0
   })
 
@@ -54,6 +56,13 @@ describe("the archive in the status", () => {
     assert.deepStrictEqual(problemsOf(statusWith({ lagMs: 3_000 }, { hasLateChange: true })), UNARCHIVED)
     assert.deepStrictEqual(problemsOf(statusWith(undefined, { hasLateChange: true })), UNARCHIVED)
     assert.isEmpty(problemsOf(statusWith({ archivedSeq: 9 }, { hasLateChange: true })))
+  })
+
+  it("reports why no sequencer acts, if the new one reaches no bucket", () => {
+    const collector = collectorOf({ markerFailure: "b is down" })
+    const { problems } = statusOf({ [WEST]: reporting(report(collector.report!())) }, { collector })
+    assert.match(problems.find(({ kind }) => kind === "archive")!.why!, /It reports: b is down$/)
+    assert.isEmpty(problemsOf(statusWith({}, { markerFailure: "b is down" })))
   })
 
   it("reports a base only when it is overdue", () => {
