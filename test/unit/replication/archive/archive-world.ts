@@ -29,7 +29,7 @@ import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
 import { openOfflineAccess } from "#replication/recovery/succession.ts"
 import { proveArchive } from "../../../../bin/commands/metadata/archive-proof.ts"
 import { type ArchivedCluster, recoverFromArchive } from "../../../../bin/commands/metadata/from-archive.ts"
-import { type RecoverFlags } from "../../../../bin/commands/metadata/recover.ts"
+import { type RecoverFlags } from "../../../../bin/commands/metadata/recover-text.ts"
 import { openLog } from "../../../../bin/commands/shared/offline-log.ts"
 import { FaultPlan, make as makeFaulty } from "../../../fakes/faulty-object-store.ts"
 import { unpublishedMetrics } from "../../../fakes/stand-in-layers.ts"
@@ -202,16 +202,16 @@ export class ArchiveWorld {
     this.log.dropDatabase()
   }
 
-  /** By default, this is `metadata recover --accept`. It returns the whole output, including the reason for a failure. */
+  /** By default, this is `metadata recover --accept --accept-gaps`. It returns the whole output, and how it has failed. */
   command({ without, ...options }: CommandOptions): Effect.Effect<string> {
     const cluster = { ...this.cluster, existing: this.log.store, ...options }
     const buckets = cluster.buckets.filter(({ name }) => name !== without)
     let printed = ""
     const print = (text: string) => Effect.sync(() => (printed += text))
-    const command = recoverFromArchive({ ...cluster, buckets }, { accept: true, ...options }, print)
+    const command = recoverFromArchive({ ...cluster, buckets }, { accept: true, acceptGaps: true, ...options }, print)
     return Effect.matchEffect(command, {
       onSuccess: () => print(""),
-      onFailure: ({ message }) => print(`FAILED: ${message}`)
+      onFailure: ({ message, exitCode }) => print(`FAILED: ${message} (exit code ${exitCode})`)
     })
   }
 

@@ -5,13 +5,11 @@
  */
 import { Effect } from "effect"
 import { assert, it } from "vitest"
-import { movedOutIdOf, type RewriteStep } from "#core/log/features/rewrites/format.ts"
+import { outputIdOf, type RewriteStep } from "#core/log/features/rewrites/format.ts"
 import { PLACEMENT_CONFIG, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
 import { readOldRuns } from "#replication/rewrite/move/old-copy-pages.ts"
-import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
-import { readRunBatches } from "#replication/recovery/later-outputs.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { pagesOfRewrite, writeVerifiedPages } from "#replication/rewrite/swap-pages.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
@@ -31,15 +29,15 @@ const place = (w: ArchiveWorld, placement: string): void => {
 const sealMove = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld, region?: string) {
   const bucketSet = region === undefined ? QUORUM_SET : `local=${region}`
   const partition = state.topicById(TOPIC).partitions[0]
-  const runs = (yield* makeIndexWalker(log.store, state)(partition, 0)).map(({ run }) => run!)
-  const batches = Buffer.concat(yield* Effect.forEach(runs, (run) => readRunBatches(log.buckets, run)))
+  const runs = yield* log.readRuns(partition)
+  const batches = Buffer.concat(yield* log.readBatches(partition))
   const range = {
     baseOffset: 0,
     nextOffset: runs.at(-1)!.nextOffset,
     inputBytes: batches.length,
     position: batches.length
   }
-  const [planId, segmentId] = [idOf("segment", 1), movedOutIdOf(idOf("segment", 2))]
+  const [planId, segmentId] = [idOf("segment", 1), outputIdOf(idOf("segment", 2))]
   const output = { segmentId, pieces: [{ topicId: TOPIC, partition: 0, generation: 1, ...range }] }
   const plan = { kind: "move", createdAtMs: log.backup.nowMs, bucketSet, parameters: [], outputs: [output] }
   const builder = new OutputBuilder(plan, output)

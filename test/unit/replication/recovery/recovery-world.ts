@@ -1,48 +1,26 @@
-/**
- * A restored database and buckets in memory. A test writes the segments of the lost log, and runs the real recovery on
- * them.
- */
-import { Effect, Logger, Result } from "effect"
-import * as Entropy from "#backends/entropy.ts"
+/** A log in a restorable database, three buckets in memory, and builders of batches. ../archive/archive-world.ts uses them. */
+import { Effect, Logger } from "effect"
 import { make as makeMemoryBucket } from "#backends/object/memory.ts"
+import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
+import { pageKeyOf } from "#core/log/state/generations.ts"
+import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { readCurrentPage } from "#core/log/tail/current-pages.ts"
 import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
-import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { readRunBatches } from "#replication/copies/any-copy.ts"
 import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
-import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
-import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
-import { readRunBatches } from "#replication/recovery/later-outputs.ts"
-import { type RecoverFlags, recoverOpened } from "../../../../bin/commands/metadata/recover.ts"
 import { openLog } from "../../../../bin/commands/shared/offline-log.ts"
 import { makeRestorableDatabase } from "../../../fakes/restorable-database.ts"
-import { idOf, TOPIC } from "../../log/log-builders.ts"
+import { TOPIC } from "../../log/log-builders.ts"
 import { ScrubLog } from "../copies/scrub/scrub-world.ts"
 
-const BACKUP_AGE_MS = 10_000_000
-const THREE_REGIONS = { buckets: ["b1", "b2", "b3"], writes: 2, failureDomain: "region" } as const
+const LOG_AGE_MS = 10_000_000
 
 export type BatchOptions = Partial<NewBatch> & { readonly topicId?: string; readonly partition?: number }
-
-interface RecoverOptions extends Partial<RecoverFlags> {
-  readonly unavailable?: ReadonlyArray<string>
-  /** The buckets that are missing from the topology file. */
-  readonly removed?: ReadonlyArray<string>
-  /** The bucket sets that the topology file declares in addition to `quorum`. */
-  readonly otherSets?: ReadonlyArray<TopologyBucketSet>
-  readonly freeDelayMs?: number
-  /** The recovery stops when it has appended this many entries. */
-  readonly appendsMax?: number
-  /** The recovery does not see the progress notes with this prefix. */
-  readonly hiddenNotes?: string
-}
 
 const batchOf = (value: string, options: BatchOptions): Buffer =>
   buildBatch({ records: [{ key: null, value: Buffer.from(value) }], timestampMs: 5, ...options })
@@ -74,127 +52,56 @@ export const copied = (first: number, last: number, options: BatchOptions = {}):
   return buildCopy(place, Buffer.concat(batches)).batch
 }
 
-/**
- * The backup has the topic `orders` with two partitions. `names` lists all buckets, and "b2-a" is a zone of b2. Unless a
- * test raises its format level, the recovery must migrate it.
- */
-export const makeRecoveryWorld = Effect.fnUntraced(function* (
-  set: Omit<TopologyBucketSet, "name"> = THREE_REGIONS,
-  names: ReadonlyArray<string> = [...set.buckets, ...(set.moves?.to ?? [])],
-  level = 5
-) {
+/** Returns the records of these batches, as "OFFSET VALUE". */
+export const recordsIn = (batches: Buffer): Array<string> => {
+  const [records, cursor] = [new Array<string>(), new RecordCursor()]
+  batchHeader.walkBatches(batches, (at) => {
+    if (batchHeader.isControl(batches, at)) return
+    for (cursor.open(batches, at); cursor.next();) records.push(`${cursor.offset} ${String(cursor.value())}`)
+  })
+  return records
+}
+
+/** The log has the topic `orders` with two partitions. */
+export const makeRecoveryWorld = Effect.fnUntraced(function* (level = 5) {
   const { store, snapshot } = yield* makeRestorableDatabase
   const dropDatabase = snapshot()
-  const buckets = names.map((name): Bucket => ({
+  const buckets = ["b1", "b2", "b3"].map((name): Bucket => ({
     name,
-    region: name.split("-")[0]!,
+    region: name,
     zone: name,
     store: makeMemoryBucket({ bucket: name })
   }))
-  const backupMs = (yield* store.now) - BACKUP_AGE_MS
-  const backup = new ScrubLog({ store, buckets: buckets.map((bucket) => bucket.store), nowMs: backupMs })
+  const nowMs = (yield* store.now) - LOG_AGE_MS
+  const backup = new ScrubLog({ store, buckets: buckets.map((bucket) => bucket.store), nowMs })
   yield* backup.begin(level)
   const storeOf = (name: string) => buckets.find((bucket) => bucket.name === name)!.store
-  let segments = 100
+  const state = Effect.map(Effect.provide(openLog(store), Logger.layer([])), ({ tail }) => tail.state)
 
-  /** Puts a segment that was created `second` seconds after the backup. */
-  const put = Effect.fnUntraced(function* (
-    second: number,
-    batches: ReadonlyArray<SegmentBatch>,
-    {
-      holders = set.buckets,
-      bucketSet = QUORUM_SET,
-      segmentId = idOf("segment", 16 * ++segments),
-      isInBackup = false
-    } = {}
-  ) {
-    const builder = new SegmentBuilder()
-    for (const batch of batches) builder.add(batch)
-    const address = { segmentId, createdAtMs: backupMs + second * 1_000, bucketSet }
-    const key = segmentKey(address)
-    const { chunks, ...sealed } = builder.seal(address)
-    for (const name of holders) yield* storeOf(name).put(key, chunks)
-    if (isInBackup) yield* backup.settle([{ kind: "commit-segment", ...address, ...sealed, ackedBuckets: holders }])
-    return key
-  })
-
-  const open = Effect.provide(openLog(store), Logger.layer([]))
-  const state = Effect.map(open, ({ tail }) => tail.state)
-
-  /** Runs the recovery, and returns its whole output, including the reason for a failure. */
-  const recover = Effect.fnUntraced(function* ({
-    unavailable = [],
-    removed = [],
-    otherSets = [],
-    freeDelayMs = 1e9,
-    appendsMax = Infinity,
-    hiddenNotes,
-    ...flags
-  }: RecoverOptions) {
-    const sets = [{ name: QUORUM_SET, ...set }, ...otherSets]
-    const declared = buckets.filter(({ name }) => !removed.includes(name))
-    let appends = 0
-    const append: typeof store.append = (row) => (++appends > appendsMax ? Effect.succeed("taken") : store.append(row))
-    const progress = (name: string) =>
-      hiddenNotes !== undefined && name.startsWith(hiddenNotes) ? Effect.succeed(0) : store.progress(name)
-    const log = yield* open
-    const parts = {
-      store: { ...store, append, progress },
-      log,
-      declared: { buckets: declared, bucketSets: new Map(sets.map((each) => [each.name, each])) },
-      buckets: declared.filter(({ name }) => !unavailable.includes(name)),
-      entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
-      region: "b1",
-      freeDelayMs
+  /** Returns the runs in the partition's index pages and in memory. */
+  const readRuns = Effect.fnUntraced(function* (partition: PartitionState) {
+    const at = (generation: number, offset: number) => {
+      const key = pageKeyOf(partition.topic.topicId, partition.partition, generation)
+      return Effect.map(store.findIndexPage({ ...key, query: { kind: "offset", offset } }), (row) => decodeIndexPage(row!))
     }
-    let printed = ""
-    const print = (text: string) => Effect.sync(() => void (printed += text))
-    const ended = yield* Effect.result(recoverOpened(parts, { config: undefined, accept: false, ...flags }, print))
-    return Result.isFailure(ended) ? `${printed}FAILED: ${ended.failure.message}` : printed
+    const runs: Array<RunRef> = []
+    for (let offset = 0; offset < partition.highWatermark; offset = runs.at(-1)!.nextOffset) {
+      const holder = offset < partition.residentOffset ? (yield* readCurrentPage({ at }, partition, offset)).runs : partition
+      runs.push(holder.run(holder.runIndexOf(offset)))
+    }
+    return runs
   })
+
+  const readBatches = (partition: PartitionState) =>
+    Effect.flatMap(readRuns(partition), (runs) => Effect.forEach(runs, (run) => readRunBatches(buckets, run)))
 
   /** Reads a partition through the index, as "OFFSET VALUE". */
   const read = Effect.fnUntraced(function* (topic = "orders", number = 0) {
     const logState = yield* state
     const stored = logState.topicByName(topic) ?? logState.storedTopics().find(({ name }) => name === topic)
-    const partition = stored!.partitions[number]!
-    const records: Array<string> = []
-    const cursor = new RecordCursor()
-    for (let offset = 0; offset < partition.highWatermark;) {
-      for (const { run, nextOffset } of yield* makeIndexWalker(store, logState)(partition, offset)) {
-        const bytes = (yield* readRunBatches(buckets, run!))!
-        batchHeader.walkBatches(bytes, (at) => {
-          if (batchHeader.isControl(bytes, at)) return
-          for (cursor.open(bytes, at); cursor.next();) records.push(`${cursor.offset} ${String(cursor.value())}`)
-        })
-        offset = nextOffset
-      }
-    }
-    return records
+    return recordsIn(Buffer.concat(yield* readBatches(stored!.partitions[number]!)))
   })
 
   const areAgentsBlocked = Effect.map(readLosses(store, 0), isOpen)
-  return {
-    store,
-    snapshot,
-    dropDatabase,
-    buckets,
-    backup,
-    backupMs,
-    storeOf,
-    put,
-    state,
-    recover,
-    read,
-    areAgentsBlocked
-  }
-})
-
-/** In the backup, `orders` is a topic of the mirror `old`. */
-export const mirroredWorld = Effect.tap(makeRecoveryWorld(), ({ backup }) => {
-  const document = { name: "old", source: { bootstrap: "old:9092" }, topics: { include: ["*"] } }
-  return backup.append([
-    { kind: "configured", resource: mirrorResource("old"), configs: [...mirrorConfigs(document, undefined)] },
-    { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[MIRROR_CONFIG, "old"]] }
-  ])
+  return { store, snapshot, dropDatabase, buckets, backup, storeOf, state, readRuns, readBatches, read, areAgentsBlocked }
 })

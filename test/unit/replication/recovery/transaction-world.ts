@@ -18,8 +18,6 @@ import { RecordCursor } from "#core/records/record-cursor.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
-import { readRunBatches } from "#replication/recovery/later-outputs.ts"
 import { idOf, settle, TOPIC } from "../../log/log-builders.ts"
 import { SHORT_PRODUCER_IDS } from "../../log/features/transactions/transaction-driver.ts"
 import { type BatchOptions, makeRecoveryWorld, produced } from "./recovery-world.ts"
@@ -29,7 +27,7 @@ const transactionalId = "payments"
 const [groupId, BOTH] = ["billing", [0, 1].map((partition) => ({ topicId: TOPIC, partition }))]
 
 export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2, level?: number) {
-  const world = yield* makeRecoveryWorld(undefined, undefined, level)
+  const world = yield* makeRecoveryWorld(level)
   const { store, buckets, backup } = world
   let lost: MutableLogState | undefined
   let objects = 0
@@ -145,13 +143,7 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
     readCommitted: Effect.fnUntraced(function* (name = "orders") {
       const state = yield* world.state
       const read = Effect.fnUntraced(function* (partition: PartitionState) {
-        const chunks: Array<Buffer> = []
-        for (let offset = 0; offset < partition.highWatermark;) {
-          for (const { run, nextOffset } of yield* makeIndexWalker(store, state)(partition, offset)) {
-            chunks.push((yield* readRunBatches(buckets, run!))!)
-            offset = nextOffset
-          }
-        }
+        const chunks = yield* world.readBatches(partition)
         const key = abortPageKeyOf(partition.topic.topicId, partition.partition)
         const loadAborts = (_: unknown, offset: number) =>
           Effect.map(Effect.orDie(store.findIndexPage({ ...key, query: { kind: "offset", offset } })), (row) =>
