@@ -4,8 +4,11 @@
  * The test itself appends to the log (../recovery/transaction-world.ts). An *agent* is a simulated process that follows
  * that log, holds its epoch, and runs the real archiver. The commands are the real ones too.
  */
+import assert from "node:assert/strict"
 import { Cause, Context, Effect, Exit, Layer, Logger, Scope } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
+import { decorated, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
+import { startPartitions } from "#core/groups/shares/start-offsets.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
@@ -74,7 +77,7 @@ export class ArchiveWorld {
   } = {}) {
     this.world = new World({ seed, trace: "none" })
     this.#own = this.spawn()
-    this.log = this.run(makeTransactionWorld(2))
+    this.log = this.run(makeTransactionWorld())
     this.cluster = this.clusterOf(members, peerSecrets)
     this.pass(0)
     this.submit({ kind: "raise-format", level: formatLevel })
@@ -221,6 +224,41 @@ export class ArchiveWorld {
 
   rebuild(options: CommandOptions = {}): string {
     return this.recover({ command: "rebuild", ...options })
+  }
+
+  /** Runs a command, and calls `before` with the name of each call that would change the database or a bucket. */
+  watched(options: CommandOptions, before: (call: string) => Effect.Effect<void>, process = this.spawn()): string {
+    const watch = (name: string, call) =>
+      Effect.andThen(
+        Effect.suspend(() => before(name)),
+        call
+      )
+    const existing = decorated(this.log.store, (name, call) => (READ_OPERATIONS.has(name) ? call : watch(name, call)))
+    const buckets = this.cluster.buckets.map(({ store, ...bucket }) => {
+      const changes = ["put", "replace", "deleteMany"].map((name) => [name, (...all) => watch(name, store[name](...all))])
+      return { ...bucket, store: { ...store, ...Object.fromEntries(changes) } }
+    })
+    return this.recover({ ...options, existing, buckets }, process)
+  }
+
+  /** Runs a command that must write nothing, and returns its output. */
+  assertChangesNothing(options: CommandOptions, expected: RegExp): string {
+    const calls: Array<string> = []
+    const output = this.watched(options, (call) => Effect.sync(() => calls.push(call)))
+    assert.match(output, expected)
+    assert.deepEqual(calls, [])
+    return output
+  }
+
+  /** Returns the offset at which an agent would start a new `latest` share group in the first partition. */
+  findShareStart(laterMs = 0): number {
+    const [state, nowMs] = [this.stateOf(), this.run(this.log.store.now)]
+    state.shares.apply({ kind: "shares-reset", groupId: "workers", offsets: [], removed: [], ends: false })
+    let start = -1
+    const submit = ({ offsets }) => Effect.sync(() => ((start = offsets[0].offset), { result: "done" }))
+    const log = { state, submit, barrier: Effect.void, databaseMs: () => nowMs + laterMs }
+    this.run(startPartitions({ log, cluster: { region: "b1" } }, "workers", state.topicByName("orders").partitions))
+    return start
   }
 
   /** Runs `metadata check --archive`. */

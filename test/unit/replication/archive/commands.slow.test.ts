@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { afterEach, assert, beforeEach, describe, it } from "vitest"
-import { decorated, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
+import { decorated } from "#backends/metadata/store-calls.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { openLoss } from "#core/log/tail/log-history.ts"
@@ -49,30 +49,6 @@ const outcomeOf = (w: ArchiveWorld) => ({
   isBlocked: w.run(w.log.areAgentsBlocked)
 })
 
-/** Runs a command, and calls `before` with the name of each call that would change the database or a bucket. */
-const watched = (w: ArchiveWorld, options, before: (call: string) => Effect.Effect<void>, process = w.spawn()) => {
-  const watch = (name: string, call) =>
-    Effect.andThen(
-      Effect.suspend(() => before(name)),
-      call
-    )
-  const existing = decorated(w.log.store, (name, call) => (READ_OPERATIONS.has(name) ? call : watch(name, call)))
-  const buckets = w.cluster.buckets.map(({ store, ...bucket }) => {
-    const changes = ["put", "replace", "deleteMany"].map((name) => [name, (...all) => watch(name, store[name](...all))])
-    return { ...bucket, store: { ...store, ...Object.fromEntries(changes) } }
-  })
-  return w.recover({ ...options, existing, buckets }, process)
-}
-
-const assertChangesNothing = (w: ArchiveWorld, options, output: RegExp): void => {
-  const calls: Array<string> = []
-  assert.match(
-    watched(w, options, (call) => Effect.sync(() => calls.push(call))),
-    output
-  )
-  assert.deepEqual(calls, [])
-}
-
 const membersOf = (states: Record<string, string>) => {
   const members = Object.entries(states).map(([name, state]) => [
     name,
@@ -93,7 +69,7 @@ describe("rebuild", () => {
     const { w } = start()
     w.run(w.log.write([produced("f")]))
     w.crash()
-    assertChangesNothing(w, { ...REBUILD, accept: false }, /\b1 records can come back/)
+    w.assertChangesNothing({ ...REBUILD, accept: false }, /\b1 records can come back/)
     assert.include(w.rebuild(), STARTS)
     assert.deepEqual(outcomeOf(w), { ...ALL, values: "a b c d e f" })
   })
@@ -107,7 +83,7 @@ describe("rebuild", () => {
       assert.isNotEmpty(objects)
       for (const [key, bytes] of objects) {
         w.set(key, JUNK)
-        assertChangesNothing(w, REBUILD, new RegExp(`FAILED: .*${key}`))
+        w.assertChangesNothing(REBUILD, new RegExp(`FAILED: .*${key}`))
         w.set(key, bytes, ["b3"])
       }
       assert.include(w.rebuild(), STARTS)
@@ -119,14 +95,14 @@ describe("rebuild", () => {
     const { w } = start()
     w.crash()
     for (const key of w.keys("/bases/")) w.set(key, undefined)
-    assertChangesNothing(w, REBUILD, /FAILED: .*a base in .*--without-archive/)
+    w.assertChangesNothing(REBUILD, /FAILED: .*a base in .*--without-archive/)
   })
 
   it("gives up the changes after missing rows only with --accept-gaps, and finds their records", () => {
     const { w } = start()
     w.crash()
     w.set(w.keys("/log/")[1], undefined)
-    assertChangesNothing(w, REBUILD, /FAILED: .*archived rows (\d+) to \1\b/)
+    w.assertChangesNothing(REBUILD, /FAILED: .*archived rows (\d+) to \1\b/)
     assert.include(w.rebuild({ acceptGaps: true }), STARTS)
     assert.deepEqual(outcomeOf(w), { ...ALL, topics: ["orders"] })
   })
@@ -142,11 +118,11 @@ describe("rebuild", () => {
 
   it("refuses a database that has a log or running agents", () => {
     const { w, agent, restoreBackup } = start()
-    assertChangesNothing(w, REBUILD, /FAILED: .*not empty/)
+    w.assertChangesNothing(REBUILD, /FAILED: .*not empty/)
     agent.process.kill()
     restoreBackup()
     w.run(w.log.store.register(agentOf("east-1", 2), 60_000))
-    assertChangesNothing(w, {}, /FAILED: stop these agents/)
+    w.assertChangesNothing({}, /FAILED: stop these agents/)
   })
 
   it.each([
@@ -162,7 +138,7 @@ describe("rebuild", () => {
     w.crash()
     const objects = w.allObjects()
     const all: Array<string> = []
-    watched(w, REBUILD, (call) => Effect.sync(() => all.push(call)))
+    w.watched(REBUILD, (call) => Effect.sync(() => all.push(call)))
     assert.includeMembers(all, ["put", "clear", "load", "append"])
     // Both cases make the same writes until they append their first row.
     for (let writes = isClean ? all.indexOf("append") : 0; writes < all.length; writes++) {
@@ -171,7 +147,7 @@ describe("rebuild", () => {
       w.setAll(objects)
       const [process, where] = [w.spawn(), `killed before write ${writes}, ${all[writes]}`]
       let left = writes
-      watched(w, REBUILD, () => (left-- > 0 ? Effect.void : (process.kill(), Effect.never)), process)
+      w.watched(REBUILD, () => (left-- > 0 ? Effect.void : (process.kill(), Effect.never)), process)
       if (w.run(w.log.store.tail(0)).seq > 0) assert.isTrue(w.run(w.log.areAgentsBlocked), where)
       assert.include(w.rebuild(), STARTS, where)
       assert.deepEqual(outcomeOf(w), { ...ALL, values: isClean ? ALL.values : "a b c d e f" }, where)
@@ -184,7 +160,7 @@ describe("rebuild", () => {
     const { w } = start()
     w.crash()
     const process = w.spawn()
-    watched(w, REBUILD, (call) => (call === last ? (process.kill(), Effect.never) : Effect.void), process)
+    w.watched(REBUILD, (call) => (call === last ? (process.kill(), Effect.never) : Effect.void), process)
     assert.throws(() => w.start(), /has not finished.*meridian metadata rebuild/)
     assert.include(w.rebuild(), STARTS)
     w.run(openLoss(w.log.store, 0))
@@ -198,16 +174,16 @@ describe("rebuild", () => {
     w.crash()
     w.set([...w.objects("b1", "segments/").keys()][0], undefined)
     w.pass(120_000)
-    assertChangesNothing(w, { ...REBUILD, freeDelayMs: 1_000 }, /offsets 0 to 0 are lost[^]*FAILED: .*--accept-gaps/)
+    w.assertChangesNothing({ ...REBUILD, freeDelayMs: 1_000 }, /offsets 0 to 0 are lost[^]*FAILED: .*--accept-gaps/)
   })
 
   it("continues an interrupted load, which no recovery mistakes for a backup", () => {
     const { w } = start()
     w.crash()
     const [process, calls] = [w.spawn(), new Array<string>()]
-    watched(w, REBUILD, (call) => (call === "load" ? (process.kill(), Effect.never) : Effect.void), process)
-    assertChangesNothing(w, { withoutArchive: true }, /FAILED: .*interrupted/)
-    watched(w, REBUILD, (call) => Effect.sync(() => calls.push(call)))
+    w.watched(REBUILD, (call) => (call === "load" ? (process.kill(), Effect.never) : Effect.void), process)
+    w.assertChangesNothing({ withoutArchive: true }, /FAILED: .*interrupted/)
+    w.watched(REBUILD, (call) => Effect.sync(() => calls.push(call)))
     assert.notInclude(calls, "clear")
     assert.deepEqual(outcomeOf(w), ALL)
   })
@@ -269,7 +245,7 @@ describe("without a region", () => {
     w.pass(2_000)
     w.crash()
     restoreBackup()
-    assertChangesNothing(w, { declared: withFourthRegion(w), without: "b3" }, /the quorum has changed/)
+    w.assertChangesNothing({ declared: withFourthRegion(w), without: "b3" }, /the quorum has changed/)
   })
 })
 
@@ -298,7 +274,7 @@ describe("after a rebuild", () => {
       Effect.forEach(added.splice(0), ([key, bytes]) =>
         Effect.forEach(w.log.buckets, ({ store }) => Effect.orDie(store.put(key, [bytes])))
       )
-    assert.match(watched(w, REBUILD, addBase), /FAILED: .*archived more rows meanwhile/)
+    assert.match(w.watched(REBUILD, addBase), /FAILED: .*archived more rows meanwhile/)
     assert.include(w.rebuild(), STARTS)
     assert.isDefined(w.stateOf().topicByName("last"))
   })
@@ -416,10 +392,10 @@ describe("recover", () => {
     restoreBackup()
     assert.throws(() => w.start(), /metadata recover/)
     restoreBackup()
-    assertChangesNothing(w, { accept: false }, /nothing was changed/)
+    w.assertChangesNothing({ accept: false }, /nothing was changed/)
     const calls: Array<string> = []
     assert.include(
-      watched(w, {}, (call) => Effect.sync(() => calls.push(call))),
+      w.watched({}, (call) => Effect.sync(() => calls.push(call))),
       STARTS
     )
     assert.equal(calls.includes("clear"), standing !== "behind")
@@ -432,7 +408,7 @@ describe("recover", () => {
     restoreBackup()
     const [state, holder] = [w.stateOf(), { name: "other", session: idOf("nonce", 1), region: "b1" }]
     for (let row = 0; row < rows; row++) w.run(appendEffects(w.log.store, state, [{ kind: "epoch-begun", holder }]))
-    assertChangesNothing(w, {}, /FAILED: .*other rows/)
+    w.assertChangesNothing({}, /FAILED: .*other rows/)
     assert.include(w.recover({ withoutArchive: true }), STARTS)
     assert.deepEqual(outcomeOf(w), { ...ALL, topics: ["orders"] })
     assert.deepInclude(w.check(), { timeline: 2, differences: [] })
@@ -464,7 +440,7 @@ describe("recover", () => {
     w.crash()
     restoreBackup()
     w.set(w.keys(prefixOf(1, "log"))[0], undefined)
-    assertChangesNothing(w, {}, /FAILED: .*gap/)
+    w.assertChangesNothing({}, /FAILED: .*gap/)
     assert.include(w.recover({ acceptGaps: true }), STARTS)
     assert.isTrue(w.stateOf().security.credentials.rows.has("ann"))
   })

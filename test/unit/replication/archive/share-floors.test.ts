@@ -2,27 +2,15 @@
  * Goal: after a rebuild, a share group without a start offset gets no job from before the end of the archive, and skips
  * none after it. Method: the real command (archive-world.ts), and the offsets that an agent would submit.
  */
-import { Effect } from "effect"
 import { assert, it } from "vitest"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { startPartitions } from "#core/groups/shares/start-offsets.ts"
 import { bodyOf } from "../../log/checkpoint/checkpoint-builders.ts"
 import { readGolden, readGoldenBytes } from "../../log/goldens.ts"
 import { applyEffects, settle, stateWithTopic } from "../../log/log-builders.ts"
 import { ArchiveWorld } from "./archive-world.ts"
-
-const findStart = (w: ArchiveWorld, laterMs = 0): number => {
-  const [state, nowMs] = [w.stateOf(), w.run(w.log.store.now)]
-  state.shares.apply({ kind: "shares-reset", groupId: "workers", offsets: [], removed: [], ends: false })
-  let start = -1
-  const submit = ({ offsets }) => Effect.sync(() => ((start = offsets[0].offset), { result: "done" }))
-  const log = { state, submit, barrier: Effect.void, databaseMs: () => nowMs + laterMs }
-  w.run(startPartitions({ log, cluster: { region: "b1" } }, "workers", state.topicByName("orders").partitions))
-  return start
-}
 
 it("a `latest` group starts at the end of the archive, also after a second rebuild, until the floors expire", () => {
   const w = new ArchiveWorld()
@@ -31,14 +19,14 @@ it("a `latest` group starts at the end of the archive, also after a second rebui
   process.kill()
   w.write("restored")
   w.crash()
-  assert.match(w.rebuild(), /no later than the end of the archive[^]*1 records are back/)
-  assert.equal(findStart(w), 2)
+  assert.match(w.rebuild(), /restored: 1 record/)
+  assert.equal(w.findShareStart(), 2)
   w.start()
   w.write("new")
   w.crash()
   w.rebuild()
   const expiryMs = shareLogLimits.lostStartsMs + 2 * shareLogLimits.lostStartsMarginMs
-  assert.deepEqual([findStart(w), findStart(w, expiryMs)], [2, 4])
+  assert.deepEqual([w.findShareStart(), w.findShareStart(expiryMs)], [2, w.stateOf().topicByName("orders").partitions[0].highWatermark])
 })
 
 it("the format of floors never changes", () => {

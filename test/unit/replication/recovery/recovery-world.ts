@@ -63,7 +63,7 @@ export const recordsIn = (batches: Buffer): Array<string> => {
 }
 
 /** The log has the topic `orders` with two partitions. */
-export const makeRecoveryWorld = Effect.fnUntraced(function* (level = 5) {
+export const makeRecoveryWorld = Effect.fnUntraced(function* () {
   const { store, snapshot } = yield* makeRestorableDatabase
   const dropDatabase = snapshot()
   const buckets = ["b1", "b2", "b3"].map((name): Bucket => ({
@@ -74,7 +74,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (level = 5) {
   }))
   const nowMs = (yield* store.now) - LOG_AGE_MS
   const backup = new ScrubLog({ store, buckets: buckets.map((bucket) => bucket.store), nowMs })
-  yield* backup.begin(level)
+  yield* backup.begin(5)
   const storeOf = (name: string) => buckets.find((bucket) => bucket.name === name)!.store
   const state = Effect.map(Effect.provide(openLog(store), Logger.layer([])), ({ tail }) => tail.state)
 

@@ -1,7 +1,4 @@
-/**
- * Extends recovery-world.ts with transactions. Commands go through the real sequencer rules: first to the log that is
- * backed up, and after `takeBackup` to a copy of it, which the recovery never sees.
- */
+/** Extends recovery-world.ts with segments, inline commits and transactions, which go through the real sequencer rules. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
@@ -18,7 +15,7 @@ import { RecordCursor } from "#core/records/record-cursor.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { idOf, settle, TOPIC } from "../../log/log-builders.ts"
+import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { SHORT_PRODUCER_IDS } from "../../log/features/transactions/transaction-driver.ts"
 import { type BatchOptions, makeRecoveryWorld, produced } from "./recovery-world.ts"
 import { type TransactionOutcome } from "#core/segment/run-summary.ts"
@@ -26,14 +23,12 @@ import { type TransactionOutcome } from "#core/segment/run-summary.ts"
 const transactionalId = "payments"
 const [groupId, BOTH] = ["billing", [0, 1].map((partition) => ({ topicId: TOPIC, partition }))]
 
-export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2, level?: number) {
-  const world = yield* makeRecoveryWorld(level)
+export const makeTransactionWorld = Effect.fnUntraced(function* () {
+  const world = yield* makeRecoveryWorld()
   const { store, buckets, backup } = world
-  let lost: MutableLogState | undefined
   let objects = 0
-  const log = (): MutableLogState => lost ?? backup.state
-  const submit = (command: Command) =>
-    lost === undefined ? backup.settle([command]) : Effect.sync(() => void settle(log(), [command], backup.nowMs))
+  const log = (): MutableLogState => backup.state
+  const submit = (command: Command) => backup.settle([command])
   const request = () => {
     const { producerId, producerEpoch } = log().transactions.get(transactionalId)!
     return { transactionalId, producerId, producerEpoch, seenSeq: log().seq }
@@ -45,18 +40,25 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
   const putObject = (key: string, chunks: ReadonlyArray<Buffer>) =>
     Effect.forEach(buckets, (bucket) => bucket.store.put(key, chunks))
 
+  const builderOf = (batches: ReadonlyArray<SegmentBatch>): SegmentBuilder => {
+    const builder = new SegmentBuilder()
+    const transaction = { kind: "records", seenSeq: log().seq, addsPartition: true } as const
+    for (const each of batches) {
+      builder.add(
+        batchHeader.isTransactional(each.batch, 0) ? { ...each, summary: { ...each.summary, transaction } } : each
+      )
+    }
+    return builder
+  }
+
   /** Writes a segment, commits it unless `isLost`, and returns its key. `skewMs` is the error of the agent's clock. */
   const write = Effect.fnUntraced(function* (
     batches: ReadonlyArray<SegmentBatch>,
-    { isLost = false, isStale = false, skewMs = 0, bucketSet = "quorum", holders = ["b1", "b2", "b3"] } = {}
+    { isLost = false, skewMs = 0, bucketSet = "quorum", holders = ["b1", "b2", "b3"], idWith = (id: string) => id } = {}
   ) {
-    if (protocol === 1 && !isLost)
-      yield* submit({ kind: "extend-transaction", ...request(), partitions: BOTH, groupIds: [groupId] })
-    const builder = new SegmentBuilder()
-    const transaction = { kind: "records", seenSeq: isStale ? 0 : log().seq, addsPartition: protocol === 2 } as const
-    for (const each of batches)
-      builder.add(each.summary.producerId < 0 ? each : { ...each, summary: { ...each.summary, transaction } })
-    const address = { ...nextAddress(skewMs), bucketSet }
+    const builder = builderOf(batches)
+    const next = nextAddress(skewMs)
+    const address = { ...next, segmentId: idWith(next.segmentId), bucketSet }
     const { chunks, ...sealed } = builder.seal(address)
     for (const name of holders) yield* world.storeOf(name).put(segmentKey(address), chunks)
     if (!isLost) yield* submit({ kind: "commit-segment", ...address, ...sealed, ackedBuckets: ["b1", "b2"] })
@@ -65,13 +67,7 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
 
   /** Commits batches inline. */
   const writeInline = Effect.fnUntraced(function* (batches: ReadonlyArray<SegmentBatch>) {
-    const builder = new SegmentBuilder()
-    const transaction = { kind: "records", seenSeq: log().seq, addsPartition: true } as const
-    for (const each of batches) {
-      builder.add(
-        batchHeader.isTransactional(each.batch, 0) ? { ...each, summary: { ...each.summary, transaction } } : each
-      )
-    }
+    const builder = builderOf(batches)
     const { createdAtMs } = nextAddress()
     yield* submit(sealInline(builder, { segmentId: inlineIdOf(TOPIC, createdAtMs), createdAtMs }).command)
   })
@@ -102,7 +98,6 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
     submit,
     /** Starts the producer, and fences its predecessor. */
     init: Effect.gen(function* () {
-      yield* submit({ kind: "raise-format", level: 5 })
       yield* submit(SHORT_PRODUCER_IDS)
       const seenSeq = log().seq
       yield* submit({
@@ -114,7 +109,6 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
         seenSeq
       })
     }),
-    takeBackup: Effect.map(world.state, (state) => void (lost = state)),
     wait: (seconds: number): void => void (backup.nowMs += seconds * 1_000),
     /** Builds a batch of the producer's current epoch. */
     batch: (value: string, partition: number, baseSequence: number, options: BatchOptions = {}) => {
@@ -130,14 +124,13 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
         epoch: log().epoch,
         groupId,
         offsets,
-        addsGroup: protocol === 2
+        addsGroup: true
       })
     }),
     end: Effect.fnUntraced(function* (outcome: TransactionOutcome) {
-      yield* submit({ kind: "end-transaction", ...request(), outcome, bumpsEpoch: protocol === 2 })
+      yield* submit({ kind: "end-transaction", ...request(), outcome, bumpsEpoch: true })
       assert.isEmpty(log().transactions.openValues())
     }),
-    remove: (key: string) => Effect.forEach(buckets, (bucket) => bucket.store.deleteMany([key])),
     committedOffset: Effect.map(world.state, (state) => state.group(groupId)?.offsets.get(TOPIC, 0)?.offset),
     /** Returns what a `read_committed` consumer gets from each partition of a topic. */
     readCommitted: Effect.fnUntraced(function* (name = "orders") {

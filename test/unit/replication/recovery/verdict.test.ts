@@ -1,0 +1,233 @@
+/**
+ * Goal: a complete rebuild changes nothing that clients can see. An incomplete one needs consent, and then keeps clients from
+ * relying on the lost rows. Method: the real command on the same cluster, whose sequencer stops or is killed.
+ */
+import { Effect } from "effect"
+import { assert, describe, it } from "vitest"
+import { decorated } from "#backends/metadata/store-calls.ts"
+import { fedBackTopicsOf, unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
+import * as config from "#core/model/mirror-config.ts"
+import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
+import { recoveryLimits } from "#replication/recovery/limits.ts"
+import { promotionCommandOf } from "../../log/features/feeds/feed-builders.ts"
+import { batchOf, commitOf, createTopicOf, idOf, runOf, TOPIC } from "../../log/log-builders.ts"
+import { STARTS } from "../archive/archive-world.ts"
+import { produced, sequenced } from "./recovery-world.ts"
+import { SalvageWorld } from "./salvage-world.ts"
+
+const REBUILD = { command: "rebuild", acceptGaps: false } as const
+const { offsetsSkipped, skipSpanMs } = recoveryLimits
+
+/** `orders` is fed back and has an open transaction, and `copy` is a mirror topic. */
+const startBusy = () => {
+  const w = new SalvageWorld()
+  w.submit(createTopicOf("copy", 2))
+  w.configure({ [config.MIRROR_CONFIG]: "old" }, idOf("topic", 2))
+  w.submit(promotionCommandOf(w.state, { isFedBack: true }))
+  const agent = w.start()
+  w.write("a")
+  w.run(w.log.init)
+  w.run(Effect.andThen(w.log.write([w.log.batch("open", 1, 0)]), w.log.stage(7)))
+  w.pass(2_000)
+  return { w, agent }
+}
+
+const visibleIn = (w: SalvageWorld) => {
+  const state = w.stateOf()
+  return {
+    topics: state.topics().map(({ name, configs, partitions }) => [name, configs, partitions.map((each) => each.highWatermark)]),
+    open: state.transactions.openValues().map(({ transactionalId, producerId, producerEpoch }) => [transactionalId, producerId, producerEpoch]),
+    fedBack: fedBackTopicsOf(state, "old").length,
+    shareFloors: state.shareFloors
+  }
+}
+
+describe("a complete rebuild", () => {
+  it("needs no consent, reports a few lines without a warning, and changes nothing that clients see", () => {
+    const { w, agent } = startBusy()
+    agent.stop()
+    const before = visibleIn(w)
+    assert.deepInclude(before, { fedBack: 1 })
+    assert.lengthOf(before.open, 1)
+    w.crash()
+    const verdict = "complete: the archive has every acknowledged commit, because the agents have stopped cleanly"
+    const linesOf = (report: string) => report.replace(/^the archive ends at row .*\n/, "").trimEnd().split("\n")
+    const dryRun = w.assertChangesNothing({ ...REBUILD, accept: false }, /^/)
+    assert.deepEqual(linesOf(dryRun), [verdict, "nothing was changed: `meridian metadata rebuild --accept` rebuilds the database"])
+    assert.deepEqual(linesOf(w.rebuild(REBUILD)), [verdict, STARTS])
+    assert.deepEqual(visibleIn(w), before)
+    assert.deepEqual([w.values(), w.refused(), w.areAgentsBlocked], ["a", [], false])
+  })
+
+  it("does not restore a write that had failed before the agents stopped", () => {
+    const { w, agent } = startBusy()
+    w.lose("failed")
+    w.pass(2_000)
+    agent.stop()
+    w.crash()
+    assert.match(w.rebuild({ acceptGaps: true }), /^complete: [^]*agents can start now/m)
+    assert.equal(w.values(), "a")
+  })
+
+  it("is not claimed if a segment was written after the agents had stopped", () => {
+    const { w, agent } = startBusy()
+    agent.stop()
+    w.pass(2_000)
+    const key = w.lose("later")
+    w.crash()
+    w.assertChangesNothing(REBUILD, new RegExp(`^incomplete after .*: ${key} was written after[^]*FAILED`, "m"))
+  })
+
+  it("is not claimed without the archive", () => {
+    const { w, agent } = startBusy()
+    agent.stop()
+    w.assertChangesNothing({ acceptGaps: false, withoutArchive: true }, /^incomplete after .*: without an archive[^]*FAILED/m)
+  })
+})
+
+describe("an incomplete rebuild", () => {
+  it.each([false, true])("fails and changes nothing without --accept-gaps (--accept: %s)", (accept) => {
+    const { w } = startBusy()
+    const verdict = `incomplete after ${isoTime(w.state.timeMs)}: `
+    w.crash()
+    w.lose("b", { holders: ["b1"] })
+    w.lose([sequenced("c", 0), sequenced("refused", 5)])
+    const report = w.assertChangesNothing({ ...REBUILD, accept }, /FAILED: .* add --accept-gaps \(exit code 1\)/)
+    assert.include(report, verdict)
+    assert.match(report, /^can be missing: [^]*^restored: 2 records[^]*rebuild --accept --accept-gaps`/m)
+  })
+
+  it("succeeds and changes nothing in a dry run with --accept-gaps", () => {
+    const { w } = startBusy()
+    w.crash()
+    assert.notInclude(w.assertChangesNothing({ command: "rebuild", accept: false }, /nothing was changed/), "FAILED")
+  })
+
+  it("needs --accept-gaps again when it is resumed", () => {
+    const { w } = startBusy()
+    w.lose("b", { holders: ["b1"] })
+    w.crash()
+    const end = w.faults.b2.add({ keyPrefix: "segments/", fault: { kind: "storage-full" } })
+    const [verdict] = /^incomplete after \S+:/m.exec(w.rebuild())!
+    end()
+    w.assertChangesNothing(REBUILD, new RegExp(`${verdict}[^]*FAILED: .*--accept-gaps`))
+    assert.isTrue(w.areAgentsBlocked)
+  })
+
+  it("stops if the verdict changes while it waits for the agents of the old database", () => {
+    const { w, agent } = startBusy()
+    agent.stop()
+    const existing = w.newDatabase()
+    const create = Effect.suspend(() => Effect.as(Effect.orDie(w.log.write([produced("late")], { skewMs: 5_000, isLost: true })), existing))
+    assert.match(w.rebuild({ ...REBUILD, existing: undefined, create }), /^complete: [^]*^incomplete after [^]*FAILED: the verdict has changed/m)
+    assert.throws(() => w.start({ store: existing }), /has not finished/)
+  })
+
+  it("names a bucket that was recreated after the end of the archive", () => {
+    const { w } = startBusy()
+    const emptySinceMs = w.state.timeMs + 1_000
+    w.set(CLUSTER_KEY, encodeIdentity({ clusterId: w.state.clusterId!, id: "0c".repeat(16), emptySinceMs }), ["b1"])
+    assert.include(w.salvage(), `can be missing: the segments that only bucket b1 had before ${isoTime(emptySinceMs)}`)
+  })
+
+  it("skips offsets in every partition that is not a mirror's, and more of them after a longer outage", () => {
+    const { w } = startBusy()
+    w.submit(createTopicOf("deleted", 3, 1))
+    w.submit({ kind: "delete-topic", topicId: idOf("topic", 3), mayBeDone: false })
+    w.pass(2_000)
+    w.crash()
+    w.lose([produced("b"), produced("new", { partition: 2 })])
+    w.pass(2 * skipSpanMs)
+    const count = 3 * offsetsSkipped
+    assert.include(w.salvage(), `skips ${count} offsets`)
+    assert.deepEqual(w.run(w.log.read()), ["0 a", `${count + 1} b`])
+    const ends = w.stateOf().storedTopics().map(({ name, partitions }) => [name, partitions.map((each) => each.highWatermark)])
+    assert.deepEqual(Object.fromEntries(ends), { orders: [count + 2, count + 2, count + 1], copy: [0, 0], deleted: [count] })
+  })
+
+  it("aborts open transactions with their offsets, and names their applications", () => {
+    const { w } = startBusy()
+    const report = w.salvage()
+    assert.include(report, 'aborted: 1 open transaction\nrestart: every application with a transactional id, including "payments"')
+    assert.deepEqual([w.run(w.log.readCommitted()), w.run(w.log.committedOffset)], [["a", ""], undefined])
+  })
+
+  it.each(["the archive", "only the lost rows"])("fences a transactional producer that %s knew", (knower) => {
+    const w = new SalvageWorld()
+    if (knower === "the archive") w.run(w.log.init)
+    w.endArchive().run(w.log.init)
+    const { producerId, producerEpoch } = w.state.transactions.get("payments")!
+    w.salvage()
+    const state = w.stateOf()
+    const request = { transactionalId: "payments", producerId, producerEpoch, seenSeq: state.seq }
+    const commands = [
+      { kind: "extend-transaction", ...request, partitions: [{ topicId: TOPIC, partition: 0 }], groupIds: [] },
+      { kind: "end-transaction", ...request, outcome: "committed", bumpsEpoch: true },
+      { kind: "init-producer", ...request, owner: 0, timeoutMs: 60_000, current: { producerId, producerEpoch } }
+    ] as const
+    const results = commands.map((command) => decide(state, [command], { nowMs: state.timeMs }).results[0]!.result)
+    assert.deepEqual(results, ["fenced", "fenced", "fenced"])
+    assert.isAbove(state.nextProducerId, producerId)
+  })
+
+  it("lets an idempotent producer continue after its lost batches", () => {
+    const w = new SalvageWorld()
+    w.endArchive().lose([sequenced("a", 0)])
+    assert.notInclude(w.salvage(), "librdkafka")
+    const state = w.stateOf()
+    const run = runOf([batchOf({ producerId: 1, producerEpoch: 0, baseSequence: 5 })])
+    const commit = { ...commitOf(9, [run]), createdAtMs: state.timeMs }
+    assert.equal(decide(state, [commit], { nowMs: state.timeMs }).results[0]!.runs[0][0].result, "accepted")
+  })
+
+  it("names the producers that cannot continue at an older format level", () => {
+    const w = new SalvageWorld({ formatLevel: 6 })
+    assert.include(w.endArchive().salvage(), "restart: idempotent producers that use librdkafka")
+  })
+})
+
+describe("after an incomplete rebuild, the owner of a topic", () => {
+  const MIRRORED = { [config.MIRROR_CONFIG]: "old" }
+  const SEALED = { ...MIRRORED, [config.MIRROR_SEALED_CONFIG]: config.SEALED_DRAINED }
+
+  it.each([
+    ["fed back", "unconfirmed", {}, true],
+    ["held for a rollback", "unconfirmed", { [config.MIRROR_HOLD_CONFIG]: "1 hold" }, true],
+    ["sealed", "unconfirmed", SEALED, undefined],
+    ["sealed, with its promotion recorded", "unconfirmed", SEALED, true],
+    ["mirrored", "the source", MIRRORED, undefined],
+    ["rolled back", "the source", { ...MIRRORED, [config.MIRROR_TERM_CONFIG]: "1" }, true],
+    ["promoted without a way back", "this cluster", {}, false]
+  ])("that was %s is %s", (_, owner, configs, isFedBack) => {
+    const w = new SalvageWorld()
+    if (isFedBack !== undefined) w.submit(promotionCommandOf(w.state, { isFedBack }))
+    w.configure(configs)
+    w.endArchive().lose("own")
+    assert.equal(w.salvage().includes("meridian mirror confirm-owner old --topic orders"), owner === "unconfirmed")
+    const state = w.stateOf()
+    const topic = state.topicById(TOPIC)!
+    const ownerHere = unconfirmedMirrorOf(topic) === "old" ? "unconfirmed" : "this cluster"
+    assert.equal(topic.configs.has(config.MIRROR_CONFIG) ? "the source" : ownerHere, owner)
+    assert.isEmpty(fedBackTopicsOf(state, "old"))
+    assert.sameMembers([w.values(), ...w.refused()].filter(Boolean), [w.values() === "own" ? "own" : "mirror: own in b1,b2"])
+  })
+})
+
+it("every slow step reports its progress", () => {
+  const { w } = startBusy()
+  w.flushIndex()
+  w.pass(2_000)
+  w.crash()
+  w.lose("b")
+  const delayMs = recoveryLimits.progressMs + 1
+  for (const plan of Object.values(w.faults)) plan.add({ fault: { kind: "delay", ms: 2_000 } })
+  const existing = decorated(w.log.store, (_, call) => Effect.delay(call, delayMs))
+  const report = w.rebuild({ existing })
+  assert.include(report, STARTS)
+  const steps = new Set(Array.from(report.matchAll(/^(.*?): .*after \d+ s$/gm), ([, label]) => label))
+  assert.includeMembers([...steps], ["reading the archive", "loading the archive", "replaying the archive", "salvaging segments", "archiving the database"])
+  assert.match(report, /^salvaging segments: \d records? restored, up to \S+ after 5 s$/m)
+  assert.match(report, /^loading the archive: \d+ ?% after \d+ s$/m)
+})
