@@ -19,6 +19,7 @@ import { agentWaits } from "./database/database-agents.ts"
 import { cutSequencer, killedDatabase, resetConnections } from "./database/database-outage.ts"
 import { readsWithoutDatabase } from "./database/database-reads.ts"
 import { cockroachdbContainer, cockroachdbStore, postgresOperations, postgresStore } from "./database/database-store.ts"
+import { clientsAfterLostRows } from "./database/lost-rows.ts"
 import { rebuildUnderLoad } from "./database/rebuild-under-load.ts"
 import { restoreAfterMerges } from "./database/restore-after-merges.ts"
 import { sqlGrammar } from "./database/sql-grammar.ts"
@@ -131,6 +132,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   changeDatabase,
   ...rebuildsOfReleases,
   rebuildUnderLoad,
+  clientsAfterLostRows,
   shadowMode,
   prometheus,
   chartValues,

@@ -1,5 +1,5 @@
-/** A running program of test/peers/outage-clients, in the clients' network namespace. */
-import { eachLine, type Running, start } from "../../peers/child-process.ts"
+/** A running program of test/peers/outage-clients, by default in the clients' network namespace. */
+import { eachLine, type Running, start, type StartOptions } from "../../peers/child-process.ts"
 import { type Command } from "../../peers/numbered-clients/numbered-clients.ts"
 import { type NumberRecord } from "./ledger.ts"
 import { CLIENTS } from "./network.ts"
@@ -11,7 +11,8 @@ export class ClientProcess {
   constructor(
     { program, args, env = {} }: Command,
     logFile: string,
-    onRead: (topic: string, record: NumberRecord) => void
+    onRead: (topic: string, record: NumberRecord) => void,
+    surroundings: Pick<StartOptions, "network"> = { network: CLIENTS }
   ) {
     const onStdout = eachLine((line) => {
       const [actor = "", kind, ...words] = line.split(" ")
@@ -24,7 +25,7 @@ export class ClientProcess {
       if (kind === "ok") call?.resolve()
       else call?.reject(new Error(`${actor} ${call.command}: ${words.join(" ")}`))
     })
-    this.running = start(program, args, { env, logFile, network: CLIENTS, stdin: "pipe", onStdout })
+    this.running = start(program, args, { env, logFile, ...surroundings, stdin: "pipe", onStdout })
   }
 
   call(actor: string, command: string, ...args: ReadonlyArray<string | number>): Promise<void> {

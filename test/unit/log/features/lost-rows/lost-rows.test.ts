@@ -6,8 +6,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import { acceptedBatches, isRunValid } from "#core/fetch/run-bytes.ts"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
+import { writeProducers } from "#core/log/checkpoint/partition-codec.ts"
 import { LOST_BATCHES_FORMAT } from "#core/log/features/lost-rows/feature.ts"
 import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { type Configs } from "#core/log/format/resource.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -18,7 +20,7 @@ import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { digest } from "../../../../support/log-digest.ts"
 import { restored } from "../../checkpoint/checkpoint-builders.ts"
-import { readGoldenBytes } from "../../goldens.ts"
+import { readGolden, readGoldenBytes } from "../../goldens.ts"
 import {
   applyEffects,
   batchOf,
@@ -174,7 +176,14 @@ describe("note-lost-batches", () => {
     assert.throws(() => checkedEntry(state, decide(state, [NOTE], { nowMs: NOW_MS }).effects, state.epoch), /level/)
   })
 
-  it("keeps its stored format", () => {
+  it("keeps the checkpoint format of a producer that may skip", () => {
+    const state = stateAfterLoss()
+    const writer = new EntryWriter()
+    writeProducers(writer, partitionsOf(state)[0]!, state)
+    assert.equal(writer.written().toString("hex"), readGolden("checkpoint-producers-lost-batches"))
+  })
+
+  it("keeps the format of its effect", () => {
     const effects = [{ kind: "lost-batches-noted" }] as const
     assert.deepEqual(decodeEntry(readGoldenBytes("entry-v1-lost-batches")), effects)
     assert.deepEqual(Buffer.from(encodeEntry(effects)), readGoldenBytes("entry-v1-lost-batches"))
