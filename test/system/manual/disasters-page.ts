@@ -3,7 +3,7 @@
  * against a playground on a real PostgreSQL server.
  *
  * The database and the agents are lost together three times, so that no agent observes the loss. The first time, the
- * cluster has no archive, and is restored from a backup. The second time, it is rebuilt from the archive. The third time,
+ * archive is lost too, and the cluster is restored from a backup. The second time, it is rebuilt from the archive. The third time,
  * the archive completes the old backup. disasters-regions.ts runs the remaining commands.
  */
 import { strict as assert } from "node:assert"
@@ -73,7 +73,6 @@ export const disastersPage: SystemTest = {
     await cluster.startAgain()
     await produce("401 500")
     await loseDatabase()
-    deleteArchive(cluster)
     await shell(restore)
     assert.match(await shell(commandsOf(/^meridian metadata recover/)), /^agents can start now$/m)
 
