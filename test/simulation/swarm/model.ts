@@ -11,7 +11,6 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
-import { endsWithRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { reservationResource } from "#core/log/features/ownership/reserved-names.ts"
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"
@@ -263,9 +262,9 @@ export class Model {
     return effects
   }
 
-  /** Restates the manual's rule. A recovery restores records whatever the configs are, and so does not count. */
+  /** Restates the manual's rule. */
   #checkInline(effects: ReadonlyArray<LogEffect>): void {
-    if (endsWithRecovery(this.state) || effects.some(({ kind }) => kind === "configured")) return
+    if (effects.some(({ kind }) => kind === "configured")) return
     const byDefault = this.state.configsOf(ALL_BROKERS).get("meridian.inline.auto.enable")
     for (const run of effects.flatMap((effect) => (effect.kind === "inline-committed" ? effect.runs : []))) {
       const topic = this.state.topicById(run.topicId)
@@ -334,11 +333,9 @@ export class Model {
     if (placement === "async") this.everAsync.add(name)
     if (configs.get("meridian.inline") === "false" && this.state.formatLevel >= 7) this.#optOuts.add(name)
     else this.#optOuts.delete(name)
-    // The buckets do not show a recovery whether an unpinned topic became `async`.
-    const meant = placement === "quorum" && endsWithRecovery(this.state) ? [placement, "async"] : [placement]
     const isRequested = this.requested.placements.some(
       (each) =>
-        meant.includes(each.placement) && (each.topic === name || (each.topic === undefined && this.owners.has(name)))
+        each.placement === placement && (each.topic === name || (each.topic === undefined && this.owners.has(name)))
     )
     if (isRequested && this.#pins.get(name)?.region !== region) this.#liftPin(name)
     if (region === undefined || this.#pins.get(name)?.isLifted === false) return
