@@ -261,7 +261,7 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
       ...(scenario.frees === true
         ? { ...FREE_SETTINGS, mergeDelayMs: streamOf(seed, "plan/merge").pick([0, 300, 1_000]) }
         : {}),
-      ...(restore !== undefined && ofRestore.chance(0.25) ? { freeDelayMs: LONG_FREE_DELAY_MS } : {}),
+      ...(restore?.withoutArchive === true ? { freeDelayMs: LONG_FREE_DELAY_MS } : {}),
       compactionKeysMax: streamOf(seed, "plan/keys").pick([5, 15, 1_000]),
       ...(keepsMs === undefined
         ? {}
@@ -396,7 +396,8 @@ const restoreOf = (
   // The first three buckets are those that segments are written to.
   const recreated = random.chance(0.3) ? ground.buckets[random.below(3)] : undefined
   const promoteAfterMs = scenario.hasMirror === true && random.chance(0.7) ? random.between(0, ageMs / 5) : undefined
-  return { kind, ageMs, recreated, promoteAfterMs, activeMs: after.activeMs, schedule }
+  const withoutArchive = random.chance(0.5)
+  return { kind, ageMs, withoutArchive, recreated, promoteAfterMs, activeMs: after.activeMs, schedule }
 }
 
 /** Replaces at most one bucket, once. With two replaced buckets, a segment could lose all of its copies. */

@@ -351,7 +351,7 @@ class Simulation {
     world.runUntil(beganAtMs + this.plan.activeMs)
     if (restore !== undefined) {
       this.#isOver = true
-      return restore.run(() => this.#injector.healAll())
+      return restore.run(this.#injector)
     }
     if (this.plan.isOtherwiseWell) this.available.check(this.plan.schedule, beganAtMs)
     if (this.plan.placements?.kind === "outage") this.independent.check(this.plan.schedule, beganAtMs)

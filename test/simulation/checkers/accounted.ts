@@ -1,129 +1,165 @@
 /**
- * The rule of a recovery: it accounts for every segment in every bucket. Each segment that the backup lacks is
- * committed, or is listed as left out, in the dry run too. Each batch of a producer in a committed segment is restored,
- * or the log has its records from another batch. Each copy of a mirror is restored, is in the log already, or is listed
- * as refused. The retries of an idempotent producer are restored only once.
+ * The rules of a salvage (rebuilt.ts).
  *
- * The segments are taken from the buckets themselves, so the rule also covers those that the lost log never committed.
+ * - Each batch that the lost rows had accepted is in the new log, or in a refused object of its segment's set. Only if the
+ *   command could not read it or make it durable may it stay in a skipped segment, as the copies of a mirror do.
+ * - A batch without a producer id is refused only because of its topic.
+ * - No record of a local set is restored to a topic that is not pinned there.
+ * - Refused objects and skipped segments still exist at the end of the run.
  */
-import { isPackId } from "#core/log/features/inline/format.ts"
-import { isOutputId } from "#core/log/features/rewrites/format.ts"
-import { parseSegmentKey } from "#core/segment/segment-key.ts"
-import { type Simulation } from "../simulation.ts"
-import { type Transcript } from "../workload/recoverer.ts"
-import { type CommittedBatch, textOf, type Timeline } from "./timeline.ts"
-import { type CommittedRun } from "#core/log/format/run.ts"
+import { isMirrored, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
+import { bucketSetOfTopic, isLocalSet, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
+import { parseRefusedKey, REFUSED_PREFIX } from "#replication/recovery/refused-keys.ts"
+import { isInRange, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
+import { CheckFailed } from "../engine/check-failed.ts"
+import { type SimBucket } from "../outside/bucket.ts"
+import { type Loss, type RebuildParts } from "./rebuilt.ts"
+import { type CommittedBatch, INLINE, type Timeline } from "./timeline.ts"
+
+interface RefusedObject {
+  readonly key: string
+  readonly body: Buffer
+}
 
 export class Accounting {
-  readonly #simulation: Simulation
-  readonly #restored: Timeline
-  /** The segments that the backup can still commit, with the buckets that have an object of that key. */
-  readonly #holders = new Map<string, Array<string>>()
-  /** The buckets that had a valid copy of each of these segments. */
-  readonly #validHolders = new Map<string, ReadonlyArray<string>>()
-  readonly #batchesInBackup: number
+  readonly #parts: RebuildParts
+  readonly #loss: Loss
+  /** The buckets that had a valid copy of each segment of the lost log before the command. */
+  readonly #holders = new Map<string, ReadonlyArray<SimBucket>>()
+  /** The objects that have the only copies of lost records. */
+  readonly #keptKeys = new Set<string>()
 
-  /** Construct this before the recovery runs. */
-  constructor(simulation: Simulation, restored: Timeline) {
-    this.#simulation = simulation
-    this.#restored = restored
-    this.#batchesInBackup = restored.batches.length
-    const { segments } = restored.state
-    for (const bucket of simulation.cluster.buckets) {
-      for (const key of bucket.keys("segments/")) {
-        const { segmentId, createdAtMs } = parseSegmentKey(key)!
-        if (createdAtMs <= segments.forgottenMs || segments.has(segmentId) || isOutputId(segmentId)) continue
-        // A recovery reads packs, but writes new markers instead of committing them (transactions/recovered.ts).
-        if (isPackId(segmentId)) continue
-        this.#holders.set(key, [...(this.#holders.get(key) ?? []), bucket.truth.bucket])
-      }
-    }
-    for (const [key, holders] of this.#holders) {
-      const body = simulation.scrubbing.bodyOf(key)
-      const isValid = (name: string) =>
-        body !== undefined && simulation.cluster.bucketNamed(name).stored(key)?.equals(body)
-      this.#validHolders.set(key, holders.filter(isValid))
+  constructor(parts: RebuildParts, loss: Loss) {
+    this.#parts = parts
+    this.#loss = loss
+    for (const { effect } of loss.lost.references.segments.values()) {
+      const key = segmentKey(effect)
+      const body = parts.bodyOf(key)
+      this.#holders.set(key, body ? parts.cluster.buckets.filter((bucket) => bucket.stored(key)?.equals(body)) : [])
     }
   }
 
-  /** Call this after the recovery. */
-  check({ dryRun, all, away }: Transcript): void {
-    const { world, cluster, scrubbing } = this.#simulation
-    for (const [key, holders] of this.#holders) {
-      const available = holders.filter((name) => name !== away)
-      // If only the unavailable bucket had it, the check of the acknowledged records applies (restored.ts).
-      if (available.length === 0) continue
-      const facts = { key, holders }
-      const committed = this.#restored.references.segments.get(parseSegmentKey(key)!.segmentId)?.effect
-      if (committed !== undefined) {
-        const isListed = all.includes(`refused: ${key}:`)
-        if (!isListed && !committed.runs.every((run) => this.#isCopyInLog(run))) {
-          return world.fail("accounted", "a mirror's copy is refused, and the recovery does not list it", facts)
-        }
-        continue
-      }
-      if (!dryRun.includes(`left out: ${key}:`)) {
-        return world.fail("accounted", "a segment is neither committed nor listed in the dry run", facts)
-      }
-      const body = scrubbing.bodyOf(key)
-      if (body !== undefined && available.some((name) => cluster.bucketNamed(name).stored(key)?.equals(body))) {
-        return world.fail("accounted", "a segment with a valid copy is left out", facts)
-      }
+  /** Call this right after the command. */
+  check(rebuilt: Timeline, keptSeq: number): void {
+    const { lost } = this.#loss
+    const isLater = ({ seq, result }: CommittedBatch): boolean => seq > keptSeq && result === "accepted"
+    const restored = rebuilt.batches.filter(isLater)
+    for (const batch of restored) checkPlaced(rebuilt, batch)
+    const refused = this.#readRefused()
+    for (const batch of lost.batches.filter(isLater)) {
+      const outcome = restored.some((other) => isSame(batch, other))
+        ? "restored"
+        : (this.#findRefused(rebuilt, batch, refused) ?? this.#skip(rebuilt, batch))
+      this.#parts.count(`batches of lost rows that are ${outcome}`)
+    }
+    for (const { segmentKey: key, seq, isCopy } of lost.records.values().flatMap((records) => records.values()))
+      if (isCopy && seq > keptSeq) this.#keep(rebuilt, key)
+  }
+
+  /** A later rebuild may have salvaged a skipped segment. It is then garbage like any other. */
+  checkKept({ references }: Timeline): void {
+    for (const key of this.#keptKeys) {
+      const segmentId = parseSegmentKey(key)?.segmentId
+      if (segmentId !== undefined && references.segments.has(segmentId)) continue
+      if (!this.#parts.cluster.buckets.some((bucket) => bucket.everStored(key) !== undefined))
+        throw new CheckFailed("accounted", "an object with the only copy of lost records is deleted", { key })
     }
   }
 
-  /** Checks that the log has the records of every batch of a producer that the recovery has dropped. */
-  checkDuplicates(): void {
-    const { world, acknowledgements } = this.#simulation
-    const { batches, state } = this.#restored
-    const inLog = new Set(batches.filter(({ result }) => result === "accepted").flatMap(placedRecordsOf))
-    for (const batch of batches.slice(this.#batchesInBackup)) {
-      // The batches of transactions have their own rules (transactions/recovered.ts).
-      if (batch.isTransactional) continue
-      if (placedRecordsOf(batch).every((record) => inLog.has(record))) continue
-      if (batch.result === "unknownTopic" && state.topicById(batch.topicId) === undefined) continue
-      // The proof for an old sequence assumes that the producer follows the protocol.
-      if (batch.result === "duplicateWithoutOffset" && acknowledgements.strays.has(batch.records[0]!.value!)) continue
-      return world.fail("accounted", "a batch is dropped as a duplicate, but the log lacks its records", { ...batch })
-    }
+  #readRefused(): ReadonlyArray<RefusedObject> {
+    return this.#parts.cluster.buckets.flatMap((bucket) =>
+      bucket.keys(REFUSED_PREFIX).map((key) => {
+        if ((regionOfLocalSet(parseRefusedKey(key)!.bucketSet) ?? bucket.region) !== bucket.region)
+          throw new CheckFailed("resident", "refused records leave their region", { key, bucket: bucket.name })
+        return { key, body: bucket.stored(key)! }
+      })
+    )
   }
 
-  /**
-   * Checks that the recovery restores no record of an idempotent producer twice, apart from the cases in
-   * docs/reference/recovery.md#duplicates-and-order.
-   */
-  checkDoubles({ away }: Transcript, gone: ReadonlySet<string>): void {
-    const { world, plan, acknowledgements } = this.#simulation
-    const producers = new Set(plan.producers.filter((each) => each.repeatsRecords).map(({ index }) => String(index)))
-    const isSeenLate = ({ segmentKey }: CommittedBatch): boolean =>
-      this.#validHolders.get(segmentKey)?.some((name) => name !== away) !== true
-    const isUnreadable = ({ segmentKey, topicId, partition, nextOffset }: CommittedBatch): boolean =>
-      gone.has(segmentKey) ||
-      nextOffset <= this.#restored.state.storedTopicById(topicId)!.partitions[partition]!.logStartOffset
-    const firsts = new Map<string, CommittedBatch>()
-    /** The producers of partitions whose sequence in the log comes from a batch that violates the protocol. */
-    const misled = new Set<string>()
-    for (const [index, batch] of this.#restored.batches.entries()) {
-      const { key, value } = batch.records[0]!
-      const [producer = ""] = value?.split(":") ?? []
-      if (batch.result !== "accepted" || key !== undefined || !producers.has(producer)) continue
-      const place = `${batch.topicId}/${batch.partition} ${producer}`
-      if (batch.isSequenced && acknowledgements.strays.has(value!)) misled.add(place)
-      const [record] = placedRecordsOf(batch)
-      const first = firsts.get(record!)
-      if (first === undefined) firsts.set(record!, batch)
-      else if (index >= this.#batchesInBackup && !misled.has(place) && !isSeenLate(batch) && !isUnreadable(first)) {
-        return world.fail("accounted", "a retry of an idempotent producer is restored twice", { first, second: batch })
-      }
-    }
+  #findRefused(rebuilt: Timeline, batch: CommittedBatch, refused: ReadonlyArray<RefusedObject>): string | undefined {
+    const segment = parseSegmentKey(batch.segmentKey)
+    const found = refused.find(
+      ({ key, body }) => key.includes(segment?.segmentId ?? "") && body.includes(batch.recordBytes)
+    )
+    if (found === undefined) return undefined
+    const { bucketSet, reason } = parseRefusedKey(found.key)!
+    if (bucketSet !== (segment?.bucketSet ?? bucketSet))
+      throw new CheckFailed("resident", "refused records are in another bucket set", { key: found.key })
+    if (!batch.isSequenced && !mayRefuseAll(rebuilt, batch))
+      throw new CheckFailed("accounted", "a batch is refused without a reason", { ...factsOf(batch), reason })
+    this.#keptKeys.add(found.key)
+    return `refused (${reason})`
   }
 
-  #isCopyInLog({ topicId, partition, copied, batches }: CommittedRun): boolean {
-    if (copied === undefined) return true
-    const endOffset = this.#restored.state.topicById(topicId)?.partitions[partition]?.highWatermark ?? 0
-    return copied.expectedOffset + batches[0]!.offsetCount <= endOffset
+  #skip(rebuilt: Timeline, batch: CommittedBatch): string {
+    const { lost } = this.#loss
+    const key = lost.objectKeyOf(batch)
+    if (key === undefined) return "lost, because no pack had them"
+    if (this.#isSalvageable(key))
+      throw new CheckFailed("accounted", "a batch is neither restored nor in a refused object", factsOf(batch))
+    // A rewrite may have replaced the segment.
+    const run = lost.references
+      .runsOf(batch)
+      .find(({ baseOffset, nextOffset }) => baseOffset < batch.nextOffset && batch.nextOffset <= nextOffset)
+    const current = run && lost.references.segments.get(run.segmentId)
+    if (current !== undefined && this.#keep(rebuilt, segmentKey(current.effect))) return "skipped"
+    return "gone from all buckets"
+  }
+
+  /** Returns whether a bucket has the segment. An operator must be able to list it then. */
+  #keep(rebuilt: Timeline, key: string): boolean {
+    const { database } = this.#parts.cluster
+    if (!this.#holders.get(key)?.length) return false
+    if (this.#keptKeys.has(key)) return true
+    const address = parseSegmentKey(key)!
+    const ranges = database.readTruth(readSkippedRanges(database.truth, 0))
+    if (!isInRange(ranges, address) && !rebuilt.references.segments.has(address.segmentId))
+      throw new CheckFailed("accounted", "a skipped segment is in no recorded range", { key, ranges })
+    this.#keptKeys.add(key)
+    return true
+  }
+
+  #isSalvageable(key: string): boolean {
+    const { cluster } = this.#parts
+    const isAvailable = ({ truth, region }: SimBucket): boolean =>
+      truth.bucket !== this.#loss.away && region !== cluster.lostRegion
+    const { bucketSet } = parseSegmentKey(key)!
+    const members = isLocalSet(bucketSet) ? cluster.bucketSetNamed(bucketSet) : undefined
+    const hasQuorum =
+      members === undefined ||
+      members.buckets.filter((name) => isAvailable(cluster.bucketNamed(name))).length >= members.writes
+    return hasQuorum && this.#holders.get(key)!.some(isAvailable)
   }
 }
 
-const placedRecordsOf = ({ topicId, partition, records }: CommittedBatch): ReadonlyArray<string> =>
-  records.map((record) => `${topicId}/${partition} ${textOf(record)}`)
+/** An inline commit has another key in each log. */
+const isSame = (lost: CommittedBatch, other: CommittedBatch): boolean =>
+  lost.topicId === other.topicId &&
+  lost.partition === other.partition &&
+  (lost.segmentKey === other.segmentKey || [lost, other].every((each) => each.segmentKey.startsWith(INLINE))) &&
+  lost.recordBytes.equals(other.recordBytes)
+
+const isMisplaced = ({ state }: Timeline, { segmentKey: key, topicId }: CommittedBatch): boolean => {
+  const bucketSet = parseSegmentKey(key)?.bucketSet
+  return (
+    bucketSet !== undefined &&
+    isLocalSet(bucketSet) &&
+    bucketSetOfTopic(state.topicById(topicId)!.configs) !== bucketSet
+  )
+}
+
+const checkPlaced = (rebuilt: Timeline, batch: CommittedBatch): void => {
+  if (isMisplaced(rebuilt, batch))
+    throw new CheckFailed("resident", "pinned records are restored to a topic without that pin", factsOf(batch))
+}
+
+/** Returns whether the new log's topic does not take such a batch from any producer. */
+const mayRefuseAll = (rebuilt: Timeline, batch: CommittedBatch): boolean => {
+  const topic = rebuilt.state.topicById(batch.topicId)
+  if (topic === undefined) return rebuilt.deletedTopicIds.has(batch.topicId)
+  if (isMirrored(topic) || unconfirmedProblem(topic) !== undefined) return true
+  return batch.segmentKey.startsWith(INLINE) ? isLocalSet(bucketSetOfTopic(topic.configs)) : isMisplaced(rebuilt, batch)
+}
+
+const factsOf = ({ recordBytes: _recordBytes, ...facts }: CommittedBatch) => facts

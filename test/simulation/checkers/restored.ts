@@ -1,36 +1,30 @@
 /**
  * The last phase of the scenario `restore`: the database is rolled back, an operator recovers it, and the cluster
- * continues under new faults. The other checkers have observed the lost log. This one compares the two histories.
+ * continues under new faults. The other checkers have observed the lost log. rebuilt.ts checks the command, and this file
+ * checks what follows.
  *
- * - A record in the backup is readable at its offset, unless the lost log had deleted it and the recovery reports that.
- * - A later record is committed again if any bucket has its segment, even in topics and partitions that the backup
- *   lacks. If no bucket has it and the record was still live, the recovery reports that. Mirrored records keep their
- *   offsets.
- * - Every segment is accounted for (accounted.ts).
- * - No object that the new log refers to is deleted, nor any rewrite output that only the lost log knows.
+ * - Every record of the new log is readable at its offset, and no idempotent producer's retry is there twice.
+ * - No object that the new log refers to is deleted.
  * - At the end, merging, compaction, garbage collection and repair have completed. A garbage list whose write arrived
  *   after its task was due may need an audit (freed.ts).
  */
 import { Effect } from "effect"
-import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
-import { prefixOf, timelineOf } from "#replication/archive/layout.ts"
-import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { mergeBacklogBytes } from "#replication/rewrite/merge/merge-backlog.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { checkCommittedRead, READ_COMMITTED } from "../transactions/read-committed.ts"
-import { checkRecoveredTransactions, countRecovered, type Recovery } from "../transactions/recovered.ts"
+import { checkRecoveredTransactions, type Recovery } from "../transactions/recovered.ts"
 import { type Spans } from "../transactions/spans.ts"
 import { startApplication } from "../transactions/workload.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { streamOf } from "../engine/prng.ts"
-import { EPOCH_MS } from "../engine/world.ts"
+import { drawEnding, type Ended, endDatabase, failOver, recreateBucket } from "../faults/database-loss.ts"
 import { type Schedule } from "../faults/fault.ts"
 import { Injector } from "../faults/inject.ts"
 import { keyOfList } from "../outside/database.ts"
@@ -39,22 +33,23 @@ import { type Simulation } from "../simulation.ts"
 import { type Actor, RETRY_MS_MAX } from "../workload/actor.ts"
 import { sendToLeader, writeKeyed } from "../workload/keyed.ts"
 import { encodePayload } from "../workload/payload.ts"
-import { recoverByHandbook } from "../workload/recoverer.ts"
 import { type NewTopic } from "../workload/topics.ts"
-import { Accounting } from "./accounted.ts"
 import { isKeyed } from "./compacted.ts"
 import { FREE_SETTINGS } from "./freed.ts"
+import { type Loss, Rebuild } from "./rebuilt.ts"
 import { type Content, contentAt, textOf, Timeline } from "./timeline.ts"
 
 export interface RestorePlan {
   /**
-   * - `backup`: the agents are stopped before the database is rolled back.
+   * - `backup`: the database is lost (faults/database-loss.ts), and a backup replaces it.
    * - `standby`: the agents keep running, and connect to the rolled-back database.
    * - `hole`: only rows of the log are lost. Index pages and lists are unchanged.
    */
   readonly kind: "backup" | "standby" | "hole"
   /** The age of the backup, or the lag of the standby. */
   readonly ageMs: number
+  /** Whether the operator adds `--without-archive`. The backup must be younger than the delay of garbage collection. */
+  readonly withoutArchive: boolean
   /** A bucket that is lost with the database, and recreated empty. */
   readonly recreated: string | undefined
   /** The time from the backup until the mirror is promoted, or undefined if it is not promoted. */
@@ -64,8 +59,6 @@ export interface RestorePlan {
   readonly schedule: Schedule
 }
 
-/** How long the agents keep running after a failover to a standby. */
-const STANDBY_MS = 12_000
 /** The time until the operator starts the recovery. All hung calls have ended by then. */
 const OUTAGE_MS = 65_000
 const SETTLE_MS_MAX = 900_000
@@ -77,17 +70,9 @@ const PRODUCER_INDEX = 300
 export class Restore {
   readonly #simulation: Simulation
   readonly #plan: RestorePlan
-  #backup: { readonly putBack: () => void; readonly rows: number } | undefined = undefined
-  /** The seq of the last entry that the rollback has left. */
-  #backupSeq = 0
+  #backup: { readonly putBack: () => void; readonly seq: number } | undefined = undefined
   #lost!: Timeline
   #now!: Timeline
-  /** The high watermark of each partition in the backup. */
-  readonly #highWatermarks = new Map<PartitionState, number>()
-  /** The name of each topic in the backup, by topic id. */
-  readonly #names = new Map<string, string>()
-  /** The output of the recovery commands. */
-  #said = ""
 
   constructor(simulation: Simulation, plan: RestorePlan) {
     this.#simulation = simulation
@@ -99,157 +84,115 @@ export class Restore {
     const { world, cluster, truth, plan, mirroring } = this.#simulation
     world.after(plan.activeMs - this.#plan.ageMs, undefined, () => {
       world.trace.add("database", () => `is backed up with ${truth.rows.length} rows`)
-      this.#backup = { putBack: cluster.database.snapshot(), rows: truth.rows.length }
+      this.#backup = { putBack: cluster.database.snapshot(), seq: truth.rows.length }
       const { promoteAfterMs } = this.#plan
       if (promoteAfterMs !== undefined) world.after(promoteAfterMs, undefined, () => mirroring!.promoteAndWrite())
     })
   }
 
   /** Runs the rollback, the recovery and the checks. Call this while the workload and the faults are still active. */
-  run(healAll: () => void): void {
-    const { world, cluster } = this.#simulation
-    if (world.failure !== undefined) return
-    const releases = this.#goBack(healAll)
-    this.#recreateBucket()
-    const holders = this.#validHolders()
-    const accounting = new Accounting(this.#simulation, this.#now)
-    const transcript = recoverByHandbook(this.#simulation)
-    this.#said = transcript.all
-    const gone = this.#goneKeys(holders, transcript.away)
-    if (world.failure === undefined) accounting.check(transcript)
-    if (world.failure === undefined) accounting.checkDuplicates()
-    if (world.failure === undefined) accounting.checkDoubles(transcript, gone)
-    if (world.failure === undefined) this.#checkRecommitted(gone)
-    const recovery = {
-      history: this.#simulation.history,
-      lost: this.#lost,
-      recovered: this.#now,
-      gone,
-      backupSeq: this.#backupSeq,
-      wereAgentsRunning: this.#plan.kind === "standby",
-      wasBucketAway: transcript.away !== undefined,
-      unavailable: new Set(holders.keys().filter((key) => holders.get(key)!.every((name) => name === transcript.away))),
-      printed: transcript.all
+  run(injector: Injector): void {
+    const { world } = this.#simulation
+    try {
+      if (world.failure === undefined) this.#run(injector)
+    } catch (error) {
+      if (!(error instanceof CheckFailed)) throw error
+      world.fail(error.check, error.message, error.facts)
     }
-    this.#checkTransactions(recovery)
-    if (world.failure === undefined) countRecovered(recovery)
+  }
+
+  #run(injector: Injector): void {
+    const { world, cluster, truth, scrubbing, history, freed, listed } = this.#simulation
+    const { releases, ...ended } = this.#goBack(injector)
+    if (this.#plan.recreated !== undefined) recreateBucket(cluster, this.#plan.recreated, this.#lost.state.clusterId!)
+    if (world.failure !== undefined) return
+    const bodyOf = (key: string): Buffer => scrubbing.bodyOf(key)!
+    const parts = { world, cluster, bodyOf, count: (path: string) => history.count(path) }
+    const rebuild = new Rebuild(parts, { ...ended, ...this.#circumstances(), lost: this.#lost, rows: truth.rows })
+    rebuild.run({
+      rewind: (seq) => (this.#now = new Timeline(bodyOf, truth.rows.slice(0, seq))),
+      append: (row) => void this.#now.append(row)
+    })
+    const recovery: Recovery = { history, lost: this.#lost, recovered: this.#now, rebuild }
+    checkRecoveredTransactions(recovery)
+    this.#checkDoubles(rebuild.keptSeq)
     cluster.hasLostRows = false
-    this.#simulation.freed.liveInDatabase = () => this.#now.references.living()
+    freed.liveInDatabase = () => this.#now.references.living()
     // The operator restarts the agents with the short delay, so the run does not wait minutes for garbage collection.
     Object.assign(cluster.settings, FREE_SETTINGS)
-    const recoveredLists = new Set(this.#simulation.listed.garbageLists().map(keyOfList))
+    const recoveredLists = new Set(listed.garbageLists().map(keyOfList))
     for (const release of releases) release()
-    if (world.failure === undefined) this.#work()
+    this.#work()
     if (world.failure === undefined) this.#settle(recoveredLists)
-    this.#checkTransactions(recovery)
+    checkRecoveredTransactions(recovery)
     // Restart the agents, so that they cannot serve the reads from their caches.
     for (const agent of cluster.agents) agent.kill("reset")()
     if (world.failure === undefined) this.#readEverything()
+    rebuild.checkKept(this.#now)
   }
 
-  #checkTransactions(recovery: Recovery): void {
-    const { world } = this.#simulation
-    world.after(0, undefined, () => checkRecoveredTransactions(recovery))
-    world.runUntil(world.nowMs)
+  /** With a recreated bucket and an unavailable one, an acknowledged object of the archive could have no copy. */
+  #circumstances(): Pick<Loss, "away" | "withoutArchive" | "hasRecreatedBucket"> {
+    const { world, cluster } = this.#simulation
+    const { withoutArchive, recreated } = this.#plan
+    const random = streamOf(world.seed, "unavailable bucket")
+    const isAway = random.chance(0.3) && (recreated === undefined || withoutArchive)
+    const away = isAway ? random.pick(cluster.bucketSet.buckets) : undefined
+    return { away, withoutArchive, hasRecreatedBucket: recreated !== undefined }
   }
 
-  /** Rolls the database back and kills the agents. Returns the functions that let the agents restart. */
-  #goBack(healAll: () => void): ReadonlyArray<() => void> {
+  /** Ends the agents, and rolls the database back. */
+  #goBack(injector: Injector): Ended {
     const simulation = this.#simulation
     const { world, cluster, truth, scrubbing } = simulation
-    const { database, agents } = cluster
     const { kind } = this.#plan
-    simulation.killClients()
+    const [random, isWell] = [streamOf(world.seed, "ending"), !injector.hasActiveFaults]
     simulation.mirroring?.stopAsking()
-    database.breakConnections()
-    const rows = kind === "hole" ? this.#cutRows() : this.#backup!.rows
-    if (kind !== "hole") this.#backup!.putBack()
-    world.trace.add("database", () => `loses rows ${rows + 1} to ${truth.rows.length}: ${kind}`)
-    cluster.hasLostRows = true
-    // Until the recovery has finished, the garbage lists may belong to the lost log.
-    simulation.freed.liveInDatabase = () => []
-    simulation.history.isLogWatched = false
-    this.#backupSeq = rows
-    const bodyOf = (key: string): Buffer => scrubbing.bodyOf(key)!
-    this.#lost = new Timeline(bodyOf, truth.rows)
-    this.#now = new Timeline(bodyOf, truth.rows.slice(0, rows))
-    for (const partition of this.#partitions()) this.#highWatermarks.set(partition, partition.highWatermark)
-    for (const { topicId, name } of this.#now.state.storedTopics()) this.#names.set(topicId, name)
-    database.watcher = {
-      appended: (row) => this.#now.append(row),
-      missingRecorded: () => {},
-      missingForgotten: () => {}
-    }
-    for (const bucket of cluster.buckets) {
-      const put: typeof bucket.watcher.put = (observed) => {
-        // Close marks are the only valid objects that agents replace.
-        if (!observed.key.startsWith(prefixOf(timelineOf(observed.key) ?? 0, "closed"))) scrubbing.put(observed)
-      }
-      bucket.watcher = { put, deleting: () => {}, deleted: ({ key }) => this.#deleted(key, bucket.truth.bucket) }
-    }
-    // The loss of a row is undetectable if only its author knew the row and that author dies.
-    const isMet = kind === "standby" && agents.filter(({ running }) => (running?.log.state.seq ?? 0) > rows).length > 1
-    if (isMet) {
-      healAll()
-      world.runUntil(world.nowMs + STANDBY_MS)
-    }
-    const releases = agents.map((agent) => agent.kill("reset"))
-    healAll()
+    if (isWell) injector.healAll()
+    const holder = (): string | undefined =>
+      new Timeline((key) => scrubbing.bodyOf(key)!, truth.rows).state.holder?.session
+    const stopped =
+      kind === "standby" ? undefined : endDatabase({ cluster, random, holder, isWell }, drawEnding(random))
+    simulation.killClients()
+    injector.healAll()
+    this.#watchNewLog()
+    const ended = stopped ?? failOver(cluster, this.#backup!)
+    if (kind === "hole") this.#cutRows()
+    if (kind === "backup") this.#backup!.putBack()
     world.runUntil(world.nowMs + OUTAGE_MS)
-    return releases
+    return ended
   }
 
-  /**
-   * Deletes rows after the newest checkpoint, because a hole before it has no effect. Returns the number of remaining
-   * rows.
-   */
-  #cutRows(): number {
+  /** The other checkers have the lost log, so they must see no further change. */
+  #watchNewLog(): void {
+    const { cluster, truth, scrubbing, freed, history } = this.#simulation
+    this.#lost = new Timeline((key) => scrubbing.bodyOf(key)!, truth.rows)
+    cluster.hasLostRows = true
+    // Until the recovery has finished, the garbage lists may belong to the lost log.
+    freed.liveInDatabase = () => []
+    history.isLogWatched = false
+    cluster.database.watcher = { appended: () => {}, missingRecorded: () => {}, missingForgotten: () => {} }
+    for (const bucket of cluster.buckets) {
+      bucket.watcher = {
+        put: (put) => void (put.key.startsWith("segments/") && scrubbing.put(put)),
+        deleting: () => {},
+        deleted: ({ key }) => this.#deleted(key, bucket.truth.bucket)
+      }
+    }
+  }
+
+  /** Deletes rows after the newest checkpoint, because a hole before it has no effect. */
+  #cutRows(): void {
     const { world, cluster, truth } = this.#simulation
     const { database } = cluster
     const [checkpoint] = database.readTruth(database.truth.checkpoints(0))
-    const after = streamOf(world.seed, "hole").whole(checkpoint?.seq ?? this.#backup!.rows, truth.rows.length)
+    const after = streamOf(world.seed, "hole").whole(checkpoint?.seq ?? this.#backup!.seq, truth.rows.length)
     while (database.readTruth(database.truth.cut({ shard: 0, after })) > 0);
     database.readTruth(database.truth.noteProgress({ name: "log-loss-found/0", value: 1 }))
-    return after
   }
 
   #partitions(): ReadonlyArray<PartitionState> {
     return this.#now.state.storedTopics().flatMap((topic) => topic.partitions)
-  }
-
-  /** Replaces a bucket with an empty one. It has an identity, as if an agent had started before the recovery. */
-  #recreateBucket(): void {
-    const { world, cluster } = this.#simulation
-    if (this.#plan.recreated === undefined) return
-    const bucket = cluster.bucketNamed(this.#plan.recreated)
-    world.trace.add(bucket.name, () => "is recreated empty")
-    bucket.exchange("empty")
-    const emptySinceMs = Math.floor(EPOCH_MS + world.nowMs)
-    bucket.plant(
-      CLUSTER_KEY,
-      encodeIdentity({ clusterId: this.#now.state.clusterId!, id: "d".repeat(32), emptySinceMs })
-    )
-  }
-
-  /** Returns the names of the buckets that have a valid copy, for each segment of the lost log. */
-  #validHolders(): ReadonlyMap<string, ReadonlyArray<string>> {
-    const { cluster, scrubbing } = this.#simulation
-    const keys = [...this.#lost.references.segments.values()].map(({ effect }) => segmentKey(effect))
-    const holdersOf = (key: string) =>
-      cluster.buckets
-        .filter((bucket) => bucket.stored(key)?.equals(scrubbing.bodyOf(key)!))
-        .map(({ truth }) => truth.bucket)
-    return new Map(keys.map((key) => [key, holdersOf(key)]))
-  }
-
-  /**
-   * Returns the segments that the recovery does not have to find. These are the segments without a valid copy, and the
-   * garbage of the lost log whose deletion had reached all buckets except the unavailable one.
-   */
-  #goneKeys(holders: ReadonlyMap<string, ReadonlyArray<string>>, away: string | undefined): ReadonlySet<string> {
-    const living = new Set(this.#lost.references.living().map(({ effect }) => segmentKey(effect)))
-    const isGone = (key: string) => holders.get(key)!.every((name) => name === away && !living.has(key))
-    return new Set(holders.keys().filter(isGone))
   }
 
   #deleted(key: string, bucket: string): void {
@@ -260,64 +203,26 @@ export class Restore {
     const isZone = moves?.to.includes(bucket) === false
     if (isZone && moves.to.every((name) => cluster.bucketNamed(name).stored(key) !== undefined)) return
     // A deletion that was issued under the lost log may take effect late.
-    if (cluster.hasLostRows && !this.#lost.references.living().some(({ effect }) => effect.segmentId === segmentId)) {
-      return
-    }
-    if (this.#now.references.living().some(({ effect }) => effect.segmentId === segmentId)) {
+    const log = cluster.hasLostRows ? this.#lost : this.#now
+    if (log.references.living().some(({ effect }) => effect.segmentId === segmentId))
       throw new CheckFailed("referred-kept", "a copy is deleted that the restored log refers to", { key, bucket })
-    }
-    // After a `hole`, the lost log's outputs are still in lists, and the recovery has taken what it needs from them.
-    const isOnlyLost = this.#lost.references.segments.has(segmentId) && !this.#now.references.segments.has(segmentId)
-    const keepsOrphans = this.#simulation.plan.scrub.isByDefault === true
-    if (isOutputId(segmentId) && isOnlyLost && keepsOrphans && this.#plan.kind !== "hole" && !isZone) {
-      throw new CheckFailed("restored", "an output of the lost log is deleted without the operator's word", { key })
-    }
   }
 
-  /** Returns a predicate for the offsets that the recovery has listed with the phrase `what`. */
-  #told(topicId: string, partition: number, what: "are lost" | "are missing" | "may not come back") {
-    const names = `(?:${this.#names.get(topicId) ?? topicId}|recovered-${topicId})`
-    const told = [...this.#said.matchAll(new RegExp(`^${names}/${partition} offsets (\\d+) to (\\d+) ${what}`, "gm"))]
-    return (offset: number): boolean =>
-      told.some(([, first, last]) => Number(first) <= offset && offset <= Number(last))
-  }
-
-  #wasLive(topicId: string, partition: number, offset: number): boolean {
-    return offset >= (this.#lost.state.storedTopicById(topicId)?.partitions[partition]?.logStartOffset ?? Infinity)
-  }
-
-  #checkRecommitted(gone: ReadonlySet<string>): void {
-    const { world } = this.#simulation
-    // The operator has accepted that the available buckets are inconclusive. Offsets that were given up then remain
-    // lost.
-    const wasBlind = this.#said.includes("may be missing in")
-    for (const [place, lost] of this.#lost.records) {
-      const [topicId, partition] = [place.slice(0, 32), Number(place.slice(33))]
-      const state = this.#now.state.storedTopicById(topicId)?.partitions[partition]
-      const highWatermark = (state && this.#highWatermarks.get(state)) ?? 0
-      const now = this.#now.recordsOf(topicId, partition)
-      const back = new Set(now.values().map(textOf))
-      const isGap = this.#told(topicId, partition, "are lost")
-      const isHole = this.#told(topicId, partition, "are missing")
-      const isInDoubt = this.#told(topicId, partition, "may not come back")
-      for (const [offset, record] of lost) {
-        const facts = { partition: `${state?.topic.name ?? topicId}/${partition}`, offset, record }
-        const wasLive = this.#wasLive(topicId, partition, offset)
-        if (isGap(offset) && wasLive && !wasBlind) {
-          return world.fail("restored", "a record is given up that the buckets hold", facts)
-        }
-        const isBack = record.isCopy ? now.get(offset)?.value === record.value : back.has(textOf(record))
-        // The records of transactions have their own rules (transactions/recovered.ts).
-        if (this.#lost.spansOf(topicId, partition).spanAt(offset) !== undefined) continue
-        if (offset < highWatermark || isBack || (wasBlind && record.isCopy)) continue
-        const key = this.#lost.objectKeyOf(record)
-        // Inline records that were not packed yet are lost with their rows.
-        if (key === undefined) continue
-        if (!gone.has(key)) return world.fail("restored", "a record does not come back", facts)
-        if (wasLive && !isInDoubt(offset) && !isHole(offset)) {
-          return world.fail("restored", "a record does not come back, and nobody is told", facts)
-        }
-      }
+  #checkDoubles(keptSeq: number): void {
+    const { plan, acknowledgements } = this.#simulation
+    const producers = new Set(plan.producers.filter((each) => each.repeatsRecords).map(({ index }) => String(index)))
+    const seen = new Set<string>()
+    /** The producers of partitions whose sequence in the log comes from a batch that violates the protocol. */
+    const misled = new Set<string>()
+    for (const { topicId, partition, records, result, isSequenced, seq, segmentKey: segment } of this.#now.batches) {
+      const { key, value } = records[0]!
+      const [producer = ""] = value?.split(":") ?? []
+      if (result !== "accepted" || key !== undefined || !producers.has(producer)) continue
+      const place = `${topicId}/${partition} ${producer}`
+      if (isSequenced && acknowledgements.strays.has(value!)) misled.add(place)
+      if (seen.has(`${place} ${value}`) && seq > keptSeq && !misled.has(place))
+        throw new CheckFailed("doubled", "a salvage restores the retry of an idempotent producer", { value, segment })
+      seen.add(`${place} ${value}`)
     }
   }
 
@@ -432,12 +337,8 @@ export class Restore {
   #checkRead(partition: PartitionState, found: Found): string | undefined {
     const { topicId, name } = partition.topic
     const records = this.#now.recordsOf(topicId, partition.partition)
-    const lost = this.#lost.recordsOf(topicId, partition.partition)
-    const highWatermark = this.#highWatermarks.get(partition) ?? 0
-    const isGap = this.#told(topicId, partition.partition, "are lost")
-    const [spans, lostSpans] = [this.#now, this.#lost].map((each) => each.spansOf(topicId, partition.partition))
-    const latest = latestByKey(records, (offset) => !isGap(offset) && spans!.stateAt(offset) === "committed")
-    const latestLost = latestByKey(lost, (offset) => lostSpans!.stateAt(offset) === "committed")
+    const spans = this.#now.spansOf(topicId, partition.partition)
+    const latest = latestByKey(records, (offset) => spans.stateAt(offset) === "committed")
     // This checker does not track the keys of mirror topics.
     const mayBeCompacted =
       !isKeyed(name) && this.#lost.state.topicById(topicId)?.configs.get("cleanup.policy") === "compact"
@@ -447,19 +348,14 @@ export class Restore {
       const read = found.records.get(offset)
       const facts = { partition: `${name}/${partition.partition}`, offset, record, read }
       const isRemovedTombstone = record.value === null && offset < partition.highWatermark - 1
-      const isAborted = spans!.stateAt(offset) === "aborted"
+      const isAborted = spans.stateAt(offset) === "aborted"
       const isDue = record.key !== undefined && (isRemovedTombstone || isAborted || latest.get(record.key)! > offset)
       if (read !== undefined) {
         if (textOf(read) !== textOf(record)) throw new CheckFailed("restored", "an offset has another record", facts)
         if (isDue) dirty = `offset ${offset} stays`
         continue
       }
-      const wasDue = offset < highWatermark && record.key !== undefined && latestLost.get(record.key)! > offset
-      // A compacted output lacks what the lost log had deleted.
-      const wasDeleted =
-        offset < highWatermark && record.key !== undefined && !this.#wasLive(topicId, partition.partition, offset)
-      if (!isDue && !wasDue && !wasDeleted && !mayBeCompacted && !isGap(offset))
-        throw new CheckFailed("restored", "a record is missing", facts)
+      if (!isDue && !mayBeCompacted) throw new CheckFailed("restored", "a record is missing", facts)
     }
     return dirty
   }

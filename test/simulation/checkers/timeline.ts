@@ -1,6 +1,6 @@
 /**
  * One history of the log, with the record at each offset. A restore creates two histories with a common prefix
- * (restored.ts). Unlike truth.ts, this model checks nothing.
+ * (rebuilt.ts). Unlike truth.ts, this model checks nothing.
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
@@ -10,7 +10,6 @@ import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { Spans } from "../transactions/spans.ts"
@@ -27,6 +26,7 @@ export interface Content {
 }
 
 export interface Written extends Content {
+  readonly seq: number
   readonly segmentKey: string
   /** Whether a mirror wrote the record, at the offset that it has at the source. */
   readonly isCopy: boolean
@@ -38,15 +38,17 @@ export interface Written extends Content {
 export interface CommittedBatch {
   readonly topicId: string
   readonly partition: number
+  readonly seq: number
   readonly segmentKey: string
   readonly result: BatchResult
   /** The offset after its last record, if the log has accepted it. */
   readonly nextOffset: number
   /** Whether the log checked its sequence. */
   readonly isSequenced: boolean
-  readonly baseSequence: number
   readonly isTransactional: boolean
   readonly records: ReadonlyArray<Content>
+  /** The batch without its header, which no copy changes. */
+  readonly recordBytes: Buffer
 }
 
 export const textOf = ({ key, value }: Content): string => `${key} ${value}`
@@ -67,8 +69,7 @@ export class Timeline {
   readonly records = new Map<string, Map<number, Written>>()
   /** All batches in commit order, including those that the log has rejected. */
   readonly batches: Array<CommittedBatch> = []
-  /** The keys of the segments that were committed with copies in one region only, because of their placement. */
-  readonly singleRegionKeys = new Set<string>()
+  readonly deletedTopicIds = new Set<string>()
   readonly #packs: Array<Pack> = []
   readonly #spans = new Map<string, Spans>()
   readonly #bodyOf: (key: string) => Buffer
@@ -101,9 +102,7 @@ export class Timeline {
       this.references.applied(effect, row.seq)
       if (effect.kind === "segment-committed") this.#commit(effect, segmentKey(effect))
       if (effect.kind === "inline-committed") this.#commit(effect, `${INLINE}${row.seq}`)
-      if (effect.kind === "segment-committed" && effect.bucketSet !== QUORUM_SET)
-        this.singleRegionKeys.add(segmentKey(effect))
-      if (effect.kind === "segment-at-risk") this.singleRegionKeys.add(segmentKey(effect.segment))
+      if (effect.kind === "topic-deleted") this.deletedTopicIds.add(effect.topicId)
       if (effect.kind === "runs-packed") this.#packs.push(effect.pack)
       if (effect.kind === "runs-inlined") this.#addMarkers(effect)
     }
@@ -111,7 +110,7 @@ export class Timeline {
   }
 
   /** Returns the key of the segment or the pack that has the record, or undefined if only the log has it. */
-  objectKeyOf({ segmentKey: key }: Written): string | undefined {
+  objectKeyOf({ segmentKey: key }: Pick<Written, "segmentKey">): string | undefined {
     return key.startsWith(INLINE) ? this.packKeyOf(Number(key.slice(INLINE.length))) : key
   }
 
@@ -123,7 +122,9 @@ export class Timeline {
 
   #addMarkers({ bytes, runs }: RunsInlined): void {
     const markers = Buffer.from(bytes)
-    for (const { topicId, partition, baseOffset, byteOffset } of runs) {
+    for (const { topicId, partition, baseOffset, byteOffset, copied } of runs) {
+      // Such a run is a range of skipped offsets.
+      if (copied !== undefined) continue
       const producerId = batchHeader.producerId(markers, byteOffset)
       this.spansOf(topicId, partition).addMarker(producerId, baseOffset, markerOf(markers, byteOffset)!)
     }
@@ -131,7 +132,7 @@ export class Timeline {
 
   #commit(effect: CommitEffect, key: string): void {
     const isInline = effect.kind === "inline-committed"
-    const cursor = new RecordCursor()
+    const [{ seq }, cursor] = [this.state, new RecordCursor()]
     for (const { topicId, partition, baseOffset, byteOffset, byteLength, batches, excluded, copied } of effect.runs) {
       const isCopy = copied !== undefined
       const topic = this.state.storedTopicById(topicId)
@@ -154,10 +155,6 @@ export class Timeline {
         const { producerId, offsetCount } = batches[number] ?? {}
         if (batchHeader.isControl(bytes, at)) {
           if (!isCopy && result === "accepted") spans.addMarker(producerId!, nextOffset++, markerOf(bytes, at)!)
-          // A recovery can restore a mirror's first batch as a producer's. The source's marker then ends its transaction.
-          const sourceId = batchHeader.producerId(bytes, at)
-          if (isCopy && spans.open.get(sourceId)?.firstOffset === 0)
-            spans.addMarker(sourceId, batchHeader.baseOffset(bytes, at), markerOf(bytes, at)!)
           return
         }
         const isTransactional = !isCopy && batchHeader.isTransactional(bytes, at)
@@ -170,20 +167,22 @@ export class Timeline {
           if (result !== "accepted") continue
           const offset = isCopy ? cursor.offset : nextOffset++
           if (offset >= baseOffset)
-            records.set(offset, { ...content, segmentKey: key, isCopy, isCarried: isCarriedBatch(bytes, at) })
+            records.set(offset, { ...content, seq, segmentKey: key, isCopy, isCarried: isCarriedBatch(bytes, at) })
         }
         if (isCopy) return
         const isSequenced = batches[number]!.producerId >= 0
+        const batch = batchHeader.splitBatches(bytes.subarray(at))[0]!
         this.batches.push({
+          seq,
           topicId,
           partition,
           segmentKey: key,
           result,
           nextOffset,
           isSequenced,
-          baseSequence: batches[number]!.baseSequence,
           isTransactional,
-          records: contents
+          records: contents,
+          recordBytes: batch.subarray(batchHeader.BATCH_HEADER_BYTES)
         })
       })
     }

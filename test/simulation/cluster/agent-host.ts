@@ -194,6 +194,7 @@ export class AgentHost implements Place {
     const { process } = this
     if (process === undefined) return
     this.#options.world.trace.add(this.name, () => `is dead (${manner})`)
+    if (this.running !== undefined) this.#options.database.history.lastApplied.add(this.running.log.state.nonce)
     process.kill()
     this.#options.network.died(process, manner)
     this.process = undefined

@@ -52,10 +52,11 @@ export const CHECKS = {
   "orphans-gone": "what nothing refers to is deleted from all buckets when its time has come, and damage is mended",
   freed: "what is deleted leaves buckets and database, after the delay and within a bounded time",
   merged: "a merged segment has each record at its offset, and everything is merged within a bounded time",
-  restored:
-    "after a restore and its recovery every record is back that the buckets hold, the others are told of, and all work goes on",
-  accounted:
-    "a recovery restores each segment of each bucket, proves it a duplicate, or lists it, and gives nothing up without consent",
+  restored: "a rebuild or recovery succeeds, every record of its log is readable, and all work goes on",
+  verdict:
+    "a complete log has every acknowledged commit and is unchanged, and an incomplete one needs the operator's consent",
+  "offsets-once": "no offset is used again after a rebuild, and a running consumer skips no record of the log",
+  accounted: "every batch of the lost rows that a bucket has is restored, or is kept as refused or skipped",
   archived: "the archive keeps up with the log, and a rebuild from it equals the database",
   evacuated: "a bucket is given up only when a quorum of buckets stays, and these have all its segments",
   moved: "a segment leaves a zone only when it is wherever it moves to, and then within a bounded time",

@@ -6,7 +6,7 @@ export const SCRUB_KNOBS: Knobs = {
   orphanHorizonMs: 25_000,
   segmentAheadMaxMs: 3_000,
   commandResolveMs: 12_000,
-  recoveryClockSkewMs: 3_000,
+  clockSkewMs: 3_000,
   orphanGraceMs: 3_000,
   segmentListPeriodMs: 1_000,
   scrubRangeSegments: 20,

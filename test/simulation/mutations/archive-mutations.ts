@@ -46,22 +46,11 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "only-the-sequencer-archives",
     doc: "an agent that outlives the sequencer and the database does not archive its rows",
-    edits: [
-      { file: "replication/archive/rescue.ts", find: "() => isUnreachable.open)", replace: "() => Effect.void)" }
-    ],
+    edits: [{ file: "replication/archive/rescue.ts", find: "rows.length === 0 || hold.isActive()", replace: "true" }],
     scenario: "swarm",
     features: ["database-loss"],
-    suits: ({ faults, knobs }) => faults.length === 0 && knobs.recentRowBytesMax !== 500,
+    suits: ({ loss, faults, knobs }) =>
+      loss.ending.survivors === "all but the sequencer" && faults.length === 0 && knobs.recentRowBytesMax !== 500,
     caughtBy: ["archived"]
-  },
-  {
-    name: "unarchived-transaction-commits",
-    doc: "a rebuild commits a transaction that ended after the archive, although its group offsets are lost",
-    edits: [
-      { file: "replication/recovery/transaction-replay.ts", find: "parts.followsArchive === true", replace: "false" }
-    ],
-    scenario: "swarm",
-    features: ["transactions", "database-loss"],
-    caughtBy: ["aborted-read"]
   }
 ]

@@ -1,132 +1,137 @@
-/** Mutations of the recovery after a restore: of what it tells, what it brings back, and what stays afterwards. */
+/** Mutations of a rebuild: of its verdict, of the precautions after an incomplete one, and of the salvage. */
+import { type Ending } from "../faults/database-loss.ts"
 import { type Mutation } from "./mutation.ts"
 
 const RECOVER = "bin/commands/metadata/recover.ts"
-const SURVEY = "replication/recovery/survey.ts"
-const QUEUE = "replication/recovery/segment-queue.ts"
-const SEQUENCES = "replication/recovery/sequence-check.ts"
-const OF_ACCOUNTING = { scenario: "restore", caughtBy: ["accounted"] } as const
-const OF_RESTORE = { scenario: "restore", caughtBy: ["restored"] } as const
+const SALVAGE = "replication/recovery/salvage.ts"
 
-export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
+/** The seeds that rebuild the database after this ending, and have no other fault. */
+const after = (ending: Ending, ...features: NonNullable<Mutation["features"]>) =>
+  ({
+    scenario: "swarm",
+    features: ["database-loss", ...features],
+    suits: ({ loss, faults, knobs }) =>
+      loss.method === "rebuild" &&
+      loss.ending.prelude === ending.prelude &&
+      loss.ending.survivors === ending.survivors &&
+      faults.length === 0 &&
+      knobs.recentRowBytesMax !== 500
+  }) satisfies Partial<Mutation>
+
+const CRASH: Ending = { prelude: "nothing", survivors: "none" }
+
+const VERDICTS: ReadonlyArray<Mutation> = [
   {
-    name: "freed-segments-unnoticed",
-    doc: "a recovery does not look whether the segments of a backup are still there",
-    edits: [{ file: SURVEY, find: "run === undefined || isGone(run.segment)", replace: "run === undefined" }],
-    scenario: "restore",
-    caughtBy: ["restored", "healthy"]
-  },
-  {
-    name: "sequences-by-creation",
-    doc: "a recovery drops a batch that is out of order although its producer never sends it again",
+    name: "later-markers-ignored",
+    doc: "the final statement of a deposed sequencer proves the archive complete",
     edits: [
-      { file: SEQUENCES, find: "queue.readAhead(untilMs))) return false", replace: "queue.readAhead(untilMs))) break" }
+      { file: "replication/archive/completeness.ts", find: ": compareEpochs(marker, name) > 0", replace: ": false" }
     ],
-    ...OF_ACCOUNTING
+    ...after({ prelude: "a takeover", survivors: "the sequencer" }),
+    caughtBy: ["verdict"]
   },
   {
-    name: "retries-restored-twice",
-    doc: "a recovery does not recognize the retry of a batch that it has restored",
-    edits: [{ file: "replication/recovery/retries.ts", find: "left.crc === right.crc", replace: "false" }],
-    ...OF_ACCOUNTING
+    name: "statement-without-rows-in-flight",
+    doc: "a final statement omits the rows in flight, which other agents may have read and acknowledged",
+    edits: [
+      {
+        file: "replication/archive/final-statement.ts",
+        find: "[...recent.after(0), ...rowsInFlight]",
+        replace: "recent.after(0)"
+      }
+    ],
+    ...after({ prelude: "unanswered appends", survivors: "the sequencer" }),
+    caughtBy: ["verdict"]
   },
   {
-    name: "merged-records-untold",
-    doc: "a recovery is silent about records since the backup that only merged segments hold",
-    edits: [{ file: SURVEY, find: "readEndOffset(search, old,", replace: "readEndOffset(search, old.slice(0, 0)," }],
-    ...OF_RESTORE
+    name: "always-complete",
+    doc: "the verdict is complete without a proof",
+    edits: [
+      {
+        file: "replication/recovery/verdict.ts",
+        find: "return incomplete(proof.why)",
+        replace: 'return { kind: "complete", why: proof.why, rowsInFlight: [] }'
+      }
+    ],
+    ...after(CRASH),
+    caughtBy: ["verdict"]
   },
   {
     name: "gaps-without-consent",
-    doc: "--accept alone gives records up",
-    edits: [{ file: RECOVER, find: "flags.accept && !isStopped", replace: "flags.accept" }],
-    ...OF_ACCOUNTING
-  },
-  {
-    name: "moved-segments-skipped",
-    doc: "a recovery takes a segment with one copy for one that was never acknowledged",
+    doc: "--accept alone continues an incomplete log",
     edits: [
       {
-        file: QUEUE,
-        find: 'listed.filter(({ address }) => segmentStatusOf(parts.state, address) === "unknown")',
-        replace:
-          'listed.filter(({ address, copies }) => copies.length > 1 && segmentStatusOf(parts.state, address) === "unknown")'
+        file: "bin/commands/metadata/from-archive.ts",
+        find: 'kind === "incomplete" && acceptGaps !== true',
+        replace: "false"
       }
     ],
-    ...OF_ACCOUNTING
-  },
-  {
-    name: "new-topics-dropped",
-    doc: "a recovery commits the records of topics that the backup lacks as refused",
-    edits: [
-      {
-        file: "replication/recovery/recovered-topics.ts",
-        find: "if (isPurged(state, topicId)) return",
-        replace: "if (state.topicById(topicId) === undefined) return"
-      }
-    ],
-    ...OF_RESTORE
-  },
-  {
-    name: "moved-history-forgotten",
-    doc: "a recovery ignores that the backup's records were moved out of a lost region",
-    edits: [{ file: SURVEY, find: "isIntact && topics.size === 0", replace: "isIntact" }],
-    scenario: "swarm",
-    features: ["local", "move", "region-loss", "restore"],
-    caughtBy: ["given-up", "acknowledged-lost", "torn"]
-  },
-  {
-    name: "moved-writes-untold",
-    doc: "a recovery does not list the records after the backup that only a move's outputs have",
-    edits: [{ file: "replication/rewrite/rewrite-planning.ts", find: "? movedOutIdOf :", replace: "? outputIdOf :" }],
-    scenario: "swarm",
-    features: ["local", "move", "region-loss", "restore"],
-    caughtBy: ["given-up", "acknowledged-lost", "torn"]
-  },
-  {
-    name: "pinned-part-aborts-transaction",
-    doc: "a recovery aborts the quorum records of a transaction whose pinned records are lost",
-    edits: [
-      {
-        file: "replication/recovery/transaction-replay.ts",
-        find: '? "stranded" : "broken"',
-        replace: '? "broken" : "broken"'
-      }
-    ],
-    scenario: "swarm",
-    features: ["local", "transactions", "restore"],
-    caughtBy: ["lost-write"]
-  },
-  {
-    name: "hidden-loss-unnoticed",
-    doc: "a recovery does nothing if all segments after the backup are in a lost region",
-    edits: [
-      {
-        file: RECOVER,
-        find: "const { acceptsGaps } = replay",
-        replace: "if (replay.total === 0) return\n  const { acceptsGaps } = replay"
-      }
-    ],
-    scenario: "swarm",
-    features: ["local", "mirror", "forward", "region-loss", "restore"],
-    // Every topic is pinned to the lost region. The source then sees reused producer ids.
-    suits: ({ region, topics, mirrorSettings }) =>
-      [mirrorSettings, ...topics.map(({ configs }) => configs)].every(
-        (configs) => configs?.["meridian.placement"] === `local:${region}`
-      ),
-    // If the buckets have an archive, the agents refuse the unrecovered database, and never start.
-    caughtBy: ["acknowledged-before-log", "healthy", "liveness"]
-  },
-  {
-    name: "lost-outputs-deleted",
-    doc: "agents delete orphans from before their epoch unasked",
-    edits: [
-      {
-        file: "replication/copies/scrub/background-scrub.ts",
-        find: "this.#sinceMs + limits.orphanHorizonMs",
-        replace: "-1"
-      }
-    ],
-    ...OF_RESTORE
+    ...after(CRASH),
+    caughtBy: ["verdict"]
   }
 ]
+
+const PRECAUTIONS: ReadonlyArray<Mutation> = [
+  {
+    name: "offsets-not-skipped",
+    doc: "an incomplete log assigns the offsets of the lost rows again",
+    edits: [{ file: RECOVER, find: "Precautions.skipOffsets(parts, partitions)", replace: "Effect.void" }],
+    ...after(CRASH),
+    caughtBy: ["offsets-once"]
+  },
+  {
+    name: "transactions-not-fenced",
+    doc: "the transactions of an incomplete log stay open, although they may have lost batches",
+    edits: [{ file: RECOVER, find: "Precautions.fenceTransactions(parts)", replace: "Effect.void" }],
+    scenario: "transactions-restore",
+    caughtBy: ["torn", "aborted-read"]
+  },
+  {
+    name: "producers-cannot-skip",
+    doc: "an idempotent producer whose last batches are lost gets a fatal error",
+    edits: [{ file: RECOVER, find: "  yield* Precautions.letProducersSkip(parts)\n", replace: "" }],
+    ...after(CRASH, "inline"),
+    caughtBy: ["fenced"]
+  },
+  {
+    name: "rows-after-hole-stay",
+    doc: "a recovery does not delete the rows and index pages after the end of its log",
+    edits: [{ file: RECOVER, find: "cutAfter(store, tail, onProgress)", replace: "Effect.succeed(0)" }],
+    scenario: "restore",
+    caughtBy: ["restored", "healthy"]
+  }
+]
+
+const SALVAGES: ReadonlyArray<Mutation> = [
+  {
+    name: "refused-batches-dropped",
+    doc: "a salvage does not copy the batches that the log refuses",
+    edits: [{ file: SALVAGE, find: "      if (reason !== undefined) keep(reason, batch)\n", replace: "" }],
+    scenario: "transactions-restore",
+    caughtBy: ["accounted"]
+  },
+  {
+    name: "salvage-unpins-records",
+    doc: "a salvage submits the records of a local set for a topic that is not pinned there",
+    edits: [
+      { file: SALVAGE, find: "found.command.runs.filter((run) => isPlaced(found, run))", replace: "found.command.runs" }
+    ],
+    scenario: "placements-restore",
+    caughtBy: ["resident"]
+  },
+  {
+    name: "single-copies-skipped",
+    doc: "a salvage takes a segment with one copy for one that was never acknowledged",
+    edits: [
+      {
+        file: SALVAGE,
+        find: "openSegments(buckets, range, isOfProducers)",
+        replace: "openSegments(buckets, range, (stored) => stored.copies.length > 1 && isOfProducers(stored))"
+      }
+    ],
+    scenario: "placements-restore",
+    caughtBy: ["accounted"]
+  }
+]
+
+export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [...VERDICTS, ...PRECAUTIONS, ...SALVAGES]

@@ -2,7 +2,6 @@
 import { type Edit, type Mutation } from "./mutation.ts"
 
 const RULES = "core/log/features/transactions/transaction-rules.ts"
-const REPLAY = "replication/recovery/transaction-replay.ts"
 const LATE = "core/agent/late-requests/transactions.ts"
 const ABORTED = "core/fetch/aborted-transactions.ts"
 
@@ -173,32 +172,4 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
   }
 ]
 
-const RECOVERY: ReadonlyArray<Mutation> = [
-  {
-    name: "recovery-commits-unknown",
-    doc: "a recovery commits the transactions for which it finds no marker",
-    edits: [
-      {
-        file: REPLAY,
-        find: "  yield* recovery.endTransactions(aborts)\n",
-        replace: '  yield* recovery.endTransactions(aborts.map((each) => ({ ...each, outcome: "committed" })))\n'
-      }
-    ],
-    scenario: "transactions-restore",
-    caughtBy: ["aborted-read", "torn"]
-  },
-  {
-    name: "recovery-aborts-committed",
-    doc: "a recovery aborts committed transactions although it has their markers and records",
-    edits: [{ file: REPLAY, find: '  ledger.transactionEnded("restored")\n', replace: "  return abort\n" }],
-    scenario: "transactions-restore",
-    caughtBy: ["lost-write"]
-  }
-]
-
-export const TRANSACTION_MUTATIONS: ReadonlyArray<Mutation> = [
-  ...LATE_REQUESTS,
-  ...STATES,
-  ...READS_AND_STORAGE,
-  ...RECOVERY
-]
+export const TRANSACTION_MUTATIONS: ReadonlyArray<Mutation> = [...LATE_REQUESTS, ...STATES, ...READS_AND_STORAGE]

@@ -36,6 +36,7 @@ import { EPOCH_MS, type World } from "../engine/world.ts"
 import { type Links, roundTripMs } from "../network/links.ts"
 import { JoinedRows } from "./joined-rows.ts"
 import { RandomFaults } from "./random-faults.ts"
+import { RowHistory } from "./row-history.ts"
 import { UnreplicatedRows } from "./unreplicated-rows.ts"
 
 export type Store = MetadataStore["Service"]
@@ -139,8 +140,9 @@ export class SimDatabase {
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
   readonly faults = new RandomFaults<DatabaseFault>()
   readonly unreplicated = new UnreplicatedRows()
+  readonly history = new RowHistory()
   readonly #authors = new WeakMap<NewRow, Process>()
-  readonly #joined = new JoinedRows((shard, seq) => this.#rowAt(shard, seq))
+  readonly #joined = new JoinedRows((shard, seq) => this.rowAt(shard, seq))
   readonly truth: Store
   /** Takes a snapshot of the data, and returns a function that restores it. */
   readonly snapshot: () => () => void
@@ -314,7 +316,7 @@ export class SimDatabase {
     })
   }
 
-  #rowAt(shard: number, seq: number): LogRow | undefined {
+  rowAt(shard: number, seq: number): LogRow | undefined {
     return this.readTruth(this.truth.read({ shard, after: seq - 1, limit: 1 })).find((row) => row.seq === seq)
   }
 
@@ -327,17 +329,19 @@ export class SimDatabase {
     })
     if (Exit.isSuccess(exit) && exit.value === "appended") {
       this.unreplicated.nonces.delete(row.nonce)
-      for (const joined of this.#joined.inserted({ row, author: process }))
+      for (const joined of this.#joined.inserted({ row, author: process })) {
+        this.history.joinedAtMs.set(joined.row.nonce, this.latestMs)
         this.watcher.appended(joined.row, joined.author)
+      }
     }
     return exit
   }
 
   #discard(process: Process, strays: StrayRows): Exit.Exit<void, MetadataError> {
     const { shard, rows } = strays
-    const stored = rows.filter(({ seq, nonce }) => this.#rowAt(shard, seq)?.nonce === nonce)
+    const stored = rows.filter(({ seq, nonce }) => this.rowAt(shard, seq)?.nonce === nonce)
     const exit = this.#runTruth(this.truth.discard(strays))
-    for (const { seq, nonce } of stored.filter(({ seq }) => this.#rowAt(shard, seq) === undefined)) {
+    for (const { seq, nonce } of stored.filter(({ seq }) => this.rowAt(shard, seq) === undefined)) {
       this.#world.trace.add(process.name, () => `DELETE seq ${seq} nonce ${nonce.slice(0, 8)}`)
       if (!this.#joined.isOutside({ nonce })) this.#world.fail("chain", "a row of the log is discarded", { seq })
     }
@@ -348,9 +352,9 @@ export class SimDatabase {
     const { visible } = this.unreplicated
     const anchor = anchorOf(row)
     const isAnchored = anchor.nonces.every(
-      (nonce, at) => this.#rowAt(row.shard, firstSeqOf(anchor) + at)?.nonce === nonce
+      (nonce, at) => this.rowAt(row.shard, firstSeqOf(anchor) + at)?.nonce === nonce
     )
-    if (!isAnchored || visible.has(row.seq) || this.#rowAt(row.shard, row.seq) !== undefined) return Exit.void
+    if (!isAnchored || visible.has(row.seq) || this.rowAt(row.shard, row.seq) !== undefined) return Exit.void
     if (visible.size === 0) this.#scheduleFailover(row)
     this.unreplicated.show(row)
     this.#authors.set(row, process)

@@ -5,6 +5,7 @@ import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { call } from "../migration/call.ts"
 import { addPartition, initialize } from "../migration/transactional.ts"
+import { followTopic } from "./follower.ts"
 import { runGroup } from "./group.ts"
 import { GROUP_AGENT } from "./plan.ts"
 import { encodeRecord, type Place, type SentTransaction } from "./records.ts"
@@ -37,7 +38,6 @@ class Session {
 }
 
 export const startApplications = (swarm: Swarm): void => {
-  swarm.isOver = false
   for (const topic of swarm.topics) startApplicationsOf(swarm, topic)
   if (swarm.has("broker-aliases")) swarm.start(swarm.newUser("producer", REQUEST_TIMEOUT_MS), produceLikeLibrdkafka)
   if (swarm.has("transactions"))
@@ -48,6 +48,8 @@ export const startApplicationsOf = (swarm: Swarm, topic: string): void => {
   swarm.start(swarm.newUser("producer", REQUEST_TIMEOUT_MS), (user) => produceInMeridian(user, topic))
   if (swarm.source.topics.has(topic))
     swarm.start(swarm.newUser("producer", REQUEST_TIMEOUT_MS), (user) => produceAtSource(user, topic))
+  else if (swarm.has("database-loss") || swarm.has("restore"))
+    swarm.start(swarm.newUser("follower", REQUEST_TIMEOUT_MS), (user) => followTopic(user, topic))
   if (!swarm.has("groups")) return
   const usesAgentGroup = swarm.has("agent-groups") && swarm.random.chance(0.7)
   swarm.start(swarm.newUser("consumer", REQUEST_TIMEOUT_MS, usesAgentGroup ? [GROUP_AGENT] : undefined), (user) =>

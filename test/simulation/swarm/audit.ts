@@ -112,7 +112,6 @@ const checkDuplicates = (model: Model, contents: Contents): void => {
   for (const [name, copies] of Map.groupBy(contents, ([, each]) => each)) {
     const record = model.records.get(name)
     if (copies.length === 1 || record === undefined || record.producer === "plain") continue
-    if (copies.length === 2 && record.isListedAsRepeated) continue
     model.violateFor(record, "doubled", "a partition has a record of an idempotent producer twice", {
       offsets: copies.map(([offset]) => offset)
     })

@@ -2,7 +2,6 @@
  * Decides which records a disaster may take, by the rules of docs/topics.md and docs/reference/recovery.md. An operator's consent
  * excuses only what was really lost, so the model searches the surviving buckets itself.
  */
-import { NO_REGION } from "#core/log/features/risks/segment-risks.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { placementOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -12,7 +11,7 @@ import { INLINE } from "../checkers/timeline.ts"
 import type { Fault } from "../faults/fault.ts"
 import type { SimBucket } from "../outside/bucket.ts"
 import type { Stored } from "./model.ts"
-import { contentsAtSource, nameOf, namesIn, type SentRecord } from "./records.ts"
+import { nameOf, namesIn, type SentRecord } from "./records.ts"
 import type { Swarm } from "./swarm.ts"
 
 type Abandonment = Extract<LogEffect, { kind: "region-abandoned" }>["abandonment"]
@@ -25,17 +24,9 @@ export class Losses {
   declaredSafe: ReadonlySet<SentRecord> = new Set()
   /** The topics with abandoned records that a surviving bucket has only in a segment that no move has read. */
   readonly withUnusableCopies = new Set<Uuid>()
-  /** The names by which a recovery lists the topics that its log already has. */
-  namesInBackup: ReadonlyMap<string, string> = new Map()
   readonly #swarm: Swarm
-  /** The names of the records that any history of the log has committed, by segment key. Other copies are failed writes. */
+  /** The names of the records that the log has committed, by segment key. Other copies are failed writes. */
   readonly #committed = new Map<string, ReadonlyArray<string>>()
-  /** The records after the backup whose only copy is in a bucket that is down during the first recovery. */
-  #delayed: ReadonlyArray<Stored> = []
-  /** The records after the backup whose original segments are lost with a region. A move may have copied them. */
-  #withoutOriginal: ReadonlyArray<Stored> = []
-  /** The keys of the segments that were committed before the backup. */
-  #knownSegments: ReadonlySet<string> = new Set()
   /** The keys of the garbage that was deleted from each bucket. A PUT that completes later leaves an orphan (decision 18). */
   readonly #deletedGarbage = new Map<SimBucket, Set<string>>()
   #regionLostAtMs = Infinity
@@ -55,128 +46,39 @@ export class Losses {
   regionLost(): void {
     const { model, world } = this.#swarm
     this.#regionLostAtMs = world.nowMs
-    // The operator may have pinned a topic since an earlier loss of the database.
-    for (const record of model.records.values()) record.mustSurvive = false
     this.#markDurable()
     model.excuseReplaced()
   }
 
-  /**
-   * Is called before the rows after the backup or the archive disappear. The bucket of the region `away` is down during
-   * the recovery.
-   */
-  databaseLost(backupSeq: number, away: string | undefined, isArchived: boolean): void {
+  /** Makes the model forget the rows after `seq`. Returns the records that only those rows had. */
+  rowsLost(seq: number, isComplete: boolean): ReadonlyArray<Stored> {
     const { model } = this.#swarm
-    const { timeline } = model
-    // The restored log may refer to deleted segments again.
+    model.excuseReplaced()
+    const lost = model.stored().filter(({ written }) => written.seq > seq)
+    for (const { transaction } of model.records.values()) {
+      if (transaction === undefined || (transaction.endSeq ?? Infinity) <= seq) continue
+      transaction.endSeq = undefined
+      if (!isComplete) transaction.outcome = "aborted"
+    }
+    model.rewind(seq)
+    // The new log may refer to deleted segments again, and knows nothing of the lost rows' moves.
     this.#deletedGarbage.clear()
+    this.#committed.clear()
+    if (isComplete) return []
+    this.declaredSafe = new Set()
     this.#markDurable()
-    model.excuseReplaced()
-    const available = this.#findCommitted((key) => this.#survives(key, away))
-    const isOnlyInLostRow = (seq: number): boolean => seq > backupSeq && !this.#survives(timeline.packKeyOf(seq))
-    const seqOf = new Map(timeline.references.segments.values().map(({ effect, seq }) => [segmentKey(effect), seq]))
-    this.#knownSegments = new Set(seqOf.keys().filter((key) => seqOf.get(key)! <= backupSeq))
-    const withoutOriginal: Array<Stored> = (this.#withoutOriginal = [])
-    for (const stored of model.stored()) {
-      const { record, written } = stored
-      const [{ transaction }, key] = [record, written.segmentKey]
-      const isUnpacked = key.startsWith(INLINE) && isOnlyInLostRow(Number(key.slice(INLINE.length)))
-      // A second recovery restores the records of a bucket that returns, but it cannot commit their transactions.
-      const isFinal =
-        transaction === undefined
-          ? away === undefined && (seqOf.get(key) ?? 0) > backupSeq
-          : transaction.endSeq! > backupSeq
-      const isInLostBucket = isFinal && !record.mustSurvive && !available.has(nameOf(record)) && !key.startsWith(INLINE)
-      if (isUnpacked || isInLostBucket) record.excuses.add("lost with the database")
-      if (isFinal && (seqOf.get(key) ?? 0) > backupSeq && !this.#survives(key, away)) withoutOriginal.push(stored)
-      if (transaction?.outcome !== "committed") continue
-      // A transaction after the end of the archive must not come back, because its group offsets cannot.
-      if (isArchived && transaction.endSeq! > backupSeq) transaction.outcome = "aborted"
-      else if (isUnpacked || isOnlyInLostRow(transaction.endSeq!)) transaction.outcome = "unknown"
-    }
-    this.#delayed = model
-      .stored()
-      .filter(
-        ({ written: { segmentKey: key } }) =>
-          away !== undefined && (seqOf.get(key) ?? 0) > backupSeq && !this.#survives(key, away)
-      )
-    // The second recovery appends them to their partitions.
-    for (const { record } of [...this.#delayed, ...this.#findDelayedInline(backupSeq, away)]) record.isUnordered = true
+    return lost
   }
 
-  /** Returns the inline records after the backup that only the bucket of the region `away` has, in an unfinished pack. */
-  #findDelayedInline(backupSeq: number, away: string | undefined): ReadonlyArray<Stored> {
-    if (away === undefined) return []
+  /** Is called after the salvage. checkers/accounted.ts has checked where the records are that it has not restored. */
+  salvaged(lost: ReadonlyArray<Stored>): void {
     const { model } = this.#swarm
-    const { present = [], absent = [] } = Object.groupBy(model.bodies, ([key]) =>
-      this.#survives(key, away) ? "present" : "absent"
-    )
-    const [available, withheld] = [present, absent].map((some) => new Set(some.flatMap(([, body]) => namesIn(body))))
-    return model.stored().filter(({ record, written: { segmentKey: key } }) => {
-      const isLater = key.startsWith(INLINE) && Number(key.slice(INLINE.length)) > backupSeq
-      return isLater && withheld!.has(nameOf(record)) && !available!.has(nameOf(record))
-    })
-  }
-
-  /** Is called with the output of a recovery. A second recovery cannot fill the gaps that it lists in mirror topics. */
-  gapsAccepted(printed: string, away: string | undefined): void {
-    const { model, source } = this.#swarm
-    const gaps = [...printed.matchAll(/^(\S+)\/(\d+) offsets (\d+) to (\d+) are missing/gm)]
-    if (gaps.length === 0) return
-    // A segment is committed only once, so a batch that the log has refused in it is no copy.
-    const available = new Set(
-      [...model.bodies]
-        .filter(([key]) => this.#survives(key, away))
-        .flatMap(([key, body]) => (this.#knownSegments.has(key) ? (this.#committed.get(key) ?? []) : namesIn(body)))
-    )
-    for (const [, topic, partition, first, last] of gaps) {
-      const topicId = model.state.topicByName(topic!)?.topicId
-      const delayed = this.#delayed.filter(
-        (each) => each.topicId === topicId && each.record.partition === Number(partition)
-      )
-      // The lost log may have waited for the copy of a record of the source that no available bucket has.
-      const uncopied = [...contentsAtSource(source.topics.get(topic!)?.partitions[Number(partition)])]
-        .map(([offset, name]) => ({ offset, record: available.has(name) ? undefined : model.records.get(name) }))
-        .filter(({ record }) => record?.mustSurvive !== true)
-      for (const { record, offset } of [...delayed, ...uncopied])
-        if (Number(first) <= offset && offset <= Number(last)) record?.excuses.add("lost with the database")
-    }
-  }
-
-  /**
-   * Is called with the output of a recovery. It cannot know that a topic from after the backup was pinned, so it aborts and
-   * lists a transaction whose records in that topic are in no available bucket.
-   */
-  abortsAccepted(printed: string): void {
-    if (!/is aborted: its records in recovered-.* are missing or ambiguous$/m.test(printed)) return
-    for (const { record, topicId } of this.#withoutOriginal) {
-      const { transaction, mustSurvive } = record
-      if (transaction?.outcome === "committed" && !mustSurvive && !this.namesInBackup.has(topicId))
-        transaction.outcome = "unknown"
-    }
-  }
-
-  /** Is called with the output of a recovery, which lists the moved records by their offsets in the lost log. */
-  movedLossesAccepted(printed: string): void {
-    const lines = printed.matchAll(/^(\S+)\/(\d+) offsets (\d+) to (\d+) may not come back: .* moved out of a region/gm)
-    for (const [, name, partition, first, last] of lines) {
-      for (const { record, topicId, offset } of this.#withoutOriginal) {
-        const isListed = (this.namesInBackup.get(topicId) ?? topicId) === name && record.partition === Number(partition)
-        if (!isListed || offset < Number(first) || offset > Number(last)) continue
-        record.excuses.add("lost with the database")
-        this.#swarm.count("moved records that a recovery lists as lost")
-      }
-    }
-  }
-
-  /** Is called with the output of a recovery, which keeps both a carried record and what may be its retry. */
-  repetitionsAccepted(printed: string): void {
-    const { model } = this.#swarm
-    const lines = printed.matchAll(/^(\S+)\/(\d+) offsets (\d+) to (\d+) may repeat the carried-over/gm)
-    for (const [, name, partition, first, last] of lines) {
-      const { topicId } = model.state.topicByName(name!)!
-      for (const { record, offset } of model.stored({ topicId, partition: Number(partition) }))
-        record.isListedAsRepeated ||= Number(first) <= offset && offset <= Number(last)
+    const restored = new Set(model.stored().map(({ record }) => record))
+    for (const { record, written } of lost) {
+      // Segments are salvaged in the order of their creation, which may differ from the order of their commits.
+      record.isUnordered ||= record.producer === "plain"
+      const isCopiedAgain = written.isCopy && model.namesAtSource(record).has(nameOf(record))
+      if (!restored.has(record) && !isCopiedAgain) record.excuses.add("lost with the database")
     }
   }
 
@@ -210,8 +112,6 @@ export class Losses {
 
   /** Is called with the list of offsets that `meridian region abandon` gives up. */
   checkAbandonment({ region, topics }: Abandonment): void {
-    // `gapsAccepted` judges the gaps of a recovery.
-    if (region === NO_REGION) return
     const { model, coverage, cluster, plan } = this.#swarm
     const isHasty = region !== cluster.lostRegion
     // The command cannot distinguish a region whose bucket a fault makes unreachable from a lost one.
@@ -240,7 +140,7 @@ export class Losses {
         record.transaction !== undefined && coverage.featuresOf(record.topic).includes("compaction")
       const hasCopy = surviving.has(nameOf(record)) && !mayBeCompacted
       const isUnusable = hasCopy && this.#wasReplacedBeforeMove(record, unreachable)
-      if (isUnusable && !this.#hasOnlyOrphans(record, unreachable)) this.withUnusableCopies.add(topicId)
+      if (isUnusable) this.withUnusableCopies.add(topicId)
       if (record.mustSurvive) model.violateFor(record, "given-up", "a record of a quorum topic is given up", { offset })
       else if (hasCopy && !isUnusable)
         model.violateFor(record, "given-up", "a record is given up, although a surviving bucket has an old copy", {
@@ -259,14 +159,6 @@ export class Losses {
       if (this.withUnusableCopies.has(topicId as Uuid) && !unusableOldCopies.includes(name))
         this.#swarm.model.violate("given-up", "the command does not mention a copy that it cannot use", name)
     }
-  }
-
-  /** Returns whether only a replaced log has committed the surviving copies. No command knows about those segments. */
-  #hasOnlyOrphans(record: SentRecord, lostRegion: string | undefined): boolean {
-    const keys = this.#swarm.model.timeline.references.segments.values().map(({ effect }) => segmentKey(effect))
-    return !keys.some(
-      (key) => this.#committed.get(key)?.includes(nameOf(record)) && this.#hasRegularCopy(key, lostRegion)
-    )
   }
 
   /** Returns whether a move into a local set has read none of the surviving segments that have the record. */
@@ -298,6 +190,7 @@ export class Losses {
   #markDurable(): void {
     const { model } = this.#swarm
     const { state } = model
+    for (const record of model.records.values()) record.mustSurvive = false
     for (const { topicId, name, configs } of state.topics()) {
       if (placementOf(configs).kind !== "quorum" || (state.moves.get(topicId)?.misplaced.size ?? 0) > 0) continue
       if (model.everAsync.has(name) && [...state.atRisk.values()].length > 0) continue
@@ -305,11 +198,9 @@ export class Losses {
     }
   }
 
-  #survives(key: string | undefined, lostRegion = this.#swarm.cluster.lostRegion): boolean {
-    const { buckets } = this.#swarm.cluster
-    return (
-      key !== undefined && buckets.some((bucket) => bucket.region !== lostRegion && bucket.stored(key) !== undefined)
-    )
+  #survives(key: string): boolean {
+    const { buckets, lostRegion } = this.#swarm.cluster
+    return buckets.some((bucket) => bucket.region !== lostRegion && bucket.stored(key) !== undefined)
   }
 
   /** Returns whether a surviving bucket has a copy that did not arrive after the segment's deletion as garbage. */

@@ -147,6 +147,7 @@ export class Model {
     const { coverage, losses, staging } = this.#swarm
     const { topic } = record
     Object.assign(record, { acknowledgedBy: "meridian", attemptAtMs, hadExpired: record.excuses.has("expired") })
+    record.excuses.delete("lost with the database")
     losses.checkRetry(record)
     if (record.producer === "switched") coverage.observe("switched-producer", topic)
     const stored = this.stored().filter((each) => each.record === record)

@@ -6,6 +6,7 @@ import { type ClusterPlan, RARE_POLLS } from "../cluster/cluster.ts"
 import { drawRoles } from "../cluster/pools.ts"
 import { hostName, REGIONS } from "../cluster/regions.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
+import { drawEnding, type Ending } from "../faults/database-loss.ts"
 import { type Schedule } from "../faults/fault.ts"
 import { drawSchedule } from "../faults/generate.ts"
 import { MIRROR_KNOBS } from "../faults/scenarios.ts"
@@ -38,7 +39,16 @@ export interface SwarmPlan {
   readonly backupAtMs: number
   /** The database is lost at this time, whatever faults are active, or never. */
   readonly lossAtMs: number | undefined
+  /** How the features `database-loss` and `restore` lose the database. */
+  readonly loss: Replacement
+  readonly restore: Replacement
   readonly faults: ReadonlyArray<{ readonly feature: Feature; readonly schedule: Schedule }>
+}
+
+export interface Replacement {
+  /** `recover` and `without archive` start from the backup. A `standby` lags, and the agents have no ending then. */
+  readonly method: "rebuild" | "recover" | "without archive" | "standby"
+  readonly ending: Ending
 }
 
 export const SOURCE_BROKERS = ["old-1", "old-2"]
@@ -151,6 +161,8 @@ export const makeSwarmPlan = (seed: number): SwarmPlan => {
     activeMs,
     backupAtMs: random.magnitude(700, activeMs),
     lossAtMs: features.has("database-loss") ? streamOf(seed, "swarm/loss").between(0, activeMs) : undefined,
+    loss: drawReplacement(streamOf(seed, "swarm/ending"), ["rebuild", "rebuild", "rebuild", "rebuild", "standby"]),
+    restore: drawReplacement(streamOf(seed, "swarm/restore ending"), ["rebuild", "recover", "without archive"]),
     faults: [...features].flatMap((feature) => {
       const mix = Object.fromEntries(
         Object.entries(FAULTS).flatMap(([name, use]) => (use === feature ? [[name, 1]] : []))
@@ -161,6 +173,11 @@ export const makeSwarmPlan = (seed: number): SwarmPlan => {
     })
   }
 }
+
+const drawReplacement = (random: Prng, methods: ReadonlyArray<Replacement["method"]>): Replacement => ({
+  method: random.pick(methods),
+  ending: drawEnding(random)
+})
 
 export const drawPlacementConfigs = (
   random: Prng,

@@ -26,7 +26,7 @@ export interface SentTransaction {
   /** `aborted` until the application requests the commit, and `unknown` until the commit is acknowledged. */
   outcome: "aborted" | "unknown" | "committed"
   /** The entry that has its markers. */
-  endSeq?: number
+  endSeq?: number | undefined
   /** True if one of its records was given up before the application requested the commit. */
   hasLostPart?: boolean
 }
@@ -41,8 +41,6 @@ export interface SentRecord extends Place {
   readonly sender: string
   /** True if the manual promises no order for the record. */
   isUnordered?: boolean
-  /** True if a recovery has listed the record as a possible repetition of a carried one. */
-  isListedAsRepeated?: boolean
   readonly transaction: SentTransaction | undefined
   readonly pin: Pin | undefined
   acknowledgedBy?: Side

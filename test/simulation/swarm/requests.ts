@@ -100,9 +100,18 @@ export const write = Effect.fnUntraced(function* (user: SwarmUser, batch: Batch,
   )
   if (sentAtMs > startedAtMs) noteRetry(record)
   if (receive(user, batch, response, sentAtMs)) return true
+  checkContinues(user, record, errorCode)
   user.swarm.count(`writes that fail with ${errorName(errorCode)}`)
   return false
 })
+
+/** The error is fatal for librdkafka. A topic that the source has, or that was given up or recreated, has other causes for it. */
+const checkContinues = ({ swarm }: SwarmUser, record: SentRecord, errorCode: number): void => {
+  const { model, source, rebuilds } = swarm
+  if (errorCode !== errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER || record.producer !== "idempotent") return
+  if (rebuilds.length > 0 && !source.topics.has(record.topic))
+    model.violateFor(record, "fenced", "an idempotent producer cannot continue after a rebuild")
+}
 
 const noteRetry = (record: SentRecord): void => {
   record.isUnordered ||= record.producer === "plain"

@@ -54,7 +54,7 @@ export const runSwarm = (options: RunOptions): RunResult => {
 const runPhases = (swarm: Swarm, injector: Injector): void => {
   try {
     setUp(swarm)
-    strike(swarm, work(swarm, injector))
+    strike(swarm, injector, work(swarm, injector))
     swarm.pass(AFTERMATH_MS)
     if (swarm.stopUsers(GRACE_MS).some((name) => name.includes("operator"))) swarm.pass(LAST_REQUEST_MS)
     swarm.complete("the cleanup", cleanUp)
@@ -64,6 +64,7 @@ const runPhases = (swarm: Swarm, injector: Injector): void => {
     for (const agent of swarm.cluster.agents) agent.kill("reset")()
     swarm.awaitAgents()
     swarm.complete("the audit", audit)
+    for (const rebuild of swarm.rebuilds) rebuild.checkKept(swarm.model.timeline)
     compareArchive(swarm)
   } catch (error) {
     if (!(error instanceof CheckFailed)) throw error
@@ -111,7 +112,8 @@ const setUp = (swarm: Swarm): void => {
 }
 
 const startUsers = (swarm: Swarm): void => {
-  startApplications(swarm)
+  // They may have outlived the database.
+  if (swarm.processes.length === 0) startApplications(swarm)
   startOperators(swarm)
   if (swarm.has("share-groups")) startWorkers(swarm)
 }
@@ -137,7 +139,7 @@ const work = (swarm: Swarm, injector: Injector): Backup | undefined => {
 }
 
 const loseDatabase = (swarm: Swarm, injector: Injector): void => {
-  resume(swarm, replaceDatabase(swarm, { method: "rebuild" }, injector))
+  resume(swarm, replaceDatabase(swarm, injector, swarm.plan.loss))
   swarm.coverage.observe("database-loss")
 }
 
@@ -150,13 +152,13 @@ const resume = (swarm: Swarm, owners: ReadonlyMap<string, Side>): void => {
 }
 
 /** A seed that has drawn both disasters loses its database together with the region. */
-const strike = (swarm: Swarm, backup: Backup | undefined): void => {
+const strike = (swarm: Swarm, injector: Injector, backup: Backup | undefined): void => {
   // Background work, such as a move, may complete before the disaster or be in progress.
   swarm.isQuiet = swarm.random.chance(0.5)
   if (swarm.isQuiet) swarm.pass(QUIET_MS)
   if (swarm.has("region-loss")) loseRegion(swarm)
   swarm.isQuiet = true
-  if (backup !== undefined) resume(swarm, restoreDatabase(swarm, backup))
+  if (backup !== undefined) resume(swarm, restoreDatabase(swarm, injector, backup))
   if (swarm.has("region-loss")) swarm.complete("the abandonment", abandonRegion)
   swarm.isQuiet = false
 }

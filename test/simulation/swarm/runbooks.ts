@@ -1,22 +1,22 @@
 /** The disasters of `swarm`, and the steps that docs/disasters.md and docs/reference/recovery.md prescribe after them. */
 import { Effect } from "effect"
 import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
-import { MiB } from "#core/model/byte-units.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
-import { archiveLimits } from "#replication/archive/limits.ts"
 import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { type AbandonResponse } from "#replication/buckets/region-requests.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
 import { unconfirmedTopicsOf } from "#replication/mirror/ownership/confirm-owner.ts"
 import { FREE_SETTINGS } from "../checkers/freed.ts"
-import { CheckFailed } from "../engine/check-failed.ts"
+import { Rebuild } from "../checkers/rebuilt.ts"
+import { type Ended, endDatabase, failOver, recreateBucket } from "../faults/database-loss.ts"
 import { type Injector } from "../faults/inject.ts"
 import { MIRROR_NAME } from "../migration/operator.ts"
 import { type Side } from "../migration/partition-pair.ts"
-import { type Command, runRecovery } from "../workload/recoverer.ts"
 import { applyFile } from "./mirror-actions.ts"
+import { type Stored } from "./model.ts"
 import { setDefaultPlacement, setPlacement } from "./operator.ts"
+import { type Replacement } from "./plan.ts"
 import { insist, releaseName, send, sendMirror } from "./requests.ts"
 import { type Swarm, type SwarmUser } from "./swarm.ts"
 
@@ -30,7 +30,8 @@ export interface Backup {
 const OUTAGE_MS = 65_000
 /** Without faults, the archive has every entry after this time. */
 const LAG_MS_MAX = 10_500
-const RESCUE_MS_MAX = 5_000
+/** Clients have received the last responses of the agents by then. */
+const LAST_RESPONSE_MS = 4_000
 const QUORUM = { [PLACEMENT_CONFIG]: "quorum" }
 
 export const takeBackup = ({ world, cluster, model }: Swarm): Backup => {
@@ -71,96 +72,102 @@ export const loseRegion = (swarm: Swarm): void => {
 }
 
 /** A backup from before a rebuild belongs to another history, so only the archive can continue it. */
-export const restoreDatabase = (swarm: Swarm, backup: Backup): ReadonlyMap<string, Side> => {
+export const restoreDatabase = (swarm: Swarm, injector: Injector, backup: Backup): ReadonlyMap<string, Side> => {
+  const { method, ending } = swarm.plan.restore
   const isOfThisHistory = backup.timeline === swarm.model.state.archive.timeline
-  const method = swarm.random.pick(["rebuild", "recover", isOfThisHistory ? "without archive" : "recover"] as const)
-  const owners = replaceDatabase(swarm, { method, backup })
+  const usable = method === "without archive" && !isOfThisHistory ? "recover" : method
+  const owners = replaceDatabase(swarm, injector, { method: usable, ending }, backup)
   swarm.coverage.observe("restore")
   return owners
 }
 
-interface Replacement {
-  readonly method: "rebuild" | "recover" | "without archive"
-  readonly backup?: Backup
-}
-
-/** Loses the database, recovers the log and starts the agents. Returns the owners that the audit log shows. */
+/**
+ * Loses the database, recovers the log and starts the agents. The applications may keep running. Returns the owners that
+ * the audit log shows.
+ */
 export const replaceDatabase = (
   swarm: Swarm,
-  { method, backup }: Replacement,
-  injector?: Injector
+  injector: Injector,
+  replacement: Replacement,
+  backup?: Backup
 ): ReadonlyMap<string, Side> => {
-  const { world, cluster, model, random } = swarm
-  const { database } = cluster
-  world.trace.add("database", () => `is lost with ${model.state.seq} rows`)
-  swarm.stopUsers(0)
-  const isCalm = (): boolean => injector?.injected === 0
-  let dueSeq = isCalm() ? model.seqAt(world.nowMs - LAG_MS_MAX) : 0
-  database.breakConnections()
-  const endOutage = database.away(random.pick(["refuse", "hang"]))
-  const survivors = random.pick(["none", "none", "briefly all", "all but the sequencer"] as const)
-  if (survivors === "briefly all") swarm.pass(random.between(0, 3_000))
-  if (survivors === "all but the sequencer") {
-    const appliedSeq = outliveSequencer(swarm)
-    if (isCalm() && archiveLimits.recentRowBytesMax >= MiB) dueSeq = Math.max(dueSeq, appliedSeq)
-  }
-  const releases = cluster.agents.map((agent) => agent.kill("reset"))
+  const { cluster, model, random } = swarm
+  const { method } = replacement
+  swarm.killUsers("operator")
+  const { releases, ...ended } = endAgents(swarm, injector, replacement)
+  injector.healAll()
+  swarm.pass(LAST_RESPONSE_MS)
+  swarm.killUsers(random.chance(0.7) ? "worker" : undefined)
+  // The applications would only retry meanwhile, which costs CPU time.
+  for (const process of swarm.processes) process.freeze()
+  swarm.pass(OUTAGE_MS - LAST_RESPONSE_MS)
   const owners = new Map(model.owners)
   const topicIds = model.state.topics().map(({ topicId }) => topicId)
-  database.breakConnections()
-  endOutage()
-  injector?.healAll()
-  swarm.pass(OUTAGE_MS)
-  const away = cluster.lostRegion === undefined && random.chance(0.5) ? swarm.plan.region : undefined
-  if (method === "without archive") rewind(swarm, backup!.seq, away, false)
-  else rewindAtFirstRow(swarm, dueSeq, away)
-  if (method === "rebuild") database.drop()
-  else backup!.putBack()
-  const withoutArchive = method === "without archive"
-  recover(swarm, { command: method === "rebuild" ? "rebuild" : "recover", withoutArchive, away })
-  if (away !== undefined) recover(swarm, { command: "recover", searchAgain: true })
+  if (method === "rebuild") cluster.database.drop()
+  else backup?.putBack()
+  recover(swarm, ended, method)
+  cluster.hasLostRows = false
   if (swarm.has("garbage-collection") && (backup !== undefined || !swarm.has("restore")))
     Object.assign(cluster.settings, FREE_SETTINGS)
   for (const release of releases) release()
   swarm.awaitAgents()
+  for (const process of swarm.processes) process.thaw()
   swarm.complete("the repetition of undeletes", (user) => undeleteAgain(user, topicIds))
   return owners
 }
 
-/** Kills the sequencer, and gives the other agents time to complete the archive. Returns the last row that they have applied. */
-const outliveSequencer = (swarm: Swarm): number => {
-  const { agents } = swarm.cluster
-  const releases = agents.flatMap((agent) => (agent.running?.sequencer.isActing() ? [agent.kill("reset")] : []))
-  const appliedSeq = Math.max(0, ...agents.map(({ running }) => running?.log.state.seq ?? 0))
-  swarm.pass(RESCUE_MS_MAX)
-  for (const release of releases) release()
-  return appliedSeq
-}
-
-const rewind = ({ losses, model, jobs }: Swarm, seq: number, away: string | undefined, isArchived: boolean): void => {
-  losses.databaseLost(seq, away, isArchived)
-  model.rewind(seq)
-  jobs.rewind()
-  losses.namesInBackup = new Map(model.state.storedTopics().map(({ topicId, name }) => [topicId, name]))
-}
-
-/** The first row that the recovery appends shows where the archive has ended. It must have the rows up to `dueSeq`. */
-const rewindAtFirstRow = (swarm: Swarm, dueSeq: number, away: string | undefined): void => {
-  const { cluster, model } = swarm
-  const { watcher } = cluster.database
-  const appended: typeof watcher.appended = (row, caller) => {
-    const seq = row.seq - 1
-    if (seq < dueSeq) throw new CheckFailed("archived", "the archive is too far behind", { seq, dueSeq })
-    if (model.rows[seq - 1]?.nonce !== row.prevNonce)
-      throw new CheckFailed("archived", "the archive ends with a row that is not in the log", { seq })
-    rewind(swarm, seq, away, true)
-    cluster.database.watcher = watcher
-    watcher.appended(row, caller)
+const endAgents = (swarm: Swarm, injector: Injector, { method, ending }: Replacement): Ended => {
+  const { world, cluster, model, random } = swarm
+  if (method === "standby") {
+    const standby = takeBackup(swarm)
+    swarm.pass(random.magnitude(100, 3_000))
+    injector.healAll()
+    return failOver(cluster, standby)
   }
-  cluster.database.watcher = { ...watcher, appended }
+  const isWell = !injector.hasActiveFaults && cluster.lostRegion === undefined
+  const lagSeq = isWell && injector.injected === 0 ? model.seqAt(world.nowMs - LAG_MS_MAX) : 0
+  // This cancels the faults that have not begun.
+  if (isWell) injector.healAll()
+  const ended = endDatabase({ cluster, random, holder: () => model.state.holder?.session, isWell }, ending)
+  return { ...ended, dueSeq: Math.max(ended.dueSeq, lagSeq) }
 }
 
-/** A recovery repeats an undelete only if records were written to the topic afterwards. */
+const recover = (swarm: Swarm, ended: Omit<Ended, "releases">, method: Replacement["method"]): void => {
+  const { world, cluster, model, losses, jobs, random, plan } = swarm
+  const command = method === "rebuild" ? "rebuild" : "recover"
+  // The bucket must not have the only copy of a record, now or at the next disaster.
+  const isSpare = !swarm.has("local") && !swarm.has("async") && !swarm.has("region-loss") && !swarm.has("evacuate")
+  const isDamaged = cluster.buckets.some(({ isStrange }) => isStrange)
+  const isStruck = cluster.lostRegion === undefined && !isDamaged && random.chance(0.4)
+  const hasRecreatedBucket = isStruck && isSpare
+  if (hasRecreatedBucket) recreateBucket(cluster, plan.region, model.state.clusterId!)
+  const rebuild = new Rebuild(
+    { world, cluster, bodyOf: (key) => model.bodies.get(key), count: (path) => swarm.count(path) },
+    {
+      ...ended,
+      lost: model.timeline,
+      rows: [...model.rows],
+      command,
+      withoutArchive: method === "without archive",
+      away: isStruck && !isSpare ? plan.region : undefined,
+      hasRecreatedBucket: hasRecreatedBucket || isDamaged
+    }
+  )
+  let lost: ReadonlyArray<Stored> = []
+  rebuild.run({
+    rewind: (seq, isComplete) => {
+      lost = losses.rowsLost(seq, isComplete)
+      if (!isComplete) jobs.rewind()
+      return model.timeline
+    },
+    append: (row) => swarm.appended(row)
+  })
+  losses.salvaged(lost)
+  swarm.rebuilds.push(rebuild)
+  swarm.coverage.used.add(`metadata ${command}`)
+}
+
+/** A recovery does not repeat the undeletes of the lost rows. */
 const undeleteAgain = Effect.fnUntraced(function* (user: SwarmUser, topicIds: ReadonlyArray<string>) {
   const { state } = user.swarm.model
   for (const id of topicIds) {
@@ -169,27 +176,6 @@ const undeleteAgain = Effect.fnUntraced(function* (user: SwarmUser, topicIds: Re
       yield* insist(send(user, "storage undelete", { topic, id, as: `undeleted-${id}` }))
   }
 })
-
-/** Runs the dry run, and then the command that it prints. */
-const recover = (swarm: Swarm, flags: Omit<Command, "accept">): void => {
-  let [dryRun, printed] = ["", ""]
-  runRecovery(swarm, { ...flags, accept: false, acceptGaps: false }, (text) => (dryRun += text))
-  const failure = runRecovery(
-    swarm,
-    { ...flags, accept: true, acceptGaps: dryRun.includes("--accept-gaps") },
-    (text) => (printed += text)
-  )
-  if (failure !== undefined) throw new CheckFailed("restored", "the recovery fails", { failure })
-  const [promised, back] = [dryRun, printed].map((text) => /^(\d+) records (can come|are) back$/m.exec(text)?.[1])
-  if (promised !== back) swarm.model.violate("claimed", "the dry run differs from the recovery", "", { promised, back })
-  // The operator has accepted only what the dry run listed.
-  const accepted = [...new Set(printed.split("\n")).intersection(new Set(dryRun.split("\n")))].join("\n")
-  swarm.losses.gapsAccepted(accepted, flags.away)
-  swarm.losses.movedLossesAccepted(accepted)
-  swarm.losses.abortsAccepted(accepted)
-  swarm.losses.repetitionsAccepted(accepted)
-  swarm.coverage.used.add(`metadata ${flags.command}`)
-}
 
 export const confirmOwners = Effect.fnUntraced(function* (user: SwarmUser, owners: ReadonlyMap<string, Side>) {
   const { model, losses } = user.swarm

@@ -2,6 +2,7 @@
 import { type Effect, type Fiber } from "effect"
 import { anchorOf } from "#backends/metadata/row-anchor.ts"
 import { type NewRow } from "#core/ports/metadata-store.ts"
+import { type Rebuild } from "../checkers/rebuilt.ts"
 import { Written } from "../checkers/written.ts"
 import { Cluster } from "../cluster/cluster.ts"
 import { hostName } from "../cluster/regions.ts"
@@ -39,6 +40,7 @@ export class Swarm {
   readonly model = new Model(this)
   readonly losses = new Losses(this)
   readonly jobs = new Jobs(this)
+  readonly rebuilds: Array<Rebuild> = []
   /** The names of the topics that applications use. */
   readonly topics: Array<string> = []
   /** The names of the records that each group has consumed. */
@@ -58,8 +60,9 @@ export class Swarm {
   isQuiet = false
   /** If true, applications and operators complete their current step and start no other. */
   isOver = false
-  readonly #started: Array<{ readonly user: User; readonly fiber: Fiber.Fiber<void> }> = []
+  #started: Array<{ readonly user: User; readonly fiber: Fiber.Fiber<void> }> = []
   #users = 0
+  readonly #observe: ReturnType<typeof makeObserver>
 
   constructor(world: World, plan: SwarmPlan) {
     this.world = world
@@ -71,6 +74,7 @@ export class Swarm {
     this.source.producesById = world.seed % 2 === 0
     this.staging = new SourceCluster(world, this.cluster.network, ["staging-1"], "staging")
     this.staging.clusterId = "staging"
+    this.#observe = makeObserver(this)
     this.#watch()
   }
 
@@ -117,8 +121,15 @@ export class Swarm {
     const findBusy = () => this.#started.filter(({ fiber }) => fiber.pollUnsafe() === undefined)
     this.pass(graceMs, () => findBusy().length === 0)
     const names = findBusy().map(({ user }) => user.name)
-    for (const { user } of this.#started.splice(0)) this.#kill(user)
+    this.killUsers()
     return names
+  }
+
+  /** Kills the started users of one kind, or all of them. */
+  killUsers(kind = ""): void {
+    const killed = this.#started.filter(({ user }) => user.client.process.name.includes(kind))
+    this.#started = this.#started.filter((each) => !killed.includes(each))
+    for (const { user } of killed) this.#kill(user)
   }
 
   /** Lets simulated time pass. It throws the failure that has stopped the world, if there is one. */
@@ -146,6 +157,12 @@ export class Swarm {
     this.#kill(user)
   }
 
+  /** Is called when a row joins the log. */
+  appended(row: NewRow): void {
+    if (row.seq > anchorOf(row).lastSeq + 1) this.coverage.observe("entries-in-flight")
+    this.model.append(row).forEach(this.#observe)
+  }
+
   #kill({ client: { process } }: User): void {
     process.kill()
     this.cluster.network.died(process, "reset")
@@ -154,13 +171,9 @@ export class Swarm {
   #watch(): void {
     const { cluster, model, coverage } = this
     const { database, links, buckets } = cluster
-    const [observe, written] = [makeObserver(this), new Written()]
+    const written = new Written()
     database.isFirstWindowUnlisted = false
-    const appended = (row: NewRow): void => {
-      if (row.seq > anchorOf(row).lastSeq + 1) coverage.observe("entries-in-flight")
-      model.append(row).forEach(observe)
-    }
-    database.watcher = { ...database.watcher, appended }
+    database.watcher = { ...database.watcher, appended: (row) => this.appended(row) }
     if (this.has("local")) links.onTransfer = (from, to, bytes) => model.transferred(from, to, bytes)
     for (const bucket of buckets) {
       bucket.watcher = {

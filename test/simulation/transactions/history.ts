@@ -45,8 +45,6 @@ export interface Transaction {
    * after this one has ended, so the application bumps its epoch before it continues.
    */
   hasStrays: boolean
-  /** True if one of its batches may have the sequences of an earlier batch that the producer has given up on. */
-  reusesSequences: boolean
   /** The outcome in the log, or the outcome in the response if the log is not watched. */
   outcome: TransactionOutcome | undefined
   /** The seq of the entry that ended the transaction. */
@@ -103,8 +101,6 @@ export class TransactionHistory {
   readonly counters: Record<string, number> = {}
   /** False after the database has been rolled back. Responses can then no longer be compared with the log. */
   isLogWatched = true
-  /** The markers of all entries up to this seq have been packed. */
-  packedSeq = 0
   /** The number of zombies and delayed requests that are still running. */
   backgroundTasks = 0
   readonly #options: HistoryOptions
@@ -160,7 +156,6 @@ export class TransactionHistory {
       requested: new Set(),
       input: undefined,
       hasStrays: false,
-      reusesSequences: false,
       outcome: undefined,
       endedSeq: Infinity,
       isAfterRollback: !this.isLogWatched
@@ -244,7 +239,6 @@ export class TransactionHistory {
       case "transaction-ended":
         return this.#ended(effect, seq)
       case "runs-packed":
-        this.packedSeq = effect.pack.throughSeq
         return this.count("packs")
       case "segment-committed":
       case "inline-committed":

@@ -263,7 +263,6 @@ const newBatch = (producer: Producer, transaction: Transaction, partition: Parti
     return { key: recordKeyOf(partition.topic, `k${Math.floor(random.magnitude(1, KEYS))}`), value }
   })
   const sent = history.addBatch(transaction, partition, `${PRODUCER_INDEX}:${numbers[0]}`)
-  transaction.reusesSequences ||= producer.doubtful.has(partition)
   const baseSequence = producer.sequences.get(partition) ?? 0
   world.trace.add(actor.name, () => `sends ${sent.name} to ${partition.name}, sequence ${baseSequence}`)
   const timestampMs = Math.floor(EPOCH_MS + world.nowMs)

@@ -1,8 +1,6 @@
-/**
- * An operator who runs `meridian metadata recover --without-archive` as the runbook describes: first as a dry run, and
- * then with the flags that it suggests. `swarm` has its own runbooks, which use the archive too.
- */
+/** An operator who runs `meridian metadata rebuild` or `recover` as the runbook describes. */
 import { Effect, Exit } from "effect"
+import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { custodyIn } from "#replication/archive/key-shares.ts"
 import { recoverFromArchive } from "../../../bin/commands/metadata/from-archive.ts"
@@ -11,6 +9,7 @@ import { type CommandFailed } from "../../../bin/process/command-failed.ts"
 import { INDEX_PAGE_RUNS } from "../cluster/agent.ts"
 import { topologyOf } from "../cluster/bucket-plan.ts"
 import { type Cluster } from "../cluster/cluster.ts"
+import { CheckFailed } from "../engine/check-failed.ts"
 import { Process } from "../engine/process.ts"
 import { streamOf } from "../engine/prng.ts"
 import { type Simulation } from "../simulation.ts"
@@ -34,64 +33,67 @@ export interface Command extends Omit<RecoverFlags, "config">, Circumstances {
   readonly store?: MetadataStore["Service"]
 }
 
-/** What the commands have printed. */
-export interface Transcript {
-  /** The first dry run. */
-  readonly dryRun: string
-  readonly all: string
-  /** The bucket that was unavailable until the last run. */
-  readonly away: string | undefined
-}
+/** The lines that a dry run must predict. The number of skipped offsets grows with the time. */
+const REPORT =
+  /^(complete|incomplete|can be missing|restored|created|extended|refused|skipped|held|aborted|restart)\b.*/gm
 
-const AGED = "merged more than storage.free.delay.ms ago"
+/** A command is killed within this time, or after one of this many rows. */
+const [KILL_MS_MAX, KILL_ROWS_MAX] = [25_000, 24]
 
-export const recoverByHandbook = (simulation: Simulation): Transcript => {
-  const { world, cluster, plan } = simulation
-  const random = streamOf(world.seed, "recoverer")
+/**
+ * Runs a dry run, and then the command that it suggests, which is sometimes killed and repeated. Throws `CheckFailed` if
+ * something changes without the operator's consent, or if the dry run has predicted another result.
+ */
+export const recoverByHandbook = (
+  parts: Parts,
+  command: Omit<Command, "accept">,
+  hear: (text: string) => void
+): void => {
+  const { world, cluster } = parts
   const { database } = cluster
-  // Together with a recreated bucket, an unavailable one hides acknowledged segments from the first run.
-  const away = random.chance(plan.restore!.recreated === undefined ? 0.25 : 0.5)
-    ? random.pick(cluster.bucketSet.buckets)
-    : undefined
-  const tailSeq = (): number => database.readTruth(database.truth.tail(0)).seq
-  let all = ""
-  const run = (command: Command): { readonly failure: string | undefined; readonly printed: string } => {
+  const random = streamOf(world.seed, `recoverer at ${world.nowMs}`)
+  const run = (flags: Command) => {
     let printed = ""
-    const failure = runRecovery(simulation, { ...command, withoutArchive: true }, (text) => (printed += text))
-    all += printed
-    return { failure, printed }
+    const failure = runRecovery(parts, { ...command, ...flags }, (text) => ((printed += text), hear(text)))
+    if (world.failure !== undefined) throw world.failure
+    return { failure, report: [...(printed.match(REPORT) ?? [])] }
   }
-  const seq = tailSeq()
-  const [dryRunStartMs, { freeDelayMs }] = [world.nowMs, cluster.settings]
-  const dryRun = run({ accept: false, acceptGaps: false, away }).printed
-  if (tailSeq() !== seq) world.fail("accounted", "a dry run changes the log")
-  const acceptGaps = dryRun.includes("--accept-gaps")
-  if (acceptGaps && run({ accept: true, acceptGaps: false, away }).failure === undefined) {
-    world.fail("accounted", "records are given up without the operator's consent")
+  const before = fingerprintOf(cluster)
+  const dryRun = run({ accept: false })
+  // An agent has begun an epoch on a standby before it noticed the loss. The operator keeps the archive's rows.
+  if (dryRun.failure?.startsWith("the database has continued with other rows") === true) {
+    database.drop()
+    return recoverByHandbook(parts, { ...command, command: "rebuild" }, hear)
   }
+  const acceptGaps = dryRun.report[0]?.startsWith("incomplete") === true
+  if (acceptGaps && (dryRun.failure === undefined || run({ accept: true }).failure === undefined))
+    throw new CheckFailed("verdict", "the command succeeds after a possible loss that the operator has not accepted")
+  if (fingerprintOf(cluster) !== before) throw new CheckFailed("verdict", "something changes without consent")
+  const joined = (): number => database.history.joinedAtMs.size
+  const joinedBefore = joined()
+  const hasFinished = (): boolean =>
+    joined() > joinedBefore && !isOpen(database.readTruth(readLosses(database.truth, 0)))
   while (random.chance(0.4)) {
-    run({ accept: true, acceptGaps, away, killAfterMs: random.magnitude(1_000, 60_000) })
+    const last = joined() + random.whole(1, KILL_ROWS_MAX)
+    const kill = random.chance(0.5)
+      ? { killAfterMs: random.between(0, KILL_MS_MAX) }
+      : { isDone: () => joined() >= last }
+    run({ accept: true, acceptGaps, ...kill })
     world.runUntil(world.nowMs + AGAIN_MS)
+    if (hasFinished()) return
   }
-  // A bucket that was unavailable may have restore guards and segments that the others lack.
-  for (const absent of new Set([away, undefined])) {
-    const isFirst = tailSeq() === seq
-    let { failure, printed } = run({ accept: true, acceptGaps, away: absent })
-    // A run measures the backup's age at its start. The garbage collection delay can pass during or after the dry run.
-    const hasAged = dryRunStartMs < freeDelayMs && freeDelayMs < world.nowMs && printed.includes(AGED)
-    if (failure?.includes("--accept-gaps") === true && (!isFirst || (hasAged && !acceptGaps))) {
-      ;({ failure, printed } = run({ accept: true, acceptGaps: true, away: absent }))
-    }
-    // With one bucket recreated and one unavailable, the only copy may be damaged. The recovery must wait for the
-    // bucket then.
-    if (absent !== undefined && failure?.includes("no available bucket has a valid copy of them") === true) continue
-    if (failure !== undefined) world.fail("restored", "the recovery does not end well", { failure })
-    const [promised, back] = [dryRun, printed].map((text) => /^(\d+) records (can come|are) back$/m.exec(text)?.[1])
-    if (isFirst && promised !== back)
-      world.fail("accounted", "the dry run differs from the recovery", { promised, back })
-  }
-  return { dryRun, all, away }
+  const isFirst = fingerprintOf(cluster) === before
+  const { failure, report } = run({ accept: true, acceptGaps })
+  if (failure !== undefined) throw new CheckFailed("restored", "the recovery fails", { failure })
+  if (isFirst && report.join("\n") !== dryRun.report.join("\n"))
+    throw new CheckFailed("verdict", "the dry run differs from the recovery", { dryRun: dryRun.report, report })
 }
+
+const fingerprintOf = ({ database, buckets }: Cluster): string =>
+  JSON.stringify([
+    database.readTruth(Effect.all([database.truth.tail(0), readLosses(database.truth, 0)])),
+    buckets.map((bucket) => bucket.keys(""))
+  ])
 
 /** Runs the command once. Returns why it has failed, or undefined if it has succeeded. */
 export const runRecovery = (parts: Parts, command: Command, hear: (text: string) => void): string | undefined =>
