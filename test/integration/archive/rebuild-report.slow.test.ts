@@ -1,5 +1,5 @@
 /**
- * Goal: the report of a rebuild states what is exact and what is uncertain, and never speaks of a backup or of lost rows.
+ * Goal: the report of a rebuild of real agents states its verdict, and never speaks of a backup.
  * Method: one agent on a stepped clock stops with or without a complete archive. An empty database is then rebuilt.
  */
 import { assert, it } from "@effect/vitest"
@@ -41,7 +41,7 @@ const rebuildAfterStop = Effect.fnUntraced(function* (archive: "complete" | "fai
   }
   return yield* Effect.forEach([false, true], (accept) => {
     let text = ""
-    const flags = { command: "rebuild", config: undefined, accept } as const
+    const flags = { command: "rebuild", config: undefined, accept, acceptGaps: archive === "failing" } as const
     const rebuild = recoverFromArchive(cluster, flags, (more) => Effect.sync(() => void (text += more)))
     return Effect.map(rebuild, () => text.trimEnd().split("\n"))
   })
@@ -52,7 +52,7 @@ const NEXT_STEP = "nothing was changed: `meridian metadata rebuild --accept` reb
 it.effect("a rebuild after a clean stop reports only that nothing is lost", () =>
   Effect.gen(function* () {
     const [dryRun, run] = yield* rebuildAfterStop("complete")
-    const complete = "the agents have stopped cleanly at that row, so nothing is lost"
+    const complete = "complete: the archive has every acknowledged commit, because the agents have stopped cleanly"
     assert.deepStrictEqual(dryRun!.slice(1), [complete, NEXT_STEP])
     assert.deepStrictEqual(run!.slice(-2), [complete, "agents can start now"])
   })
@@ -61,11 +61,11 @@ it.effect("a rebuild after a clean stop reports only that nothing is lost", () =
 it.effect("a rebuild from an incomplete archive reports what came after its end", () =>
   Effect.gen(function* () {
     const [dryRun, run] = yield* rebuildAfterStop("failing")
-    assert.deepStrictEqual(dryRun!.slice(-2), ["1 records can come back", NEXT_STEP])
-    assert.deepStrictEqual(run!.slice(-2), ["1 records are back", "agents can start now"])
+    assert.strictEqual(dryRun!.at(-1), NEXT_STEP.replace("--accept", "--accept --accept-gaps"))
+    assert.strictEqual(run!.at(-1), "agents can start now")
     for (const text of [dryRun!.join("\n"), run!.join("\n")]) {
-      assert.match(text, /^topic .* was created after the end of the archive, [^]*^uncertain: /m)
-      assert.notMatch(text, /backup|agents have seen|nothing is lost|no records are missing/)
+      assert.match(text, /^incomplete after [^]*^can be missing: [^]*^restored: 1 record[^]*^created: topic recovered-/m)
+      assert.notMatch(text, /backup|^complete/m)
     }
   })
 )

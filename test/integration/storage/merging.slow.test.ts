@@ -10,8 +10,8 @@ import { segmentsOfRewrites } from "#core/log/features/rewrites/rewrites.ts"
 import { pageKeyOf } from "#core/log/state/generations.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { readJoinedRuns } from "#replication/recovery/index-walk.ts"
-import { countSegments } from "#replication/recovery/unknown-segments.ts"
+import { parseSegmentKey } from "#core/segment/segment-key.ts"
+import { isUnknown } from "#replication/recovery/unknown-segments.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
 import { digest } from "../../support/log-digest.ts"
@@ -121,9 +121,9 @@ describe("merging", () => {
         for (const client of clients) assert.deepStrictEqual(yield* seenBy(client), before)
         assert.strictEqual(cluster.agents[0]!.log.state.topicByName("t")!.partitions[0]!.sizeBytes, sizeBytes)
         assert.isAbove(outputKeys(cluster).length, 2)
-        // A recovery of the database must not commit their records once more.
-        assert.strictEqual((yield* countSegments(cluster.stores, cluster.agents[0]!.log.state)).unknown, 0)
         for (const key of outputKeys(cluster)) {
+          // A salvage must not commit its records again.
+          assert.isFalse(isUnknown(cluster.agents[0]!.log.state, parseSegmentKey(key)!))
           const [first, ...others] = yield* Effect.forEach(cluster.stores, ({ store }) => store.get(key))
           for (const other of others) assert.deepStrictEqual(other.bytes, first!.bytes)
         }
@@ -179,13 +179,6 @@ describe("merging", () => {
       yield* withLimits({ mergePeriodDelays: Math.max(...outputs.map(({ createdAtMs }) => createdAtMs)) + 1 })
       yield* merged(cluster, "t", 2)
       yield* ended(cluster)
-      // A recovery that has lost the join finds its runs.
-      const partition = cluster.agents[0]!.log.state.topicByName("t")!.partitions[0]!
-      const runs = yield* readJoinedRuns(cluster.metadata, partition, [{ baseOffset: 0, nextOffset: RECORDS }])
-      assert.strictEqual(
-        runs.reduce((sum, run) => sum + run.nextOffset - run.baseOffset, 0),
-        RECORDS
-      )
       assert.isFalse(yield* hasPages(cluster, 1))
       assert.deepStrictEqual(yield* pagesOf(cluster, 2), [first.pages.flat()])
       assert.deepStrictEqual(outputKeys(cluster), first.keys)

@@ -20,7 +20,7 @@ import * as Format6 from "../../goldens/format-6/state.ts"
 import { presentMeridian } from "../../peers/released-meridian.ts"
 import { type TestUser } from "../../samples/scram-users.ts"
 import { metadata } from "../../system/database/metadata-command.ts"
-import { backUpSqlite, deleteSqlite, restoreSqlite } from "../../system/database/sqlite-backup.ts"
+import { deleteSqlite } from "../../system/database/sqlite-backup.ts"
 import { bundle } from "../../system/harness.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
@@ -110,19 +110,6 @@ const continueMirror = async (client: KafkaClient, source: GoldenAgent): Promise
 
 it("data of 1fd4e1a opens unchanged, and its clients continue", async () => {
   await openAndContinue(bundle, await unpacked("format-4/sqlite.tar.zst"), readExpected("format-4") as Expected)
-})
-
-it("a backup of 1fd4e1a is migrated by a recovery, which restores the later records", async () => {
-  const dir = await unpacked("format-4/sqlite.tar.zst")
-  backUpSqlite(dir)
-  const lost = await start(bundle, dir)
-  assert.isNumber(await append(lost.client, "bulk"))
-  const { contents, acls, users } = await readState(lost.client)
-  await lost.stop()
-  await restoreSqlite(dir)
-  await metadata(["recover", "--config", join(dir, "topology.yaml"), "--without-archive", "--accept", "--accept-gaps"])
-  const recovered = await readState((await start(bundle, dir)).client)
-  assert.deepStrictEqual([recovered.contents.topics, recovered.acls, recovered.users], [contents.topics, acls, users])
 })
 
 /** The open transactions would time out at once, and the move would wait a minute for its index flushes. */

@@ -51,6 +51,8 @@ export interface SetUp extends Partial<typeof DEFAULTS> {
   readonly lease?: CommitLog["Service"]["lease"]
   /** The state of the topic `TOPIC`. */
   readonly topic?: object
+  readonly isForMirrors?: boolean
+  readonly nowMs?: () => number
 }
 
 export const DEFAULTS = {
@@ -108,7 +110,7 @@ export const setUp = (options: SetUp) =>
           })
         })) as never,
       state,
-      nowMs: () => LOG_TIME_MS,
+      nowMs: options.nowMs ?? (() => LOG_TIME_MS),
       databaseMs: () => LOG_TIME_MS,
       steadyMs: () => LOG_TIME_MS,
       lease: options.lease ?? { isValid: () => true, renew: Effect.void },
@@ -121,7 +123,8 @@ export const setUp = (options: SetUp) =>
       segmentIdOf: (random) => random,
       keep: ({ segmentId }) => void kept.push(segmentId)
     })
-    const layer = SegmentBuffer.layerForClients({ ...DEFAULTS, ...options })
+    const layerOf = options.isForMirrors === true ? SegmentBuffer.layerForMirrors : SegmentBuffer.layerForClients
+    const layer = layerOf({ ...DEFAULTS, ...options })
     const built = yield* Layer.build(Layer.provide(layer, [store, log, entropy, cache, unpublishedMetrics]))
     const buffer = Context.get(built, SegmentBuffer)
     const append = (...batches: ReadonlyArray<SegmentBatch>) => {

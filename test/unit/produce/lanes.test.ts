@@ -10,6 +10,7 @@ import { type CommitPath, QuorumLanePath } from "#core/produce/commit-path.ts"
 import { LaneRouter } from "#core/produce/lanes.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { DECLINED } from "#core/produce/produced-batch.ts"
+import { isMirroredId } from "#core/segment/segment-id.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { BATCH, offsetsOf, pending, setUp, TOPIC } from "./buffer-world.ts"
 
@@ -216,3 +217,27 @@ it("the bytes of a batch that may be deferred stay valid after its lane has copi
   lane.appends[0][0].resolve({ ...DECLINED, result: "accepted" })
   assert.throws(() => bufferPool.retain(batch), /after its last release/)
 })
+
+it.effect.each([false, true])("a segment's id shows a salvage whether a mirror has written it: %s", (isForMirrors) =>
+  Effect.gen(function* () {
+    const { send, writes } = yield* setUp({ flushIntervalMs: 0, isForMirrors })
+    yield* send(pending(0))
+    assert.equal(isMirroredId(writes[0].segmentId), isForMirrors)
+  })
+)
+
+it.effect("the creation times of a lane's segments rise, unless the clock is set back far", () =>
+  Effect.gen(function* () {
+    let nowMs = 0
+    const { send, write, commit, commits } = yield* setUp({ flushIntervalMs: 0, nowMs: () => nowMs })
+    const farBackMs = 1_000 - produceLimits.creationAheadMsMax
+    for (const [index, clockMs] of [1_000, 1_000, 990, 1_010, farBackMs].entries()) {
+      nowMs = clockMs
+      yield* Effect.all([send(pending(0)), write(index), commit(index)])
+    }
+    assert.deepEqual(
+      commits.map(({ command }) => command.createdAtMs),
+      [1_000, 1_001, 1_002, 1_010, farBackMs]
+    )
+  })
+)

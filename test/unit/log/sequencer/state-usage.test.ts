@@ -49,18 +49,6 @@ describe("the limit on committed offsets", () => {
     assert.deepStrictEqual(resultsAt(3), ["committed", "committed"])
     assert.deepStrictEqual(resultsAt(1), ["committed", "full"])
   })
-
-  it.effect("does not reject the offsets that a recovery restores", () =>
-    Effect.gen(function* () {
-      yield* withLimits({ offsetsMax: 1 })
-      const resultOf = (options: object) =>
-        decide(stateWithTopic(), [commitOf("g", [0, 1])], { nowMs: NOW_MS, ...options }).results[0].result
-      assert.deepStrictEqual([{ stateLimits: stateLimitsOf(GiB) }, { isRecovery: true }].map(resultOf), [
-        "full",
-        "committed"
-      ])
-    })
-  )
 })
 
 it.effect("the log state reports the usage of its limits", () =>

@@ -7,19 +7,19 @@ import { afterEach, assert, beforeEach, describe, it } from "vitest"
 import { decorated } from "#backends/metadata/store-calls.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
+import { createLogState } from "#core/log/state/log-state.ts"
 import { openLoss } from "#core/log/tail/log-history.ts"
 import { withBucketMembers } from "#regions/bucket-members.ts"
 import { claimKeyOf, prefixOf } from "#replication/archive/layout.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
-import { noteGap } from "#replication/recovery/gap-notes.ts"
 import { proveArchive } from "../../../../bin/commands/metadata/archive-proof.ts"
 import { agentOf } from "../../../contract/metadata-store/rows.ts"
 import { changeLimits } from "../../../support/limits.ts"
-import { commitOf, createTopicOf, idOf, NOW_MS, TOPIC } from "../../log/log-builders.ts"
+import { commitOf, createTopicOf, genesisAt, idOf, NOW_MS, TOPIC } from "../../log/log-builders.ts"
 import { appendEffects } from "../../log/upkeep/index-flusher-harness.ts"
 import { produced } from "../recovery/recovery-world.ts"
 import { ArchiveWorld, BASE_MS, GRACE_MS, JUNK, SMALL_PARTS, STARTS } from "./archive-world.ts"
-import { scaled } from "../../../support/random-runs.ts"
 
 let restoreLimits: () => void
 beforeEach(() => void (restoreLimits = changeLimits(SMALL_PARTS)))
@@ -60,16 +60,12 @@ const membersOf = (states: Record<string, string>) => {
 
 const REBUILD = { command: "rebuild" } as const
 
-/** Selects the first and last call of each kind, and every tenth call. MERIDIAN_TEST_SCALE=10 selects all calls. */
-const isCrashPoint = (calls: ReadonlyArray<string>, index: number): boolean =>
-  index % 10 < scaled(1) || [calls.indexOf(calls[index]!), calls.lastIndexOf(calls[index]!)].includes(index)
-
 describe("rebuild", () => {
   it("changes nothing in a dry run, and then adds the segments after the end of the archive", () => {
     const { w } = start()
     w.run(w.log.write([produced("f")]))
     w.crash()
-    w.assertChangesNothing({ ...REBUILD, accept: false }, /\b1 records can come back/)
+    w.assertChangesNothing({ ...REBUILD, accept: false }, /^restored: 1 record\b/m)
     assert.include(w.rebuild(), STARTS)
     assert.deepEqual(outcomeOf(w), { ...ALL, values: "a b c d e f" })
   })
@@ -83,7 +79,7 @@ describe("rebuild", () => {
       assert.isNotEmpty(objects)
       for (const [key, bytes] of objects) {
         w.set(key, JUNK)
-        w.assertChangesNothing(REBUILD, new RegExp(`FAILED: .*${key}`))
+        w.assertChangesNothing({ ...REBUILD, acceptGaps: false }, new RegExp(`gap: .*${key}[^]*exit code 1`))
         w.set(key, bytes, ["b3"])
       }
       assert.include(w.rebuild(), STARTS)
@@ -102,8 +98,8 @@ describe("rebuild", () => {
     const { w } = start()
     w.crash()
     w.set(w.keys("/log/")[1], undefined)
-    w.assertChangesNothing(REBUILD, /FAILED: .*archived rows (\d+) to \1\b/)
-    assert.include(w.rebuild({ acceptGaps: true }), STARTS)
+    w.assertChangesNothing({ ...REBUILD, acceptGaps: false }, /^incomplete .*archived rows (\d+) to \1\b[^]*FAILED/m)
+    assert.include(w.rebuild(), STARTS)
     assert.deepEqual(outcomeOf(w), { ...ALL, topics: ["orders"] })
   })
 
@@ -113,7 +109,7 @@ describe("rebuild", () => {
     const key = w.keys("/log/").at(-1)!
     w.set(key, undefined)
     w.set(key, JUNK, ["b1"])
-    assert.match(w.rebuild(), new RegExp(`uncertain: ${key} is ignored[^]*${STARTS}`))
+    assert.match(w.rebuild(), new RegExp(`can be missing: the rows in ${key}[^]*${STARTS}`))
   })
 
   it("refuses a database that has a log or running agents", () => {
@@ -122,38 +118,22 @@ describe("rebuild", () => {
     agent.process.kill()
     restoreBackup()
     w.run(w.log.store.register(agentOf("east-1", 2), 60_000))
-    w.assertChangesNothing({}, /FAILED: stop these agents/)
+    w.assertChangesNothing({}, /FAILED: stop these agents.*exit code 2/)
   })
 
-  it.each([
-    ["a crash", false],
-    ["a clean stop", true]
-  ])("after %s has the same result if it is killed before any one of its writes", (_, isClean) => {
-    const { w, agent } = start()
-    w.run(w.log.init)
-    w.run(w.log.write([w.log.batch("open", 1, 0)]))
-    w.pass(2_000)
-    if (isClean) agent.stop()
-    else w.run(w.log.write([produced("f")]))
+  it("refuses the database of another cluster, unless that has no topic", () => {
+    const { w } = start()
     w.crash()
-    const objects = w.allObjects()
-    const all: Array<string> = []
-    w.watched(REBUILD, (call) => Effect.sync(() => all.push(call)))
-    assert.includeMembers(all, ["put", "clear", "load", "append"])
-    // Both cases make the same writes until they append their first row.
-    for (let writes = isClean ? all.indexOf("append") : 0; writes < all.length; writes++) {
-      if (!isCrashPoint(all, writes)) continue
-      w.crash()
-      w.setAll(objects)
-      const [process, where] = [w.spawn(), `killed before write ${writes}, ${all[writes]}`]
-      let left = writes
-      w.watched(REBUILD, () => (left-- > 0 ? Effect.void : (process.kill(), Effect.never)), process)
-      if (w.run(w.log.store.tail(0)).seq > 0) assert.isTrue(w.run(w.log.areAgentsBlocked), where)
-      assert.include(w.rebuild(), STARTS, where)
-      assert.deepEqual(outcomeOf(w), { ...ALL, values: isClean ? ALL.values : "a b c d e f" }, where)
-      assert.lengthOf(w.stateOf().transactions.openValues(), isClean ? 1 : 0, where)
-      assert.isEmpty(w.check().differences, where)
-    }
+    const state = createLogState(0)
+    const genesis = genesisAt().map((effect) => ("clusterId" in effect ? { ...effect, clusterId: idOf("cluster", 2) } : effect))
+    w.run(appendEffects(w.log.store, state, genesis))
+    const restoreEarlyStart = w.log.snapshot()
+    w.run(appendEffects(w.log.store, state, decide(state, [createTopicOf("foreign")], { nowMs: NOW_MS }).effects))
+    for (const command of ["rebuild", "recover"] as const)
+      w.assertChangesNothing({ command }, /FAILED: the database belongs to cluster .*exit code 2/)
+    restoreEarlyStart()
+    assert.include(w.rebuild(), STARTS)
+    assert.deepEqual(outcomeOf(w), ALL)
   })
 
   it.each(["clear", "load", "append"])("is what agents advise if it was interrupted at a call of %s", (last) => {
@@ -165,16 +145,6 @@ describe("rebuild", () => {
     assert.include(w.rebuild(), STARTS)
     w.run(openLoss(w.log.store, 0))
     assert.throws(() => w.start(), /meridian metadata recover/)
-  })
-
-  it("lists deleted records if the archive is unprotected, because a new user may have turned it off", () => {
-    const w = new ArchiveWorld({ members: ["b1"] })
-    w.start()
-    w.write("a")
-    w.crash()
-    w.set([...w.objects("b1", "segments/").keys()][0], undefined)
-    w.pass(120_000)
-    w.assertChangesNothing({ ...REBUILD, freeDelayMs: 1_000 }, /offsets 0 to 0 are lost[^]*FAILED: .*--accept-gaps/)
   })
 
   it("continues an interrupted load, which no recovery mistakes for a backup", () => {
@@ -203,26 +173,13 @@ describe("rebuild", () => {
       w.pass(lagMs)
       transact("recent", 2)
       w.crash()
-      if (lagMs > 0) assert.match(w.rebuild(), /FAILED: .*--accept-gaps/)
-      assert.include(w.rebuild({ acceptGaps: lagMs > 0 }), STARTS)
+      assert.include(w.rebuild(), STARTS)
       assert.deepEqual([w.run(readCommitted()), w.run(committedOffset)], [["archived", "archived"], 1])
     }
   )
 })
 
 describe("without a region", () => {
-  it.each([0, 120_000])("a rebuild needs consent only if the archive had stalled, here for %d ms", (lagMs) => {
-    const w = new ArchiveWorld()
-    w.submit(membersOf({ b1: "counts", b2: "counts", b3: "counts" }))
-    w.start().process.kill()
-    w.pass(lagMs)
-    w.write("a")
-    w.crash()
-    const output = w.rebuild({ without: "b3" })
-    assert.match(output, /pinned to b3 after the end of the archive may lack records/)
-    assert.match(output, lagMs > 0 ? /FAILED: .*--accept-gaps/ : /agents can start now/)
-  })
-
   const withFourthRegion = (w: ArchiveWorld) => {
     const set = { name: "quorum", buckets: ["b1", "b2", "b3", "b4"], writes: 3, failureDomain: "region" }
     const buckets = [...w.cluster.buckets, { name: "b4", region: "b4", zone: "b4" }]
@@ -232,7 +189,7 @@ describe("without a region", () => {
   it("a recovery does not count an evacuated bucket that the topology file still lists", () => {
     const w = new ArchiveWorld()
     w.submit(membersOf({ b1: "counts", b2: "counts", b3: "counts", b4: "left" }))
-    assert.include(w.recover({ declared: withFourthRegion(w), without: "b3", acceptGaps: true }), STARTS)
+    assert.include(w.recover({ declared: withFourthRegion(w), without: "b3" }), STARTS)
   })
 
   it("a recovery does not rely on the quorum of its backup if the archive shows a later one", () => {
@@ -428,7 +385,7 @@ describe("recover", () => {
     const [{ tail }, existing] = [w.start(), w.newDatabase()]
     w.run(existing.load({ rows: w.run(w.log.store.read({ shard: 0, after: 0, limit: 100 })) }))
     w.set(claimKeyOf(2), JUNK, ["b1"])
-    const options = { existing, withoutArchive: true, without: "b3", acceptGaps: true }
+    const options = { existing, withoutArchive: true, without: "b3" }
     assert.include(w.recover(options), STARTS)
     assert.equal(tail.ended?.reason, "LogStopped")
   })
@@ -440,21 +397,9 @@ describe("recover", () => {
     w.crash()
     restoreBackup()
     w.set(w.keys(prefixOf(1, "log"))[0], undefined)
-    w.assertChangesNothing({}, /FAILED: .*gap/)
-    assert.include(w.recover({ acceptGaps: true }), STARTS)
+    w.assertChangesNothing({ acceptGaps: false }, /^incomplete .*has a gap[^]*FAILED/m)
+    assert.include(w.recover(), STARTS)
     assert.isTrue(w.stateOf().security.credentials.rows.has("ann"))
-  })
-
-  it("fills the gap of an earlier recovery although the agents have stopped cleanly", () => {
-    const { w, agent } = start()
-    const { store, backup } = w.log
-    const fromMs = backup.nowMs
-    w.run(w.log.write([produced("left-out")], { isLost: true }))
-    w.run(Effect.andThen(openLoss(store, 0), noteGap(store, 0, { fromMs, untilMs: backup.nowMs })))
-    w.world.runUntil(w.world.nowMs + 1_000)
-    agent.stop()
-    w.recover()
-    assert.equal(w.values(), "a b c d e left-out")
   })
 })
 

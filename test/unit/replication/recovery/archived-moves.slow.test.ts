@@ -16,8 +16,6 @@ import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { ArchiveWorld, STARTS } from "../archive/archive-world.ts"
 import { produced } from "./recovery-world.ts"
 
-const LEAVES_B2 = /stays pinned to b3, .* will leave b2[^]*FAILED: .*--accept-gaps/
-
 const place = (w: ArchiveWorld, placement: string): void => {
   const before = [...w.state.topicById(TOPIC).configs]
   const resource = { type: "topic", name: TOPIC } as const
@@ -25,8 +23,8 @@ const place = (w: ArchiveWorld, placement: string): void => {
   w.pass(2_000)
 }
 
-/** Rewrites the first partition into all buckets or into one region, but does not swap the runs. */
-const sealMove = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld, region?: string) {
+/** Rewrites the first partition into all buckets or into one region, but does not seal the plan. */
+const writeMove = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld, region?: string) {
   const bucketSet = region === undefined ? QUORUM_SET : `local=${region}`
   const partition = state.topicById(TOPIC).partitions[0]
   const runs = yield* log.readRuns(partition)
@@ -50,9 +48,11 @@ const sealMove = Effect.fnUntraced(function* ({ log, state }: ArchiveWorld, regi
     yield* store.put(segmentKey({ ...plan, segmentId }), chunks)
     yield* take({ name: "written", planId, bucket: name, outputs: [written] })
   }
-  yield* take({ name: "sealed", planId })
   return planId
 })
+
+const sealMove = (w: ArchiveWorld, region?: string) =>
+  Effect.tap(writeMove(w, region), (planId) => w.log.submit({ kind: "rewrite", step: { name: "sealed", planId } }))
 
 const move = Effect.fnUntraced(function* (w: ArchiveWorld) {
   const planId = yield* sealMove(w)
@@ -78,68 +78,35 @@ it("a rebuild that completes a move remembers the old copies, which `region aban
   )
 })
 
-it.each(["before", "after"])("a rebuild restores all moved records if the archive ends %s the move", (end) => {
+it("a rebuild has all moved records without the region that they have left", () => {
   const w = new ArchiveWorld()
-  const agent = w.start()
+  w.start()
   place(w, "local:b2")
   const pinned = ["a", "b"].map((value) =>
     w.run(w.log.write([produced(value)], { bucketSet: "local=b2", holders: ["b2"] }))
   )
   place(w, "quorum")
   w.flushIndex()
-  w.pass(2_000)
-  if (end === "before") agent.process.kill()
   w.run(move(w))
   w.write("c")
   w.crash()
   for (const key of pinned) w.set(key, undefined)
-  const report = w.rebuild({ without: "b2", acceptGaps: true })
-  assert.include(report, STARTS)
-  assert.notInclude(report, "may not come back")
-  assert.equal(report.includes("orders/0 offsets 0 to 1 come back from"), end === "before")
+  assert.include(w.rebuild({ without: "b2" }), STARTS)
   assert.deepEqual(w.run(w.log.read()), ["0 a", "1 b", "2 c"])
   assert.equal(w.stateOf().topicById(TOPIC).configs.get(PLACEMENT_CONFIG), "quorum")
 })
 
-it.each([
-  [1, "local:b3"],
-  [120, "local:b2"]
-])("a write to the former region %i s after an archived pin leaves the topic with %s", (seconds, placement) => {
+it("a rebuild drops a plan that the archive has not sealed, whose outputs may have been deleted", () => {
   const w = new ArchiveWorld()
   const agent = w.start()
-  const inB2 = { bucketSet: "local=b2", holders: ["b2"] }
-  place(w, "local:b2")
-  w.run(w.log.write([produced("a")], inB2))
-  place(w, "local:b3")
-  agent.process.kill()
-  w.pass(seconds * 1_000)
-  w.run(w.log.write([produced("late")], inB2))
-  w.crash()
-  const acceptGaps = placement === "local:b3"
-  if (acceptGaps) assert.match(w.rebuild(), LEAVES_B2)
-  assert.include(w.rebuild({ acceptGaps }), STARTS)
-  assert.deepEqual(w.run(w.log.read()), ["0 a", "1 late"])
-  assert.equal(w.stateOf().topicById(TOPIC).configs.get(PLACEMENT_CONFIG), placement)
-})
-
-it("a rebuild needs consent if a lagging agent's write hides a pin that was not archived", () => {
-  const w = new ArchiveWorld()
-  const agent = w.start()
-  place(w, "local:b3")
-  agent.process.kill()
-  place(w, "local:b2")
-  for (const region of ["b2", "b3"]) {
-    w.run(w.log.write([produced(region)], { bucketSet: `local=${region}`, holders: [region] }))
-    w.pass(1_000)
-  }
-  w.crash()
-  assert.match(w.rebuild(), LEAVES_B2)
-})
-
-it("a rebuild without a region that never had a pin needs no consent", () => {
-  const w = new ArchiveWorld()
-  w.start()
   w.write("a")
+  place(w, "local:b2")
+  w.flushIndex()
+  w.run(writeMove(w, "b2"))
+  w.pass(2 * archiveLimits.trickleIntervalMs)
+  agent.process.kill()
+  assert.lengthOf(w.state.rewrites.open, 1)
   w.crash()
-  assert.include(w.rebuild({ without: "b2" }), STARTS)
+  assert.include(w.rebuild(), STARTS)
+  assert.deepEqual([w.stateOf().rewrites.open, w.values()], [[], "a"])
 })

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
+import { NEW_CLUSTER_DEFAULTS } from "#core/log/features/inline/inline-mode.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -15,7 +16,7 @@ import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { isInRange, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { setInlineOf } from "../../log/features/inline/inline-builders.ts"
-import { idOf, TOPIC } from "../../log/log-builders.ts"
+import { createTopicOf, idOf, TOPIC } from "../../log/log-builders.ts"
 import { JUNK, STARTS } from "../archive/archive-world.ts"
 import { copied, produced, sequenced } from "./recovery-world.ts"
 import { IN_B3, lowerLimits, SalvageWorld } from "./salvage-world.ts"
@@ -306,12 +307,16 @@ describe("inline records", () => {
     assert.include(w.salvage(), `skipped: ${key}: no available bucket has a valid copy`)
   })
 
-  it("of a lost topic are restored, although the cluster's default is not inline", () => {
-    const w = new SalvageWorld().endArchive()
-    w.submit({ kind: "create-topic", topicId: NEW_TOPIC, name: "new", partitions: 1, configs: [["meridian.inline", "true"]] })
+  it.each([
+    [true, "new", []],
+    [false, "", ["placement: new in b1,b2"]]
+  ])("of a lost topic are restored only if the cluster's default allows them (%s)", (isAllowed, values, refused) => {
+    const w = new SalvageWorld()
+    if (isAllowed) w.run(w.log.backup.append([NEW_CLUSTER_DEFAULTS]))
+    w.endArchive().submit({ ...createTopicOf("new", 77), configs: [["meridian.inline", "true"]] })
     w.run(Effect.andThen(w.log.writeInline([produced("new", { topicId: NEW_TOPIC })]), w.log.pack()))
     w.salvage({ topicName: [`${NEW_TOPIC}=new`] })
-    assert.equal(w.valuesOf("new"), "new")
+    assert.deepEqual([w.valuesOf("new"), w.refused()], [values, refused])
   })
 })
 

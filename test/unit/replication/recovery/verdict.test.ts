@@ -12,6 +12,7 @@ import * as config from "#core/model/mirror-config.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { promotionCommandOf } from "../../log/features/feeds/feed-builders.ts"
+import { SHORT_PRODUCER_IDS } from "../../log/features/transactions/transaction-driver.ts"
 import { batchOf, commitOf, createTopicOf, idOf, runOf, TOPIC } from "../../log/log-builders.ts"
 import { STARTS } from "../archive/archive-world.ts"
 import { produced, sequenced } from "./recovery-world.ts"
@@ -156,6 +157,7 @@ describe("an incomplete rebuild", () => {
 
   it.each(["the archive", "only the lost rows"])("fences a transactional producer that %s knew", (knower) => {
     const w = new SalvageWorld()
+    w.submit(SHORT_PRODUCER_IDS)
     if (knower === "the archive") w.run(w.log.init)
     w.endArchive().run(w.log.init)
     const { producerId, producerEpoch } = w.state.transactions.get("payments")!
@@ -168,7 +170,7 @@ describe("an incomplete rebuild", () => {
       { kind: "init-producer", ...request, owner: 0, timeoutMs: 60_000, current: { producerId, producerEpoch } }
     ] as const
     const results = commands.map((command) => decide(state, [command], { nowMs: state.timeMs }).results[0]!.result)
-    assert.deepEqual(results, ["fenced", "fenced", "fenced"])
+    assert.deepEqual(results, ["unknown-producer", "unknown-producer", "fenced"])
     assert.isAbove(state.nextProducerId, producerId)
   })
 
@@ -222,7 +224,7 @@ it("every slow step reports its progress", () => {
   w.crash()
   w.lose("b")
   const delayMs = recoveryLimits.progressMs + 1
-  for (const plan of Object.values(w.faults)) plan.add({ fault: { kind: "delay", ms: 2_000 } })
+  for (const plan of Object.values(w.faults)) plan.add({ fault: { kind: "delay", ms: 3_000 } })
   const existing = decorated(w.log.store, (_, call) => Effect.delay(call, delayMs))
   const report = w.rebuild({ existing })
   assert.include(report, STARTS)

@@ -13,6 +13,7 @@ import { isOpen, noteLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { LogTail } from "#core/log/tail/log-tail.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
+import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { recover as recoverLog } from "../../../../../bin/commands/metadata/recover-command.ts"
 import { threadProgram } from "../../../../../bin/stores/thread-program.ts"
 import { ScrubLog } from "../../../replication/copies/scrub/scrub-world.ts"
@@ -31,11 +32,11 @@ metadata: { url: "sqlite:meta.db" }
 `
 
 /** A cluster of three acknowledged segments whose database is put back to when it had one; `wasLost` then works on it. The backup has format level 1. */
-const clusterOf = async (onTestFinished, wasLost, settings = "") => {
+const clusterOf = async (onTestFinished, wasLost) => {
   const directory = temporaryDirectory(onTestFinished)
   const [config, file, backup] = ["topology.yaml", "meta.db", "backup.db"].map((name) => join(directory, name))
   for (const name of BUCKETS) mkdirSync(join(directory, name))
-  writeFileSync(config, TOPOLOGY + settings)
+  writeFileSync(config, TOPOLOGY)
   const onStore = (work) =>
     Effect.runPromise(
       Effect.scoped(
@@ -45,25 +46,24 @@ const clusterOf = async (onTestFinished, wasLost, settings = "") => {
   const buckets = BUCKETS.map((bucket) =>
     FileStore.make({ bucket, directory: join(directory, bucket), fsync: false, ...threadProgram("fs-worker") })
   )
-  const firstKey = await onStore((store) =>
+  await onStore((store) =>
     Effect.gen(function* () {
       const log = new ScrubLog({ store, buckets: yield* Effect.all(buckets), nowMs: (yield* store.now) - AGE_MS })
       yield* log.begin(1)
       const identity = encodeIdentity({ clusterId: log.clusterId, id: "0c".repeat(16), emptySinceMs: 0 })
       for (const bucket of log.buckets) yield* bucket.put(CLUSTER_KEY, [identity])
-      const { key } = yield* log.lay()
+      yield* log.lay()
       new DatabaseSync(file).exec(`VACUUM INTO '${backup}'`)
       yield* log.lay({ missing: ["b1"] })
       yield* log.lay()
       // One copy is no quorum, but the others may have been lost.
       yield* log.put({ missing: ["b1", "b2"] })
-      return key
     })
   )
   for (const suffix of ["", "-wal", "-shm"]) rmSync(file + suffix, { force: true })
   copyFileSync(backup, file)
   await onStore((store) => wasLost(store, file))
-  const recover = async (accept = false, acceptGaps = false) => {
+  const recover = async (accept = false, acceptGaps = accept) => {
     const said = []
     const ended = await Effect.runPromise(
       Effect.result(
@@ -78,11 +78,11 @@ const clusterOf = async (onTestFinished, wasLost, settings = "") => {
       Effect.gen(function* () {
         const tail = new LogTail({ store, shard: 0, pollIntervalMs: 1_000, clock: yield* Clock.Clock })
         while ((yield* tail.readOnce).rowCount > 0);
-        const { highWatermark } = tail.state.topics()[0].partitions[0]
-        return { highWatermark, isOpen: isOpen(yield* readLosses(store, 0)), next: tail.state.nextProducerId }
+        const records = tail.state.topics()[0].partitions[0].highWatermark % recoveryLimits.offsetsSkipped
+        return { records, isOpen: isOpen(yield* readLosses(store, 0)), next: tail.state.nextProducerId }
       })
     )
-  return { recover, state, directory, firstKey }
+  return { recover, state, directory }
 }
 
 const noted = (store) => noteLoss(store, 0, { found: 0, accepted: 0 })
@@ -95,24 +95,24 @@ describe("meridian metadata recover", () => {
     const told = await recover()
     assert.isFalse(existsSync(temporaries))
     assert.strictEqual(told.exitCode, 1)
-    assert.match(told.stdout, /ends at row 3, but agents have seen later rows/)
-    assert.match(told.stdout, /the buckets hold 3 segments \(\d+ bytes\) that the log does not know/)
+    assert.match(told.stdout, /^incomplete after .*: without an archive/m)
+    assert.match(told.stdout, /^restored: 6 records/m)
     assert.match(told.stdout, /recover --config .*--accept/)
-    assert.deepInclude(await state(), { highWatermark: 1, isOpen: true })
+    assert.deepInclude(await state(), { records: 1, isOpen: true })
   })
 
   it("brings back all segments, and lets agents go on", async ({ onTestFinished }) => {
     const { recover, state } = await clusterOf(onTestFinished, noted)
     const done = await recover(true)
     assert.strictEqual(done.exitCode, 0, done.stderr)
-    assert.match(done.stdout, /^6 records are back$/m)
+    assert.match(done.stdout, /^restored: 6 records/m)
     const after = await state()
-    assert.deepInclude(after, { highWatermark: 4, isOpen: false })
+    assert.deepInclude(after, { records: 4, isOpen: false })
     assert.isAtLeast(after.next, logLimits.producerIdsSkipped, "no producer id is given out twice")
     const again = await recover(true)
     assert.strictEqual(again.exitCode, 0)
-    assert.include(again.stdout, "no records are missing")
-    assert.deepInclude(await state(), { highWatermark: 4, isOpen: false })
+    assert.include(again.stdout, "restored: 0 records")
+    assert.deepInclude(await state(), { records: 4, isOpen: false })
   })
 
   it("refuses the dry run of a rebuild into a directory that does not exist", async ({ onTestFinished }) => {
@@ -130,7 +130,7 @@ describe("meridian metadata recover", () => {
     const done = await recover(true)
     assert.strictEqual(done.exitCode, 0, done.stderr)
     assert.match(done.stdout, /bucket b3 is skipped/)
-    assert.deepInclude(await state(), { highWatermark: 3, isOpen: false })
+    assert.deepInclude(await state(), { records: 3, isOpen: false })
   })
 
   it("accepts nothing while too few buckets say what they have", async ({ onTestFinished }) => {
@@ -138,7 +138,7 @@ describe("meridian metadata recover", () => {
     for (const name of ["b2", "b3"]) rmSync(join(directory, name), { recursive: true })
     const refused = await recover(true)
     assert.strictEqual(refused.exitCode, 1)
-    assert.match(refused.stderr, /1 of 3 buckets of set quorum are available, but 2 are needed/)
+    assert.match(refused.stderr, /2 of the buckets b1, b2, b3 must be available/)
     assert.isTrue((await state()).isOpen)
   })
 
@@ -151,36 +151,20 @@ describe("meridian metadata recover", () => {
         new DatabaseSync(file).exec("DELETE FROM commit_log WHERE seq = 4")
       })
     )
-    assert.match((await recover()).stdout, /rows 4 to 4 are missing/)
     const done = await recover(true)
     assert.strictEqual(done.exitCode, 0, done.stderr + done.stdout)
-    assert.match(done.stdout, /1 rows after the hole were deleted/)
+    assert.match(done.stdout, /1 rows after a hole in the log were deleted/)
     assert.isFalse((await state()).isOpen)
   })
 
-  it("names the offsets whose segments were freed, and gives them up only when told to", async ({ onTestFinished }) => {
-    const settings = "settings: { storage.free.delay.ms: 60000 }\n"
-    const { recover, state, directory, firstKey } = await clusterOf(onTestFinished, noted, settings)
-    for (const name of BUCKETS) rmSync(join(directory, name, firstKey))
-    const refused = await recover(true)
-    assert.strictEqual(refused.exitCode, 1)
-    assert.match(
-      refused.stdout,
-      /^orders\/1 offsets 0 to 0 are lost, and become a gap: their segments are in no bucket$/m
-    )
-    assert.match(refused.stderr, /may not come back: .* or add --accept-gaps/)
-    assert.deepInclude(await state(), { highWatermark: 1, isOpen: true })
-    const done = await recover(true, true)
-    assert.strictEqual(done.exitCode, 0, done.stderr)
-    assert.deepInclude(await state(), { highWatermark: 4, isOpen: false })
-    assert.notInclude((await recover()).stdout.replace(/^uncertain: share groups .*/m, ""), "offsets")
-  })
-
-  it("changes nothing where only --config is given to the program", async ({ onTestFinished }) => {
+  it("changes nothing by default, and states the verdict in its JSON", async ({ onTestFinished }) => {
     const { state, directory } = await clusterOf(onTestFinished, noted)
-    const told = await runMeridian("metadata", "recover", "--config", join(directory, "topology.yaml"))
+    const told = await runMeridian("metadata", "recover", "--config", join(directory, "topology.yaml"), "--json")
     assert.strictEqual(told.exitCode, 1, told.stderr)
-    assert.match(told.stderr, /acknowledged rows are lost/)
+    const result = JSON.parse(told.stdout)
+    assert.deepInclude(result, { isRecovered: false, verdict: "incomplete" })
+    assert.isBelow(Date.parse(result.incompleteAfter), Date.now())
+    assert.match(result.problem, /acknowledged commits may be lost/)
     assert.isTrue((await state()).isOpen)
   })
 

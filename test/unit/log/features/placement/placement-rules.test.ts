@@ -57,13 +57,6 @@ it("a move starts at the time of the new placement, also if no entry has recentl
   assert.equal(state.moves.get(TOPIC).startedAtMs, NOW_MS + 30_000)
 })
 
-it("a recovery pins a topic to an evacuated region", () => {
-  const state = newState()
-  settle(state, [EVACUATE])
-  const { results } = decide(state, [pinsTo("west")["an existing topic"]], { nowMs: NOW_MS, isRecovery: true })
-  assert.deepEqual(results, [{ result: "configured" }])
-})
-
 it.each([
   ["leaving", 1, ["a", "b"], "tooLate"],
   ["left", 1, ["a", "b"], "tooLate"],

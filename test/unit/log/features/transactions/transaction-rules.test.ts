@@ -401,10 +401,14 @@ describe("an operator's abort marker", () => {
     assert.isEmpty(producer.markers)
   })
 
-  it("ends a transaction that has no transactional id, such as one that a recovery has left open", () => {
+  it("ends a transaction that has no transactional id, such as one that a mirror has copied", () => {
     const producer = producerOf(2)
-    const batch = producer.commands.produce(0, { producerId: 50 })
-    applyEffects(producer.state, decide(producer.state, [batch], { nowMs: NOW_MS, isRecovery: true }).effects)
+    producer.init()
+    const { effects } = decide(producer.state, [producer.commands.produce(0)], { nowMs: NOW_MS })
+    const committed = effects.find(({ kind }) => kind === "segment-committed")
+    const [run] = committed.runs
+    applyEffects(producer.state, [{ ...committed, runs: [{ ...run, batches: [{ ...run.batches[0], producerId: 50 }] }] }])
+    assert.equal(partitionOf(producer).transactions.firstOpenOffset, 0)
     producer.send(producer.commands.abortMarker({ producerId: 50 }))
     assert.deepEqual(
       [producer.markers, partitionOf(producer).transactions?.firstOpenOffset],

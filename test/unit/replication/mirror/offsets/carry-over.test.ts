@@ -12,7 +12,6 @@ import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { carryOver } from "#replication/mirror/carry-over/carry-over.ts"
 import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
-import { buildRestoredRanges, buildUnknownRanges } from "#replication/mirror/carry-over/restored-ranges.ts"
 import { findLateWrites } from "#replication/mirror/carry-over/late-writes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { feedLossesOf } from "#replication/mirror/status/problems.ts"
@@ -21,6 +20,10 @@ import { buildFeedStatus } from "#replication/mirror/reverse/feed-status.ts"
 import { feedIdOf, forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { TOPIC } from "../../../log/log-builders.ts"
 import { World } from "./offsets-world.ts"
+
+/** Stores what a recovery of version 0.4.0 has noted about the records that it restored. */
+const noteRestored = (world: World, key: string, value: string): void =>
+  world.submit({ kind: "configure", resource: { type: "broker", name: "mirror/old/restored" }, before: [], after: [[key, value]] })
 
 const promoted = (fields: ConstructorParameters<typeof World>[0] = {}): World => {
   const world = new World({ offsets: [10], sourceOffsets: [10], isFedBack: false, ...fields })
@@ -114,13 +117,10 @@ describe("a carry-over", () => {
     assert.deepEqual([lettersOf(world), ...world.carried.map((batch) => recordCount(batch, 0))], ["abcde", 1, 3, 1])
   })
 
-  it("skips the offsets that a recovery has restored", async () => {
+  it("skips the offsets that a recovery of 0.4.0 has restored", async () => {
     const world = promoted()
     writeLate(world, ["a", "b", "c", "d"])
-    for (const fromOffset of [13, 11])
-      world.submit(
-        buildRestoredRanges(world.state, "old", world.partition, [{ fromOffset, nextOffset: fromOffset + 1 }])
-      )
+    noteRestored(world, `${TOPIC}/0`, "11-12 13-14")
     assert.deepEqual([(await carry(world)).offsetsLeft, lettersOf(world)], [0, "ac"])
   })
 
@@ -133,7 +133,7 @@ describe("a carry-over", () => {
       writeLate(world, [letter], { producerId: feedIdOf({ clusterId, term: 1 }), producerEpoch: 0, baseSequence: 0 })
     await carry(world)
     writeLate(world, ["c"])
-    world.submit(buildUnknownRanges(world.state, "old", world.partition.topic))
+    noteRestored(world, TOPIC, "unknown")
     assert.include(await carry(world).catch(String), "after a rollback")
     assert.equal(lettersOf(world), "b")
   })
@@ -216,7 +216,7 @@ describe("a carry-over", () => {
     }
     writeLate(world, ["fed", "fed", "fed"], fed)
     writeLate(world, ["late", "restored", "restored"])
-    world.submit(buildRestoredRanges(world.state, "old", world.partition, [{ fromOffset: 14, nextOffset: 16 }]))
+    noteRestored(world, `${TOPIC}/0`, "14-16")
     assert.deepEqual(await countLate(), [{ records: 1, producerIds: [-1] }])
     writeLate(world, ["fed"], fed)
     assert.deepEqual(await countLate(), [{ records: 1, producerIds: [-1] }])
