@@ -237,18 +237,3 @@ export const restoredMembers = (members: BucketMembers, region: string, nowMs: n
     )
   )
 
-/** Returns the members after the declared buckets of these regions have joined or rejoined. No agent may be running. */
-export const admittedMembers = (
-  members: BucketMembers,
-  declared: Declared,
-  regions: ReadonlyArray<string>,
-  nowMs: number
-): BucketMembers => {
-  if (members.size === 0) return members
-  const admitted = new Map(members)
-  for (const [name, bucket] of declaredMembers(declared)) {
-    if (regions.includes(bucket.region) && members.get(name)?.state !== "counts")
-      admitted.set(name, { ...bucket, sinceMs: nowMs })
-  }
-  return admitted
-}

@@ -18,7 +18,7 @@ export interface Retry {
 export type Match = "whole" | "partial" | "absent" | "different"
 
 /** Compares the retry with the records that the first stored batch has from `offset` on. Throws RecordError. */
-export const matchOf = (stored: Buffer, offset: number, { batch, comparesTimestamps }: Retry): Match => {
+const matchOf = (stored: Buffer, offset: number, { batch, comparesTimestamps }: Retry): Match => {
   if (stored.length === 0) return "absent"
   // A carried batch does not show whether its timestamps were the producer's.
   const isCarried = isCarriedBatch(stored, 0)

@@ -74,16 +74,6 @@ export const openListing = Effect.fnUntraced(function* (
   return Effect.suspend(() => readNextGroup(cursors, untilMs))
 })
 
-/** Calls `take` with consecutive groups of segments. */
-export const listSegments = Effect.fnUntraced(function* <E>(
-  buckets: ReadonlyArray<Bucket>,
-  range: TimeRange,
-  take: (segments: ReadonlyArray<StoredSegment>) => Effect.Effect<void, E>
-): Effect.fn.Return<void, E | ObjectStoreError> {
-  const listNext = yield* openListing(buckets, range)
-  for (let segments = yield* listNext; segments !== undefined; segments = yield* listNext) yield* take(segments)
-})
-
 const readNextGroup = Effect.fnUntraced(function* (cursors: ReadonlyArray<Cursor>, untilMs: number) {
   if (cursors.every(({ after, page }) => after === undefined && page.length === 0)) return undefined
   yield* Effect.forEach(cursors, (cursor) => fillPage(cursor, untilMs), { concurrency: "unbounded", discard: true })

@@ -69,7 +69,7 @@ export interface ProducerClaim extends TopicPartition, ProducerIdentity {
   readonly owner: number
 }
 
-export const lastSequenceOf = (baseSequence: number, offsetCount: number): number =>
+const lastSequenceOf = (baseSequence: number, offsetCount: number): number =>
   (baseSequence + offsetCount - 1) % SEQUENCES
 
 export const nextSequenceOf = (lastSequence: number): number => (lastSequence === SEQUENCE_MAX ? 0 : lastSequence + 1)

@@ -8,7 +8,6 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { partitionKeyOf } from "../format/partition.ts"
 import { logLimits } from "../limits.ts"
 import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -111,29 +110,6 @@ export const cutPagesAfter = Effect.fnUntraced(function* (
     concurrency: logLimits.bulkPageCallsInFlight,
     discard: true
   })
-})
-
-/**
- * Reads the ranges in bulk, and returns a `findIndexPage` that needs no call for an offset in one of their pages. It asks
- * the database in all other cases. The caller must not delete those pages while it uses the result.
- */
-export const prefetchPages = Effect.fnUntraced(function* (
-  store: Pick<MetadataCalls, "readIndexPages" | "findIndexPage">,
-  ranges: ReadonlyArray<IndexPageRange>
-): Effect.fn.Return<Pick<MetadataCalls, "findIndexPage">, MetadataError> {
-  const pagesByKey = Map.groupBy((yield* readPageRanges(store, ranges)).flat(), partitionKeyOf)
-  return {
-    findIndexPage: (wanted, purpose) => {
-      const { query } = wanted
-      const found = pagesByKey
-        .get(partitionKeyOf(wanted))
-        ?.find(
-          ({ baseOffset, nextOffset }) =>
-            query.kind === "offset" && baseOffset <= query.offset && query.offset < nextOffset
-        )
-      return found === undefined ? store.findIndexPage(wanted, purpose) : Effect.succeed(found)
-    }
-  }
 })
 
 /** Deletes all pages of each partition that end at or before the partition's offset. */

@@ -12,7 +12,7 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
-import { CARRIED_EPOCH, isCarriedBatch } from "#core/records/carried-batch.ts"
+import { CARRIED_EPOCH } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type Issuer, producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
 import { sequenceAfter } from "#core/log/state/producer-states.ts"
@@ -143,38 +143,6 @@ const sequencesOf = (
     // The batch has no retry here although the state suggests one, so the sequencer must not refuse the step.
     return mayHaveRetried(known, carried) ? undefined : carried
   })
-
-/** Returns the source offsets of the batch's records, or undefined if `buildLateBatch` did not build the batch. */
-export const readLateRange = (
-  batches: Buffer,
-  at: number
-): { readonly fromOffset: number; readonly nextOffset: number } | undefined => {
-  if (!isCarriedBatch(batches, at)) return undefined
-  const offsets: Array<number> = []
-  const cursor = new RecordCursor()
-  for (cursor.open(batches, at); cursor.next();) {
-    const header = cursor.headers().at(-1)
-    if (header?.key === SOURCE_OFFSET_HEADER) offsets.push(Number(String(header.value)))
-  }
-  return offsets.length === 0 ? undefined : { fromOffset: offsets[0]!, nextOffset: offsets.at(-1)! + 1 }
-}
-
-/** Returns a carried batch with only the wanted records. That is `batch` itself if all are wanted, and undefined if none is. */
-export const filterLateBatch = (
-  batch: Buffer,
-  isWanted: (sourceOffset: number, record: RecordCursor) => boolean
-): Buffer | undefined => {
-  const records: Array<NewRecord> = []
-  const cursor = new RecordCursor()
-  for (cursor.open(batch, 0); cursor.next();) {
-    const headers = cursor.headers()
-    if (isWanted(Number(String(headers.at(-1)!.value)), cursor))
-      records.push({ key: cursor.key(), value: cursor.value(), timestampMs: cursor.timestamp, headers })
-  }
-  if (records.length === 0) return undefined
-  if (records.length === cursor.recordCount) return batch
-  return buildBatch({ records, codec: batchHeader.codec(batch, 0), producerEpoch: CARRIED_EPOCH })
-}
 
 /** A batch stores each timestamp as a difference from the first one. */
 const isNear = (first: NewRecord, record: NewRecord): boolean =>

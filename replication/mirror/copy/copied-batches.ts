@@ -121,15 +121,6 @@ export const buildGapFiller = (place: CopyPlace, nextOffset: number, open: Reado
   return { batch: { ...batch, copied: { expectedOffset, transactions: [...transactions, ...unmarked] } }, nextOffset }
 }
 
-/**
- * Returns whether a promotion wrote this batch to abort an open transaction. The source's own markers have a leader epoch,
- * and the markers in a gap have no timestamp.
- */
-export const isPromotionMarker = (batches: Buffer, at: number): boolean =>
-  batchHeader.isControl(batches, at) &&
-  batchHeader.leaderEpoch(batches, at) < 0 &&
-  batchHeader.maxTimestamp(batches, at) >= 0
-
 /** Builds the markers that abort a partition's open transactions at its end. Returns undefined if none is open. */
 export const buildAborts = (state: PartitionState, timestampMs: number): SegmentBatch | undefined => {
   const producers = [...(state.transactions?.open.keys() ?? [])]
