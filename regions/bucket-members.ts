@@ -236,4 +236,3 @@ export const restoredMembers = (members: BucketMembers, region: string, nowMs: n
         : [name, member]
     )
   )
-

@@ -64,7 +64,10 @@ it.effect("a rebuild from an incomplete archive reports what came after its end"
     assert.strictEqual(dryRun!.at(-1), NEXT_STEP.replace("--accept", "--accept --accept-gaps"))
     assert.strictEqual(run!.at(-1), "agents can start now")
     for (const text of [dryRun!.join("\n"), run!.join("\n")]) {
-      assert.match(text, /^incomplete after [^]*^can be missing: [^]*^restored: 1 record[^]*^created: topic recovered-/m)
+      assert.match(
+        text,
+        /^incomplete after [^]*^can be missing: [^]*^restored: 1 record[^]*^created: topic recovered-/m
+      )
       assert.notMatch(text, /backup|^complete/m)
     }
   })

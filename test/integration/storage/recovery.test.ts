@@ -50,7 +50,12 @@ it.live("a recovered backup has the merged segments that have replaced its own",
   Effect.gen(function* () {
     yield* withLimits({ mergePeriodDelays: 1e14, rewriteCheckMs: 10, hiddenPagesKeptMs: 0 })
     const { store, snapshot } = yield* makeRestorableDatabase
-    const buckets = REGIONS.map((name) => ({ name, region: name, zone: name, store: makeMemoryBucket({ bucket: name }) }))
+    const buckets = REGIONS.map((name) => ({
+      name,
+      region: name,
+      zone: name,
+      store: makeMemoryBucket({ bucket: name })
+    }))
     const makeBucket = (region: string) => Effect.succeed(buckets.find(({ name }) => name === region)!.store)
     const options = { metadata: store, makeBucket, settings: { "merge.delay.ms": 1 } }
     const withAgents = <A, E, R>(isRewriting: boolean, work: (cluster: TestCluster) => Effect.Effect<A, E, R>) =>

@@ -51,7 +51,11 @@ it.each([
   for (const [name, { partitions }] of Object.entries(expected.topics)) {
     for (const [index, { records, highWatermark }] of partitions.entries()) {
       const found = contents.topics[name]!.partitions[index]!.records
-      assert.deepStrictEqual(found.filter(([offset]) => offset < highWatermark), records, `${name}/${index}`)
+      assert.deepStrictEqual(
+        found.filter(([offset]) => offset < highWatermark),
+        records,
+        `${name}/${index}`
+      )
     }
   }
   const [offset, , , value] = contents.topics[lostTopic]!.partitions[0]!.records.at(-1)!

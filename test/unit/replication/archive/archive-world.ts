@@ -235,7 +235,10 @@ export class ArchiveWorld {
       )
     const existing = decorated(this.log.store, (name, call) => (READ_OPERATIONS.has(name) ? call : watch(name, call)))
     const buckets = this.cluster.buckets.map(({ store, ...bucket }) => {
-      const changes = ["put", "replace", "deleteMany"].map((name) => [name, (...all) => watch(name, store[name](...all))])
+      const changes = ["put", "replace", "deleteMany"].map((name) => [
+        name,
+        (...all) => watch(name, store[name](...all))
+      ])
       return { ...bucket, store: { ...store, ...Object.fromEntries(changes) } }
     })
     return this.recover({ ...options, existing, buckets }, process)

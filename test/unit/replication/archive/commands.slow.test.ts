@@ -125,7 +125,9 @@ describe("rebuild", () => {
     const { w } = start()
     w.crash()
     const state = createLogState(0)
-    const genesis = genesisAt().map((effect) => ("clusterId" in effect ? { ...effect, clusterId: idOf("cluster", 2) } : effect))
+    const genesis = genesisAt().map((effect) =>
+      "clusterId" in effect ? { ...effect, clusterId: idOf("cluster", 2) } : effect
+    )
     w.run(appendEffects(w.log.store, state, genesis))
     const restoreEarlyStart = w.log.snapshot()
     w.run(appendEffects(w.log.store, state, decide(state, [createTopicOf("foreign")], { nowMs: NOW_MS }).effects))

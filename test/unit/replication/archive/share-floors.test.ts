@@ -26,7 +26,10 @@ it("a `latest` group starts at the end of the archive, also after a second rebui
   w.crash()
   w.rebuild()
   const expiryMs = shareLogLimits.lostStartsMs + 2 * shareLogLimits.lostStartsMarginMs
-  assert.deepEqual([w.findShareStart(), w.findShareStart(expiryMs)], [2, w.stateOf().topicByName("orders").partitions[0].highWatermark])
+  assert.deepEqual(
+    [w.findShareStart(), w.findShareStart(expiryMs)],
+    [2, w.stateOf().topicByName("orders").partitions[0].highWatermark]
+  )
 })
 
 it("the format of floors never changes", () => {

@@ -18,7 +18,10 @@ import { lowerLimits, SalvageWorld } from "./salvage-world.ts"
 const ALL_LISTS = { shard: 0, bucketSet: "quorum", fromMs: 0, beforeMs: Number.MAX_SAFE_INTEGER, limit: 100 }
 
 const listedIn = (w: SalvageWorld): Array<string> =>
-  w.run(w.log.store.segmentLists(ALL_LISTS)).flatMap(decodeSegmentList).map(({ segmentId }) => segmentId)
+  w
+    .run(w.log.store.segmentLists(ALL_LISTS))
+    .flatMap(decodeSegmentList)
+    .map(({ segmentId }) => segmentId)
 
 /** Recovers with so little memory that all runs but the last ones move to index pages. */
 const recoverWithFlushes = (w: SalvageWorld): void => {
@@ -65,7 +68,9 @@ it("a segment that only lost rows had made garbage is listed again, so that the 
   const [live] = decodeSegmentList(list!)
   const dead = { ...live!, segmentId: idOf("segment", 1) }
   const garbage = { ...list!, bucketSet: garbageSetOf("quorum"), throughSeq: w.state.timeMs + 1_000_000 }
-  w.run(Effect.andThen(store.writeSegmentLists([encodeSegmentList(garbage, [dead, live!])]), deleteLists(store, [list!])))
+  w.run(
+    Effect.andThen(store.writeSegmentLists([encodeSegmentList(garbage, [dead, live!])]), deleteLists(store, [list!]))
+  )
   assert.include(w.recover(), STARTS)
   assert.include(listedIn(w), live!.segmentId)
   assert.deepEqual([...w.run(readGarbageIds(store, ALL_LISTS))], [dead.segmentId])
@@ -93,15 +98,18 @@ it("a taken snapshot is kept, and a pending one does not include the salvaged re
   )
 })
 
-it.each([5, 6, 7])("a `latest` share group that a log of level %i lacks skips no job, until the risk has passed", (formatLevel) => {
-  const w = new SalvageWorld({ formatLevel })
-  w.write("job")
-  w.lose("restored job")
-  assert.include(w.recover(), STARTS)
-  const endOffset = w.stateOf().topicById(TOPIC)!.partitions[0]!.highWatermark
-  const expiryMs = shareLogLimits.lostStartsMs + 2 * shareLogLimits.lostStartsMarginMs
-  assert.deepEqual([w.findShareStart(), w.findShareStart(expiryMs)], [0, endOffset])
-})
+it.each([5, 6, 7])(
+  "a `latest` share group that a log of level %i lacks skips no job, until the risk has passed",
+  (formatLevel) => {
+    const w = new SalvageWorld({ formatLevel })
+    w.write("job")
+    w.lose("restored job")
+    assert.include(w.recover(), STARTS)
+    const endOffset = w.stateOf().topicById(TOPIC)!.partitions[0]!.highWatermark
+    const expiryMs = shareLogLimits.lostStartsMs + 2 * shareLogLimits.lostStartsMarginMs
+    assert.deepEqual([w.findShareStart(), w.findShareStart(expiryMs)], [0, endOffset])
+  }
+)
 
 it("the same backup gives out other producer ids when it is recovered again", () => {
   const w = new SalvageWorld()
@@ -117,6 +125,7 @@ it("the same backup gives out other producer ids when it is recovered again", ()
 it("a backup that is older than the delay of garbage collection gets a warning", () => {
   const w = new SalvageWorld()
   w.write("a")
-  const warns = (freeDelayMs: number) => w.recover({ accept: false, freeDelayMs }).includes("garbage collection may have deleted")
+  const warns = (freeDelayMs: number) =>
+    w.recover({ accept: false, freeDelayMs }).includes("garbage collection may have deleted")
   assert.deepEqual([warns(1e9), warns(1_000)], [false, true])
 })

@@ -82,11 +82,14 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* () {
   const readRuns = Effect.fnUntraced(function* (partition: PartitionState) {
     const at = (generation: number, offset: number) => {
       const key = pageKeyOf(partition.topic.topicId, partition.partition, generation)
-      return Effect.map(store.findIndexPage({ ...key, query: { kind: "offset", offset } }), (row) => decodeIndexPage(row!))
+      return Effect.map(store.findIndexPage({ ...key, query: { kind: "offset", offset } }), (row) =>
+        decodeIndexPage(row!)
+      )
     }
     const runs: Array<RunRef> = []
     for (let offset = 0; offset < partition.highWatermark; offset = runs.at(-1)!.nextOffset) {
-      const holder = offset < partition.residentOffset ? (yield* readCurrentPage({ at }, partition, offset)).runs : partition
+      const holder =
+        offset < partition.residentOffset ? (yield* readCurrentPage({ at }, partition, offset)).runs : partition
       runs.push(holder.run(holder.runIndexOf(offset)))
     }
     return runs
@@ -103,5 +106,17 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* () {
   })
 
   const areAgentsBlocked = Effect.map(readLosses(store, 0), isOpen)
-  return { store, snapshot, dropDatabase, buckets, backup, storeOf, state, readRuns, readBatches, read, areAgentsBlocked }
+  return {
+    store,
+    snapshot,
+    dropDatabase,
+    buckets,
+    backup,
+    storeOf,
+    state,
+    readRuns,
+    readBatches,
+    read,
+    areAgentsBlocked
+  }
 })

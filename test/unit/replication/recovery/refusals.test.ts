@@ -33,26 +33,40 @@ it.each<[string, Refusal, Case]>([
     { prepare: () => {}, batchOf: (w) => (w.run(w.log.init), w.log.batch("x", 0, 0)) }
   ],
   ["a retry", "duplicate", { prepare: writeFirstBatch, batchOf: () => sequenced("x", 0, { producerEpoch: 1 }) }],
-  ["a gap in the sequences", "sequence", { prepare: writeFirstBatch, batchOf: () => sequenced("x", 2, { producerEpoch: 1 }) }],
+  [
+    "a gap in the sequences",
+    "sequence",
+    { prepare: writeFirstBatch, batchOf: () => sequenced("x", 2, { producerEpoch: 1 }) }
+  ],
   ["an earlier epoch", "sequence", { prepare: writeFirstBatch, batchOf: () => sequenced("x", 1) }],
   [
     "a deleted topic",
     "topic",
-    { prepare: (w) => w.submit({ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }), batchOf: () => produced("x") }
+    {
+      prepare: (w) => w.submit({ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }),
+      batchOf: () => produced("x")
+    }
   ],
-  ["a mirror topic", "mirror", { prepare: (w) => w.configure({ [MIRROR_CONFIG]: "old" }), batchOf: () => produced("x") }]
-])("the batch of %s is kept with the reason %s, and the rest of its segment is restored", (_, reason, { prepare, batchOf }) => {
-  const w = new SalvageWorld()
-  w.submit(createTopicOf("other", 2))
-  prepare(w)
-  const refused = batchOf(w.endArchive())
-  const key = w.lose([refused, produced("restored", OTHER)])
-  assert.include(w.salvage(), `refused: 1 record of orders, because ${REFUSAL_TEXTS[reason]}\nrefused and skipped`)
-  assert.deepEqual([w.refused(), w.valuesOf("other")], [[`${reason}: x in b1,b2`], "restored"])
-  const [object] = w.objects("b1", refusedKeyOf({ ...parseSegmentKey(key)!, reason })).values()
-  assert.deepEqual(batchesIn(object!), [refused.batch])
-  assert.notInclude(w.values(), "x")
-})
+  [
+    "a mirror topic",
+    "mirror",
+    { prepare: (w) => w.configure({ [MIRROR_CONFIG]: "old" }), batchOf: () => produced("x") }
+  ]
+])(
+  "the batch of %s is kept with the reason %s, and the rest of its segment is restored",
+  (_, reason, { prepare, batchOf }) => {
+    const w = new SalvageWorld()
+    w.submit(createTopicOf("other", 2))
+    prepare(w)
+    const refused = batchOf(w.endArchive())
+    const key = w.lose([refused, produced("restored", OTHER)])
+    assert.include(w.salvage(), `refused: 1 record of orders, because ${REFUSAL_TEXTS[reason]}\nrefused and skipped`)
+    assert.deepEqual([w.refused(), w.valuesOf("other")], [[`${reason}: x in b1,b2`], "restored"])
+    const [object] = w.objects("b1", refusedKeyOf({ ...parseSegmentKey(key)!, reason })).values()
+    assert.deepEqual(batchesIn(object!), [refused.batch])
+    assert.notInclude(w.values(), "x")
+  }
+)
 
 it("a segment has one refused object for each reason", () => {
   const w = new SalvageWorld()
@@ -61,18 +75,21 @@ it("a segment has one refused object for each reason", () => {
   assert.deepEqual([w.values(), w.refused()], ["a d", ["duplicate: b in b2,b3", "sequence: c e in b2,b3"]])
 })
 
-it.each(["quorum", "local:b2"])("pinned records of a topic with the placement %s are kept in their region", (placement) => {
-  const w = new SalvageWorld()
-  w.submit(createTopicOf("other", 2))
-  w.configure({ [PLACEMENT_CONFIG]: placement })
-  w.configure({ [PLACEMENT_CONFIG]: "local:b3" }, OTHER.topicId)
-  w.endArchive().lose("alone", IN_B3)
-  w.lose([produced("shared"), produced("restored", OTHER)], IN_B3)
-  w.salvage()
-  assert.deepEqual(w.refused(), ["placement: alone in b3", "placement: shared in b3"])
-  assert.deepEqual([w.values(), w.valuesOf("other")], ["", "restored"])
-  for (const name of ["b1", "b2"]) assert.isEmpty(w.objects(name, "segments/local"))
-})
+it.each(["quorum", "local:b2"])(
+  "pinned records of a topic with the placement %s are kept in their region",
+  (placement) => {
+    const w = new SalvageWorld()
+    w.submit(createTopicOf("other", 2))
+    w.configure({ [PLACEMENT_CONFIG]: placement })
+    w.configure({ [PLACEMENT_CONFIG]: "local:b3" }, OTHER.topicId)
+    w.endArchive().lose("alone", IN_B3)
+    w.lose([produced("shared"), produced("restored", OTHER)], IN_B3)
+    w.salvage()
+    assert.deepEqual(w.refused(), ["placement: alone in b3", "placement: shared in b3"])
+    assert.deepEqual([w.values(), w.valuesOf("other")], ["", "restored"])
+    for (const name of ["b1", "b2"]) assert.isEmpty(w.objects(name, "segments/local"))
+  }
+)
 
 it("a segment from the future is kept, and neither advances the log's time nor stops the others", () => {
   const w = new SalvageWorld().endArchive()

@@ -64,11 +64,14 @@ export class SalvageWorld extends ArchiveWorld {
     const copies = this.log.buckets.flatMap(({ name }) =>
       Array.from(this.objects(name, REFUSED_PREFIX), ([key, bytes]) => ({ name, key, bytes }))
     )
-    return Array.from(Map.groupBy(copies, ({ key }) => key), ([key, all]) => {
-      const { bytes } = all[0]!
-      for (const copy of all) assert.deepEqual(copy.bytes, bytes)
-      return `${parseRefusedKey(key)!.reason}: ${valuesIn(batchesIn(bytes).flatMap(recordsIn))} in ${all.map(({ name }) => name)}`
-    })
+    return Array.from(
+      Map.groupBy(copies, ({ key }) => key),
+      ([key, all]) => {
+        const { bytes } = all[0]!
+        for (const copy of all) assert.deepEqual(copy.bytes, bytes)
+        return `${parseRefusedKey(key)!.reason}: ${valuesIn(batchesIn(bytes).flatMap(recordsIn))} in ${all.map(({ name }) => name)}`
+      }
+    )
   }
 
   /** Returns the names of the buckets that have the object. */

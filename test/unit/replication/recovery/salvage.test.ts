@@ -149,7 +149,12 @@ describe("the copies of a restored segment", () => {
     const sinceMs = w.state.timeMs - logLimits.evacuationNoticeMs
     if (state === "absent") members.delete("b3")
     else members.set("b3", { ...members.get("b3")!, state, sinceMs })
-    w.submit({ kind: "configure", resource: REGIONS_RESOURCE, before: [], after: [...withBucketMembers(new Map(), members)] })
+    w.submit({
+      kind: "configure",
+      resource: REGIONS_RESOURCE,
+      before: [],
+      after: [...withBucketMembers(new Map(), members)]
+    })
     w.endArchive().lose("a", { holders: ["b2", "b3"] })
     w.salvage()
     assert.equal(w.values(), "a")
@@ -173,7 +178,11 @@ describe("a skipped segment stays in its buckets, within a recorded range,", () 
 
   it.each([
     ["its id is that of a mirror", [produced("copy")], { idWith: mirroredIdOf }],
-    ["it has a batch that only a mirror of 0.4.0 can have written", [produced("own", { partition: 1 }), copied(3, 4)], {}]
+    [
+      "it has a batch that only a mirror of 0.4.0 can have written",
+      [produced("own", { partition: 1 }), copied(3, 4)],
+      {}
+    ]
   ])("if %s", (_, batches, options) => {
     const w = ended()
     const key = w.lose(batches, options)
@@ -265,8 +274,9 @@ describe("inline records", () => {
     lowerLimits({ segmentsAtOnce: 2 })
     const w = withInline().endArchive()
     const write = (values: string): void => {
-      for (const value of values) if (/[a-z]/.test(value)) w.inline(value)
-      else w.lose(value)
+      for (const value of values)
+        if (/[a-z]/.test(value)) w.inline(value)
+        else w.lose(value)
     }
     write("abcDe")
     w.run(w.log.pack())
@@ -358,6 +368,9 @@ describe("lost topics and partitions", () => {
     const w = ended()
     w.lose([produced("a", { topicId: NEW_TOPIC })])
     w.crash()
-    w.assertChangesNothing({ command: "rebuild", topicName }, new RegExp(`FAILED: --topic-name .*${problem}.*exit code 2`))
+    w.assertChangesNothing(
+      { command: "rebuild", topicName },
+      new RegExp(`FAILED: --topic-name .*${problem}.*exit code 2`)
+    )
   })
 })

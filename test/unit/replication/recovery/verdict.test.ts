@@ -38,8 +38,12 @@ const startBusy = () => {
 const visibleIn = (w: SalvageWorld) => {
   const state = w.stateOf()
   return {
-    topics: state.topics().map(({ name, configs, partitions }) => [name, configs, partitions.map((each) => each.highWatermark)]),
-    open: state.transactions.openValues().map(({ transactionalId, producerId, producerEpoch }) => [transactionalId, producerId, producerEpoch]),
+    topics: state
+      .topics()
+      .map(({ name, configs, partitions }) => [name, configs, partitions.map((each) => each.highWatermark)]),
+    open: state.transactions
+      .openValues()
+      .map(({ transactionalId, producerId, producerEpoch }) => [transactionalId, producerId, producerEpoch]),
     fedBack: fedBackTopicsOf(state, "old").length,
     shareFloors: state.shareFloors
   }
@@ -54,9 +58,16 @@ describe("a complete rebuild", () => {
     assert.lengthOf(before.open, 1)
     w.crash()
     const verdict = "complete: the archive has every acknowledged commit, because the agents have stopped cleanly"
-    const linesOf = (report: string) => report.replace(/^the archive ends at row .*\n/, "").trimEnd().split("\n")
+    const linesOf = (report: string) =>
+      report
+        .replace(/^the archive ends at row .*\n/, "")
+        .trimEnd()
+        .split("\n")
     const dryRun = w.assertChangesNothing({ ...REBUILD, accept: false }, /^/)
-    assert.deepEqual(linesOf(dryRun), [verdict, "nothing was changed: `meridian metadata rebuild --accept` rebuilds the database"])
+    assert.deepEqual(linesOf(dryRun), [
+      verdict,
+      "nothing was changed: `meridian metadata rebuild --accept` rebuilds the database"
+    ])
     assert.deepEqual(linesOf(w.rebuild(REBUILD)), [verdict, STARTS])
     assert.deepEqual(visibleIn(w), before)
     assert.deepEqual([w.values(), w.refused(), w.areAgentsBlocked], ["a", [], false])
@@ -84,7 +95,10 @@ describe("a complete rebuild", () => {
   it("is not claimed without the archive", () => {
     const { w, agent } = startBusy()
     agent.stop()
-    w.assertChangesNothing({ acceptGaps: false, withoutArchive: true }, /^incomplete after .*: without an archive[^]*FAILED/m)
+    w.assertChangesNothing(
+      { acceptGaps: false, withoutArchive: true },
+      /^incomplete after .*: without an archive[^]*FAILED/m
+    )
   })
 })
 
@@ -121,8 +135,13 @@ describe("an incomplete rebuild", () => {
     const { w, agent } = startBusy()
     agent.stop()
     const existing = w.newDatabase()
-    const create = Effect.suspend(() => Effect.as(Effect.orDie(w.log.write([produced("late")], { skewMs: 5_000, isLost: true })), existing))
-    assert.match(w.rebuild({ ...REBUILD, existing: undefined, create }), /^complete: [^]*^incomplete after [^]*FAILED: the verdict has changed/m)
+    const create = Effect.suspend(() =>
+      Effect.as(Effect.orDie(w.log.write([produced("late")], { skewMs: 5_000, isLost: true })), existing)
+    )
+    assert.match(
+      w.rebuild({ ...REBUILD, existing: undefined, create }),
+      /^complete: [^]*^incomplete after [^]*FAILED: the verdict has changed/m
+    )
     assert.throws(() => w.start({ store: existing }), /has not finished/)
   })
 
@@ -144,14 +163,24 @@ describe("an incomplete rebuild", () => {
     const count = 3 * offsetsSkipped
     assert.include(w.salvage(), `skips ${count} offsets`)
     assert.deepEqual(w.run(w.log.read()), ["0 a", `${count + 1} b`])
-    const ends = w.stateOf().storedTopics().map(({ name, partitions }) => [name, partitions.map((each) => each.highWatermark)])
-    assert.deepEqual(Object.fromEntries(ends), { orders: [count + 2, count + 2, count + 1], copy: [0, 0], deleted: [count] })
+    const ends = w
+      .stateOf()
+      .storedTopics()
+      .map(({ name, partitions }) => [name, partitions.map((each) => each.highWatermark)])
+    assert.deepEqual(Object.fromEntries(ends), {
+      orders: [count + 2, count + 2, count + 1],
+      copy: [0, 0],
+      deleted: [count]
+    })
   })
 
   it("aborts open transactions with their offsets, and names their applications", () => {
     const { w } = startBusy()
     const report = w.salvage()
-    assert.include(report, 'aborted: 1 open transaction\nrestart: every application with a transactional id, including "payments"')
+    assert.include(
+      report,
+      'aborted: 1 open transaction\nrestart: every application with a transactional id, including "payments"'
+    )
     assert.deepEqual([w.run(w.log.readCommitted()), w.run(w.log.committedOffset)], [["a", ""], undefined])
   })
 
@@ -213,7 +242,9 @@ describe("after an incomplete rebuild, the owner of a topic", () => {
     const ownerHere = unconfirmedMirrorOf(topic) === "old" ? "unconfirmed" : "this cluster"
     assert.equal(topic.configs.has(config.MIRROR_CONFIG) ? "the source" : ownerHere, owner)
     assert.isEmpty(fedBackTopicsOf(state, "old"))
-    assert.sameMembers([w.values(), ...w.refused()].filter(Boolean), [w.values() === "own" ? "own" : "mirror: own in b1,b2"])
+    assert.sameMembers([w.values(), ...w.refused()].filter(Boolean), [
+      w.values() === "own" ? "own" : "mirror: own in b1,b2"
+    ])
   })
 })
 
@@ -229,7 +260,16 @@ it("every slow step reports its progress", () => {
   const report = w.rebuild({ existing })
   assert.include(report, STARTS)
   const steps = new Set(Array.from(report.matchAll(/^(.*?): .*after \d+ s$/gm), ([, label]) => label))
-  assert.includeMembers([...steps], ["reading the archive", "loading the archive", "replaying the archive", "salvaging segments", "archiving the database"])
+  assert.includeMembers(
+    [...steps],
+    [
+      "reading the archive",
+      "loading the archive",
+      "replaying the archive",
+      "salvaging segments",
+      "archiving the database"
+    ]
+  )
   assert.match(report, /^salvaging segments: \d records? restored, up to \S+ after 5 s$/m)
   assert.match(report, /^loading the archive: \d+ ?% after \d+ s$/m)
 })

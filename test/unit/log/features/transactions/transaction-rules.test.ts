@@ -407,7 +407,9 @@ describe("an operator's abort marker", () => {
     const { effects } = decide(producer.state, [producer.commands.produce(0)], { nowMs: NOW_MS })
     const committed = effects.find(({ kind }) => kind === "segment-committed")
     const [run] = committed.runs
-    applyEffects(producer.state, [{ ...committed, runs: [{ ...run, batches: [{ ...run.batches[0], producerId: 50 }] }] }])
+    applyEffects(producer.state, [
+      { ...committed, runs: [{ ...run, batches: [{ ...run.batches[0], producerId: 50 }] }] }
+    ])
     assert.equal(partitionOf(producer).transactions.firstOpenOffset, 0)
     producer.send(producer.commands.abortMarker({ producerId: 50 }))
     assert.deepEqual(

@@ -23,7 +23,12 @@ import { World } from "./offsets-world.ts"
 
 /** Stores what a recovery of version 0.4.0 has noted about the records that it restored. */
 const noteRestored = (world: World, key: string, value: string): void =>
-  world.submit({ kind: "configure", resource: { type: "broker", name: "mirror/old/restored" }, before: [], after: [[key, value]] })
+  world.submit({
+    kind: "configure",
+    resource: { type: "broker", name: "mirror/old/restored" },
+    before: [],
+    after: [[key, value]]
+  })
 
 const promoted = (fields: ConstructorParameters<typeof World>[0] = {}): World => {
   const world = new World({ offsets: [10], sourceOffsets: [10], isFedBack: false, ...fields })
