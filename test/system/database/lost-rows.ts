@@ -1,6 +1,6 @@
 /**
  * Real clients keep running while the cluster loses the last rows of its log, with the records in them. The test copies
- * the playground's database and buckets, lets the clients continue, and then puts the copy back and rebuilds it.
+ * the playground's buckets, lets the clients continue, and then rebuilds the database from the copy.
  *
  * Each library has a topic with one partition for each case:
  *
@@ -16,7 +16,7 @@
  * - A transactional producer commits nothing under its forgotten id, and a new one with that id does.
  */
 import { strict as assert } from "node:assert"
-import { cpSync, mkdirSync, readdirSync, rmSync } from "node:fs"
+import { cpSync, renameSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
@@ -35,8 +35,9 @@ import { configureShareGroup, fetchShareLag } from "../shares/group-admin.ts"
 import { type Job } from "../shares/job-ledger.ts"
 import { WorkerPool } from "../shares/worker-pool.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
-import { batchOf, withClient } from "./rebuild-steps.ts"
-import { rebuildWithGaps } from "./lost-rows-direct.ts"
+import { metadata } from "./metadata-command.ts"
+import { batchOf, configOf, untilArchived, withClient } from "./rebuild-steps.ts"
+import { deleteSqlite } from "./sqlite-backup.ts"
 
 const deadlineMs = 120_000
 /** A library that commits its position behind the gap does so within this time. The others wait for a record. */
@@ -74,15 +75,18 @@ export const clientsAfterLostRows: SystemTest = {
       )
     }
     await inAll(({ deliver }) => deliver(KEPT, PARTITIONS))
-    const copy = join(context.dir, "copy")
+    const [buckets, copy] = [join(cluster.dir, "buckets"), join(context.dir, "copy")]
+    await untilArchived(cluster)
     await cluster.killEverything()
-    replaceStores(cluster.dir, copy)
+    cpSync(buckets, copy, { recursive: true })
     await cluster.startAgain()
     await inAll(({ deliver }) => deliver(LOST, WITH_LOST_RECORDS))
 
     await cluster.killEverything()
-    replaceStores(copy, cluster.dir)
-    await rebuildWithGaps(cluster)
+    deleteSqlite(cluster.dir)
+    rmSync(buckets, { recursive: true })
+    renameSync(copy, buckets)
+    await metadata(["rebuild", "--config", configOf(cluster), "--accept", "--accept-gaps"])
     await cluster.startAgain()
 
     await inAll(({ deliver }) => deliver(FIRST_NEW, BUSY))
@@ -104,13 +108,6 @@ interface Application {
   /** Looks at the group's lag while some partitions end with the gap. */
   readonly checkIdle: () => Promise<void>
   readonly finish: () => Promise<void>
-}
-
-function replaceStores(from: string, to: string): void {
-  const storesIn = (dir: string): string[] => readdirSync(dir).filter((name) => /^(buckets$|metadata\.db)/.test(name))
-  mkdirSync(to, { recursive: true })
-  for (const name of storesIn(to)) rmSync(join(to, name), { recursive: true })
-  for (const name of storesIn(from)) cpSync(join(from, name), join(to, name), { recursive: true })
 }
 
 const topicOf = ({ name }: { readonly name: string }): string => name.split(" ")[0]!
@@ -184,7 +181,7 @@ async function startApplication(context: Context, cluster: Cluster, library: Cli
 
       const firstOffsetOf = (partition: number): number =>
         read.find((each) => each.partition === partition && each.number > LOST)!.offset
-      assert(firstOffsetOf(0) > 2 ** 31, "the gap must not fit into an int32")
+      assert(firstOffsetOf(0) > 10 ** 9, "the rebuild must skip offsets")
       await commitOffsets(cluster, `${topic}-later`, topic, [0, 2, firstOffsetOf(2) - 1, firstOffsetOf(3)])
       const later: typeof read = []
       consume(startProcess(`${topic}-later`, later), `${topic}-later`, topic)
