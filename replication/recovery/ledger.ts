@@ -1,5 +1,5 @@
 /** Counts what an incomplete rebuild does, and describes it for the operator [pure]. */
-import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
+import { isMirrored, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { firstItemsText, isoTime, plural } from "#core/model/text/formatting.ts"
@@ -56,6 +56,7 @@ export class Ledger {
 
   lines(skipCount: number): ReadonlyArray<string> {
     const unlisted = this.#skippedCount - this.#skippedLines.length
+    const mirrored = this.#state.topics().flatMap((topic) => (isMirrored(topic) ? [topic.name] : []))
     const kept = [
       ...Array.from(this.#refused, ([refusal, topics]) => this.#refusedText(refusal, topics)),
       ...this.#skippedLines,
@@ -73,6 +74,10 @@ export class Ledger {
         .flatMap((topic) => unconfirmedProblem(topic) ?? [])
         .map((text) => `held: ${text}`),
       ...this.#transactionLines,
+      OF_LOST_TOPICS,
+      ...(mirrored.length === 0
+        ? []
+        : [`restart: the consumers of the mirror topics ${namesText(mirrored)}, ${CAUGHT_UP}`]),
       ...(this.mayFailProducers ? [FAILING_PRODUCERS] : [])
     ]
   }
@@ -96,5 +101,7 @@ const namesText = (names: ReadonlyArray<string>): string =>
 
 const OF_MIRRORS = "of mirrors, which copy their records again"
 const KEPT = "refused and skipped records stay in the buckets: `meridian metadata refused` lists and exports them"
+const OF_LOST_TOPICS = "restart: the consumers of any topic that was created, extended or promoted after that time"
+const CAUGHT_UP = "when their mirror has caught up"
 const FAILING_PRODUCERS =
   "restart: idempotent producers that use librdkafka, because the log's format level does not let them skip lost batches"

@@ -3,7 +3,6 @@
  * from the lost one, so it must not continue the same timeline. A cluster that has never had an archive needs none.
  */
 import { Effect, type Scope } from "effect"
-import { NEEDS_PROTECTED_ARCHIVE } from "#core/log/features/archive/setting.ts"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -15,7 +14,7 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { ArchiveBuckets, type ArchiveError } from "../archive/archive-buckets.ts"
 import { BaseWriter, setNamesOf, type WriteError } from "../archive/base-writer.ts"
 import { markClosed } from "../archive/close-marks.ts"
-import { exposesKey, type KeyCustody, type Timeline, wouldExposeAccess } from "../archive/key-shares.ts"
+import { exposesKey, type KeyCustody, type Timeline } from "../archive/key-shares.ts"
 import { linkKey, storeKey } from "../archive/key-store.ts"
 import { archivedNoteOf } from "../archive/notes.ts"
 import { openArchive, type OpenedArchive } from "../archive/open-archive.ts"
@@ -91,7 +90,6 @@ export const makeSuccession = (
     if (timeline === undefined) return
     const { number, key } = timeline
     continuesArchive = state.archive.timeline === archive?.timeline.number
-    if (wouldExposeAccess(parts.custody, state)) return yield* new RecoveryFailed({ message: NEEDS_PROTECTED_ARCHIVE })
     const setting = { timeline: number, key, isExposed: exposesKey(parts.custody) }
     const { result } = yield* recovery.submit({ kind: "set-archive", ...setting })
     if (result !== "set") return yield* new RecoveryFailed({ message: `the log rejects timeline ${number}` })

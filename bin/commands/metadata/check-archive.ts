@@ -34,6 +34,6 @@ export const checkArchive = Effect.fnUntraced(function* (config: TopologySource)
     ...(isEqual ? ["the archive rebuilds the database"] : [])
   ])
   const fix =
-    "the archive differs from the database: stop the agents, and run `meridian metadata recover --without-archive --accept`, which writes it again"
+    "the archive differs from the database: stop the agents, and run `meridian metadata recover --without-archive --accept --accept-gaps`, which writes it again"
   return yield* report({ isEqual, ...proof }, () => text, isEqual ? undefined : fix)
 }, quietly)

@@ -16,6 +16,7 @@
  */
 import { Effect, type Scope } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
+import { NEEDS_PROTECTED_ARCHIVE } from "#core/log/features/archive/setting.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
@@ -139,6 +140,7 @@ const recover = Effect.fnUntraced(function* (run: Run): Recovering {
   if (isReplaced(run)) yield* verifyParts(source!, report)
   const log = yield* openEnd(run, standing === "current" ? cluster.existing! : source!.view.store)
   yield* requireQuorum(log)
+  if (wouldExposeAccess(cluster.custody, log.tail.state)) return yield* failed(NEEDS_PROTECTED_ARCHIVE)
   const expected = yield* judge(run, log, standing === "current" ? undefined : source!.view.gap)
   yield* reportVerdict(run, log, expected)
   if (!flags.accept || lacksConsent(flags, expected)) return yield* rehearse(run, log, expected)
