@@ -83,7 +83,8 @@ describe("a stop without the database", () => {
       database.fault = failure === "hangs" ? { kind: "hang-before" } : DOWN
       const stopInTime = (stop: Effect.Effect<void>) =>
         Effect.suspend(() => {
-          const endMs = nowMs() + programLimits.agentEndMs - programLimits.agentEndReserveMs
+          // Clients that do not leave would use up about this much of the time.
+          const endMs = nowMs() + programLimits.agentEndMs - programLimits.agentEndReserveMs - 600
           deadline.leftMs = () => endMs - nowMs()
           return stop
         })
