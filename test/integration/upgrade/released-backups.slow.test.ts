@@ -14,7 +14,7 @@ import { bundle } from "../../system/harness.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { idOf } from "../../unit/log/log-builders.ts"
 import { produced } from "../../unit/replication/recovery/recovery-world.ts"
-import { type Contents } from "../cluster-contents.ts"
+import { type Contents, readContents } from "../cluster-contents.ts"
 
 const goldens = fileURLToPath(new URL("../../goldens", import.meta.url))
 
@@ -45,8 +45,10 @@ it.each([
 
   const agent = await startAgent(bundle, dir, { env: { MERIDIAN_SETTING_ALLOW_ANONYMOUS_HTTP: "true" } })
   onTestFinished(agent.stop)
-  const { contents, acls, users } = await readState(agent.client)
-  if (recorded.state !== undefined) assert.deepStrictEqual([acls, users], [recorded.state.acls, recorded.state.users])
+  // Only the later releases have recorded ACLs and users.
+  const { contents, acls, users } =
+    recorded.state === undefined ? { contents: await readContents(agent.client) } : await readState(agent.client)
+  assert.deepStrictEqual([acls, users], [recorded.state?.acls, recorded.state?.users])
   assert.deepStrictEqual([contents.groups, contents.quotas], [expected.groups, expected.quotas])
   for (const [name, { partitions }] of Object.entries(expected.topics)) {
     for (const [index, { records, highWatermark }] of partitions.entries()) {

@@ -28,6 +28,7 @@ import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identit
 import { type Fault, make as makeFaulty } from "../../../fakes/faulty-metadata-store.ts"
 import { FaultPlan, make as makeFaultyBucket } from "../../../fakes/faulty-object-store.ts"
 import { unpublishedMetrics } from "../../../fakes/stand-in-layers.ts"
+import { createTopicOf } from "../../log/log-builders.ts"
 import { MemoryPeers } from "../../log/memory-peers.ts"
 import { ArchiveWorld, BASE_MS, GRACE_MS, PAGE_RUNS } from "./archive-world.ts"
 
@@ -139,6 +140,20 @@ describe("a sequencer that stops after the database", () => {
     assert.equal(seq, agent.state.seq + 1)
     agent.stop()
     assert.equal(w.verdict(), seq)
+  })
+
+  it.each([0, 1, 2])("lets a rebuild commit that row once, also if it is killed before append %i", (appends) => {
+    const w = new Cluster()
+    const agent = w.lead()
+    Object.assign(agent.database, { all: DOWN, append: { kind: "hang-after" } })
+    agent.send(createTopicOf("in-flight", 2))
+    agent.stop()
+    w.crash()
+    const [process, options] = [w.spawn(), { command: "rebuild", acceptGaps: false } as const]
+    const kill = (call: string) => (call === "append" && appends-- === 0 ? (process.kill(), Effect.never) : Effect.void)
+    assert.equal(w.watched(options, kill, process), "KILLED")
+    assert.match(w.rebuild(options), /^complete: [^]*^agents can start now/m)
+    assert.isDefined(w.stateOf().topicByName("in-flight"))
   })
 
   it("includes a row in flight after its log has ended", () => {

@@ -90,13 +90,16 @@ it("an agent that is not the sequencer notices a rebuild, and archives its rows 
   const { w, follow, write } = start()
   const agent = follow()
   write("a")
-  const { seq } = w.state
-  const rebuilding = w.spawn().fork(w.command({ command: "rebuild", existing: w.newDatabase() }))
+  const { seq, nonce } = w.state
+  const existing = w.newDatabase()
+  const rebuilding = w.spawn().fork(w.command({ command: "rebuild", existing }))
   w.world.runUntil(w.world.nowMs + archiveLimits.claimWaitMs, () => agent.tail.ended !== undefined)
   assert.include(agent.tail.ended?.message, "the buckets belong to a later database")
   agent.stop()
   w.pass(archiveLimits.claimWaitMs)
-  assert.include(Effect.runSync(rebuilding.pollUnsafe()!), `the database has the archived rows up to ${seq}\n`)
+  assert.include(Effect.runSync(rebuilding.pollUnsafe()!), STARTS)
+  const [row] = w.run(existing.read({ shard: 0, after: seq - 1, limit: 1 }))
+  assert.deepInclude(row, { seq, nonce })
 })
 
 it("an agent adds nothing to an archive that has continued with other rows", () => {

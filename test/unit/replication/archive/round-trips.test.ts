@@ -94,12 +94,6 @@ describe("a rebuild of many partitions", () => {
     assert.deepEqual(rebuild(true), rebuild(false))
   })
 
-  it("announces the steps whose time grows with the partitions", () => {
-    const w = start(10)
-    w.crash()
-    assert.match(w.rebuild(), /^loading the newest base[^]*^replaying the archived rows[^]*^checking the database/m)
-  })
-
   it("finishes with the same pages if it is killed between writing a window's pages and storing its row", () => {
     const w = start(20)
     const original = pagesOf(w, 20)

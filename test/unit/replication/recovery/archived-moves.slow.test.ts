@@ -9,7 +9,6 @@ import { outputIdOf, type RewriteStep } from "#core/log/features/rewrites/format
 import { PLACEMENT_CONFIG, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { archiveLimits } from "#replication/archive/limits.ts"
-import { readOldRuns } from "#replication/rewrite/move/old-copy-pages.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { pagesOfRewrite, writeVerifiedPages } from "#replication/rewrite/swap-pages.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
@@ -60,22 +59,18 @@ const move = Effect.fnUntraced(function* (w: ArchiveWorld) {
   yield* w.log.submit({ kind: "rewrite", step: { name: "swapped", planId } })
 })
 
-it("a rebuild that completes a move remembers the old copies, which `region abandon` may need", () => {
+it("a rebuild leaves a sealed move to the agents, with its records readable", () => {
   const w = new ArchiveWorld()
   w.start()
-  const key = w.run(w.log.write([produced("a")]))
+  w.write("a")
   place(w, "local:b2")
   w.flushIndex()
   w.run(sealMove(w, "b2"))
   w.pass(2 * archiveLimits.trickleIntervalMs)
   w.crash()
   assert.include(w.rebuild(), STARTS)
-  const [partition] = w.stateOf().topicById(TOPIC).partitions
-  const runs = w.run(readOldRuns(w.log.store, partition, { baseOffset: 0, nextOffset: 1 }))
-  assert.deepEqual(
-    runs.map(({ segment }) => segmentKey(segment)),
-    [key]
-  )
+  assert.deepEqual([w.stateOf().rewrites.open, w.values()], [w.state.rewrites.open, "a"])
+  assert.lengthOf(w.state.rewrites.open, 1)
 })
 
 it("a rebuild has all moved records without the region that they have left", () => {

@@ -6,9 +6,11 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { decorated } from "#backends/metadata/store-calls.ts"
 import { fedBackTopicsOf, unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import * as config from "#core/model/mirror-config.ts"
+import { declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { promotionCommandOf } from "../../log/features/feeds/feed-builders.ts"
@@ -143,6 +145,15 @@ describe("an incomplete rebuild", () => {
       /^complete: [^]*^incomplete after [^]*FAILED: the verdict has changed/m
     )
     assert.throws(() => w.start({ store: existing }), /has not finished/)
+  })
+
+  it("changes nothing while too few buckets of the log's quorum are available", () => {
+    const w = new SalvageWorld()
+    const members = new Map(declaredMembers(w.cluster.declared))
+    members.delete("b3")
+    w.submit({ kind: "configure", resource: REGIONS_RESOURCE, before: [], after: [...withBucketMembers(new Map(), members)] })
+    assert.match(w.recover({ without: "b2" }), /FAILED: 2 of the buckets b1, b2 must be available/)
+    assert.deepEqual([w.stateOf().seq, w.areAgentsBlocked], [w.state.seq, false])
   })
 
   it("names a bucket that was recreated after the end of the archive", () => {

@@ -138,7 +138,7 @@ describe("meridian metadata recover", () => {
     for (const name of ["b2", "b3"]) rmSync(join(directory, name), { recursive: true })
     const refused = await recover(true)
     assert.strictEqual(refused.exitCode, 1)
-    assert.match(refused.stderr, /2 of the buckets b1, b2, b3 must be available/)
+    assert.match(refused.stderr, /^could not list meridian-archive/)
     assert.isTrue((await state()).isOpen)
   })
 

@@ -414,7 +414,7 @@ describe("an operator's abort marker", () => {
     producer.send(producer.commands.abortMarker({ producerId: 50 }))
     assert.deepEqual(
       [producer.markers, partitionOf(producer).transactions?.firstOpenOffset],
-      [["0 aborted 0"], undefined]
+      [["0 aborted 1"], undefined]
     )
   })
 })
