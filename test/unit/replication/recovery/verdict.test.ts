@@ -151,7 +151,12 @@ describe("an incomplete rebuild", () => {
     const w = new SalvageWorld()
     const members = new Map(declaredMembers(w.cluster.declared))
     members.delete("b3")
-    w.submit({ kind: "configure", resource: REGIONS_RESOURCE, before: [], after: [...withBucketMembers(new Map(), members)] })
+    w.submit({
+      kind: "configure",
+      resource: REGIONS_RESOURCE,
+      before: [],
+      after: [...withBucketMembers(new Map(), members)]
+    })
     assert.match(w.recover({ without: "b2" }), /FAILED: 2 of the buckets b1, b2 must be available/)
     assert.deepEqual([w.stateOf().seq, w.areAgentsBlocked], [w.state.seq, false])
   })
