@@ -83,7 +83,7 @@ export class OpenSlots {
 
   /** Wakes the writers of all slots, without deciding them. */
   wakeAll(): void {
-    for (const slot of [...this.slots]) slot.wake()
+    for (const slot of this.slots) slot.wake()
   }
 
   private loseAll(): ReadonlyArray<OpenSlot> {
