@@ -9,6 +9,7 @@ import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts
 import { outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { uuidToBase64 } from "#core/model/uuid.ts"
 import { mirroredIdOf } from "#core/segment/segment-id.ts"
@@ -29,6 +30,22 @@ const ended = (): SalvageWorld => new SalvageWorld().endArchive()
 const withInline = (): SalvageWorld => {
   const w = new SalvageWorld()
   w.submit(setInlineOf(w.state, "true"))
+  return w
+}
+
+/** All agents have had the time to notice this state of the bucket b3. */
+const withB3 = (state: string): SalvageWorld => {
+  const w = new SalvageWorld()
+  const members = new Map(declaredMembers(w.cluster.declared))
+  const sinceMs = w.state.timeMs - logLimits.evacuationNoticeMs
+  if (state === "absent") members.delete("b3")
+  else members.set("b3", { ...members.get("b3")!, state, sinceMs })
+  w.submit({
+    kind: "configure",
+    resource: REGIONS_RESOURCE,
+    before: [],
+    after: [...withBucketMembers(new Map(), members)]
+  })
   return w
 }
 
@@ -63,6 +80,16 @@ describe("segments", () => {
     w.endArchive().lose("b")
     assert.include(w.salvage(), "restored: 1 record,")
     assert.deepEqual([w.values(), w.refused()], ["a b", []])
+  })
+
+  it("are not restored if `region abandon` has given them up", () => {
+    const w = new SalvageWorld()
+    w.configure({ [PLACEMENT_CONFIG]: "local:b3" })
+    w.lose("abandoned", IN_B3)
+    w.run(w.log.backup.abandonLocal("b3", w.log.backup.nowMs))
+    w.endArchive().lose("later", IN_B3)
+    w.salvage()
+    assert.equal(w.values(), "later")
   })
 
   it("of an idempotent producer that the log does not know are restored", () => {
@@ -144,17 +171,7 @@ describe("the copies of a restored segment", () => {
   })
 
   it.each(["leaving", "left", "absent"])("do not count a bucket that is %s in the log", (state) => {
-    const w = new SalvageWorld()
-    const members = new Map(declaredMembers(w.cluster.declared))
-    const sinceMs = w.state.timeMs - logLimits.evacuationNoticeMs
-    if (state === "absent") members.delete("b3")
-    else members.set("b3", { ...members.get("b3")!, state, sinceMs })
-    w.submit({
-      kind: "configure",
-      resource: REGIONS_RESOURCE,
-      before: [],
-      after: [...withBucketMembers(new Map(), members)]
-    })
+    const w = withB3(state)
     w.endArchive().lose("a", { holders: ["b2", "b3"] })
     w.salvage()
     assert.equal(w.values(), "a")
@@ -213,6 +230,14 @@ describe("a skipped segment stays in its buckets, within a recorded range,", () 
     const key = w.lose("async", { holders: ["b3"] })
     w.lose("next")
     assert.include(w.salvage({ without: "b3" }), "can be missing: the segments that only bucket b3 has")
+    assertKept(w, key, ["b3"])
+  })
+
+  it("if it is pinned to a region that is not in the log's quorum", () => {
+    const w = withB3("absent").endArchive()
+    const key = w.lose([produced("pinned", { topicId: NEW_TOPIC })], IN_B3)
+    w.lose("next")
+    assert.include(w.salvage(), `skipped: ${key}: too few buckets of the set local=b3`)
     assertKept(w, key, ["b3"])
   })
 
@@ -345,6 +370,15 @@ describe("lost topics and partitions", () => {
       ["extended", "named", "unnamed"]
     )
     assert.equal(w.stateOf().topicByName("clicks")!.configs.get("retention.ms"), "-1")
+  })
+
+  it("are not added to a mirror topic, whose partitions must match those of its source", () => {
+    const w = new SalvageWorld()
+    w.configure({ [MIRROR_CONFIG]: "old" })
+    w.endArchive().lose([produced("promoted", { partition: 3 })])
+    w.salvage()
+    assert.lengthOf(w.stateOf().topicById(TOPIC)!.partitions, 2)
+    assert.match(w.refused().join(), /^\w+: promoted in b1,b2$/)
   })
 
   it("are pinned if their records are, which stay in their region", () => {

@@ -44,9 +44,8 @@ export const makeTransactionWorld = Effect.fnUntraced(function* () {
     const builder = new SegmentBuilder()
     const transaction = { kind: "records", seenSeq: log().seq, addsPartition: true } as const
     for (const each of batches) {
-      builder.add(
-        batchHeader.isTransactional(each.batch, 0) ? { ...each, summary: { ...each.summary, transaction } } : each
-      )
+      const isOfTransaction = each.copied === undefined && batchHeader.isTransactional(each.batch, 0)
+      builder.add(isOfTransaction ? { ...each, summary: { ...each.summary, transaction } } : each)
     }
     return builder
   }

@@ -14,20 +14,23 @@ import { declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { promotionCommandOf } from "../../log/features/feeds/feed-builders.ts"
+import { initProducerOf } from "../../log/features/inline/inline-builders.ts"
 import { SHORT_PRODUCER_IDS } from "../../log/features/transactions/transaction-driver.ts"
 import { batchOf, commitOf, createTopicOf, idOf, runOf, TOPIC } from "../../log/log-builders.ts"
 import { STARTS } from "../archive/archive-world.ts"
-import { produced, sequenced } from "./recovery-world.ts"
-import { SalvageWorld } from "./salvage-world.ts"
+import { copied, produced, sequenced } from "./recovery-world.ts"
+import { lowerLimits, SalvageWorld } from "./salvage-world.ts"
 
 const REBUILD = { command: "rebuild", acceptGaps: false } as const
 const { offsetsSkipped, skipSpanMs } = recoveryLimits
+const MIRRORED = { [config.MIRROR_CONFIG]: "old" }
+const SEALED = { ...MIRRORED, [config.MIRROR_SEALED_CONFIG]: config.SEALED_DRAINED }
 
 /** `orders` is fed back and has an open transaction, and `copy` is a mirror topic. */
 const startBusy = () => {
   const w = new SalvageWorld()
   w.submit(createTopicOf("copy", 2))
-  w.configure({ [config.MIRROR_CONFIG]: "old" }, idOf("topic", 2))
+  w.configure(MIRRORED, idOf("topic", 2))
   w.submit(promotionCommandOf(w.state, { isFedBack: true }))
   const agent = w.start()
   w.write("a")
@@ -37,8 +40,8 @@ const startBusy = () => {
   return { w, agent }
 }
 
-const visibleIn = (w: SalvageWorld) => {
-  const state = w.stateOf()
+const visibleIn = (w: SalvageWorld, store = w.log.store) => {
+  const state = w.stateOf(store)
   return {
     topics: state
       .topics()
@@ -73,6 +76,19 @@ describe("a complete rebuild", () => {
     assert.deepEqual(linesOf(w.rebuild(REBUILD)), [verdict, STARTS])
     assert.deepEqual(visibleIn(w), before)
     assert.deepEqual([w.values(), w.refused(), w.areAgentsBlocked], ["a", [], false])
+  })
+
+  it("fills a hole in the log of a database from the archive", () => {
+    const { w, agent } = startBusy()
+    agent.stop()
+    const [before, existing] = [visibleIn(w), w.newDatabase()]
+    const rows = w.run(w.log.store.read({ shard: 0, after: 0, limit: 100 }))
+    w.run(Effect.forEach(rows.toSpliced(-3, 1), existing.append))
+    assert.match(
+      w.recover({ existing, acceptGaps: false }),
+      /^complete: [^]*^2 rows after a hole[^]*^agents can start now/m
+    )
+    assert.deepEqual(visibleIn(w, existing), before)
   })
 
   it("does not restore a write that had failed before the agents stopped", () => {
@@ -200,6 +216,41 @@ describe("an incomplete rebuild", () => {
     assert.deepEqual([w.run(w.log.readCommitted()), w.run(w.log.committedOffset)], [["a", ""], undefined])
   })
 
+  it("aborts the copied transactions of a topic that it promotes, and not those of a mirror topic", () => {
+    const w = new SalvageWorld()
+    w.submit(createTopicOf("copy", 2))
+    const topicIds = [TOPIC, idOf("topic", 2)]
+    for (const topicId of topicIds) w.configure(MIRRORED, topicId)
+    const open = { producerId: 9, producerEpoch: 0, baseSequence: 0, isTransactional: true }
+    w.run(w.log.write(topicIds.map((topicId) => copied(0, 0, { ...open, topicId }))))
+    w.configure(SEALED)
+    w.endArchive().salvage()
+    assert.deepEqual([w.values(), w.run(w.log.readCommitted())], ["source", ["", ""]])
+    assert.equal(w.stateOf().topicByName("copy")!.partitions[0]!.transactions?.firstOpenOffset, 0)
+  })
+
+  it("prepares more partitions and transactions than fit into one entry or into memory", () => {
+    const w = new SalvageWorld()
+    w.submit(createTopicOf("wide", 2, 9))
+    for (const partition of [0, 1, 2, 3, 4]) {
+      const transactionalId = `id-${partition}`
+      w.submit({ ...initProducerOf(w.state), transactionalId })
+      const { producerId, producerEpoch } = w.state.transactions.get(transactionalId)!
+      const partitions = [partition, 8].map((each) => ({ topicId: idOf("topic", 2), partition: each }))
+      const request = { transactionalId, producerId, producerEpoch, seenSeq: w.state.seq }
+      w.submit({ kind: "extend-transaction", ...request, partitions, groupIds: [] })
+    }
+    w.endArchive()
+    lowerLimits({ markersPerEntry: 3, commandsPerEntry: 2, residentRunsMax: 4 })
+    assert.include(w.salvage(), "aborted: 5 open transactions")
+    const state = w.stateOf()
+    assert.isEmpty([...state.transactions.values()])
+    assert.deepEqual(
+      state.topicByName("wide")!.partitions.map(({ highWatermark }) => highWatermark - offsetsSkipped),
+      [1, 1, 1, 1, 1, 0, 0, 0, 5]
+    )
+  })
+
   it.each(["the archive", "only the lost rows"])("fences a transactional producer that %s knew", (knower) => {
     const w = new SalvageWorld()
     w.submit(SHORT_PRODUCER_IDS)
@@ -236,9 +287,6 @@ describe("an incomplete rebuild", () => {
 })
 
 describe("after an incomplete rebuild, the owner of a topic", () => {
-  const MIRRORED = { [config.MIRROR_CONFIG]: "old" }
-  const SEALED = { ...MIRRORED, [config.MIRROR_SEALED_CONFIG]: config.SEALED_DRAINED }
-
   it.each([
     ["fed back", "unconfirmed", {}, true],
     ["held for a rollback", "unconfirmed", { [config.MIRROR_HOLD_CONFIG]: "1 hold" }, true],
