@@ -3,6 +3,7 @@
  * topic's id and not its name, so the name comes from `--topic-name`, or is `recovered-ID`.
  */
 import { Effect } from "effect"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type OrProblem } from "#core/model/problem.ts"
@@ -66,6 +67,8 @@ export const createMissingPartitions = Effect.fnUntraced(function* (
     )
   )
   for (const [topicId, places] of Map.groupBy(lacking, (place) => place.topicId)) {
+    // With more partitions than its source, the mirror would conclude that the source's topic was recreated.
+    if (isMirrored(state.topicById(topicId))) continue
     const partitions = 1 + places.reduce((highest, { partition }) => Math.max(highest, partition), 0)
     const known = state.topicById(topicId)?.partitions.length ?? 0
     const name = topicNames.get(topicId) ?? `recovered-${topicId}`

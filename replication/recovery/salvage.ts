@@ -154,9 +154,10 @@ const REFUSALS: Readonly<Record<BatchResult, Refusal | undefined>> = {
   invalidProducerEpoch: "sequence",
   unverifiable: "sequence",
   unknownTopic: "topic",
-  unknownPartition: "topic",
   tooLate: "time",
   clockAhead: "time",
+  // Only a mirror topic does not get the partitions that it lacks.
+  unknownPartition: "mirror",
   mirrored: "mirror",
   notNext: "mirror",
   held: "mirror",

@@ -378,7 +378,7 @@ describe("lost topics and partitions", () => {
     w.endArchive().lose([produced("promoted", { partition: 3 })])
     w.salvage()
     assert.lengthOf(w.stateOf().topicById(TOPIC)!.partitions, 2)
-    assert.match(w.refused().join(), /^\w+: promoted in b1,b2$/)
+    assert.deepEqual(w.refused(), ["mirror: promoted in b1,b2"])
   })
 
   it("are pinned if their records are, which stay in their region", () => {

@@ -83,7 +83,7 @@ describe("a complete rebuild", () => {
     agent.stop()
     const [before, existing] = [visibleIn(w), w.newDatabase()]
     const rows = w.run(w.log.store.read({ shard: 0, after: 0, limit: 100 }))
-    w.run(Effect.forEach(rows.toSpliced(-3, 1), existing.append))
+    w.run(existing.load({ rows: rows.toSpliced(-3, 1) }))
     assert.match(
       w.recover({ existing, acceptGaps: false }),
       /^complete: [^]*^2 rows after a hole[^]*^agents can start now/m
