@@ -1,6 +1,7 @@
 /** Extends the archive's world with the segments of lost rows, and with what a salvage makes of them. */
 import { Effect } from "effect"
 import { assert, onTestFinished } from "vitest"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { summarizeSegment } from "#core/segment/segment-summary.ts"
@@ -52,7 +53,11 @@ export class SalvageWorld extends ArchiveWorld {
   /** Replaces the configs of a topic. */
   configure(configs: Readonly<Record<string, string>>, topicId: Uuid = TOPIC): void {
     const resource = { type: "topic", name: topicId } as const
-    this.run(this.log.backup.append([{ kind: "configured", resource, configs: Object.entries(configs).sort() }]))
+    this.run(
+      this.log.backup.append([
+        { kind: "configured", resource, configs: sortedConfigs(new Map(Object.entries(configs))) }
+      ])
+    )
   }
 
   valuesOf(topic: string, partition = 0): string {
@@ -69,7 +74,8 @@ export class SalvageWorld extends ArchiveWorld {
       ([key, all]) => {
         const { bytes } = all[0]!
         for (const copy of all) assert.deepEqual(copy.bytes, bytes)
-        return `${parseRefusedKey(key)!.reason}: ${valuesIn(batchesIn(bytes).flatMap(recordsIn))} in ${all.map(({ name }) => name)}`
+        const values = valuesIn(batchesIn(bytes).flatMap(recordsIn))
+        return `${parseRefusedKey(key)!.reason}: ${values} in ${all.map(({ name }) => name).join()}`
       }
     )
   }

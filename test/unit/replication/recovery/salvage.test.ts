@@ -337,7 +337,7 @@ describe("inline records", () => {
   it("of a damaged pack are reported", () => {
     const w = withInline().endArchive()
     w.inline("damaged")
-    const key = w.run(w.log.pack())
+    const key = w.run<string>(w.log.pack())
     w.set(key, JUNK)
     assert.include(w.salvage(), `skipped: ${key}: no available bucket has a valid copy`)
   })
