@@ -1,6 +1,6 @@
 /**
  * Decides whether the archive provably has every acknowledged commit (docs/internals/decisions/0062). A close mark is a
- * proof. Without one, the proof has two parts:
+ * proof, unless an available bucket has a later epoch marker. Without one, the proof has two parts:
  *
  * 1. The sequencer of the archive's last epoch has appended no unknown row. Either its final statement lists its last
  *    rows, or the archive ends with the row that begins its epoch, and it has written no marker.
@@ -40,6 +40,7 @@ export type Completeness =
 const incomplete = (why: string): Completeness => ({ kind: "incomplete", why })
 
 const NOT_STOPPED = "the last sequencer did not stop in order"
+const LATER = "a later sequencer has run, whose rows are not archived"
 
 /** `end` is the log state at the last row that the rebuild has. */
 export const findCompleteness = Effect.fnUntraced(function* (
@@ -47,8 +48,11 @@ export const findCompleteness = Effect.fnUntraced(function* (
   end: LogState
 ): Effect.fn.Return<Completeness, ArchiveUnavailable> {
   const closedAtMs = yield* readClosedAtMs(archive, end.seq)
-  if (closedAtMs !== undefined) return { kind: "complete", closedAtMs, rowsInFlight: [] }
   const name = epochNameOf(end)
+  if (closedAtMs !== undefined)
+    return (yield* hasLaterMarker(archive, name))
+      ? incomplete(LATER)
+      : { kind: "complete", closedAtMs, rowsInFlight: [] }
   if (name === undefined)
     return incomplete(`the agents did not stop cleanly, and the format level was below ${FEATURE_LEVELS.epochMarkers}`)
   const statement = yield* readFinalStatement(archive, name)
@@ -63,10 +67,22 @@ export const findCompleteness = Effect.fnUntraced(function* (
       ? statement === undefined || marker.holderId !== name.holderId
       : compareEpochs(marker, name) > 0
   if (listings.some((markers) => typeof markers !== "string" && markers.some(isUnexplained)))
-    return incomplete(statement === undefined ? NOT_STOPPED : "a later sequencer has run, whose rows are not archived")
+    return incomplete(statement === undefined ? NOT_STOPPED : LATER)
   const problem = listings.find((markers) => typeof markers === "string")
   return problem === undefined ? { kind: "complete", closedAtMs, rowsInFlight } : incomplete(problem)
 })
+
+/** An agent that was paused until its membership expired does not notice a close, and may take over when it resumes. */
+const hasLaterMarker = (
+  { buckets }: OpenedArchive,
+  name: EpochName | undefined
+): Effect.Effect<boolean, ArchiveUnavailable> =>
+  Effect.map(buckets.list(MARKERS_PREFIX), ({ holders }) =>
+    holders.keys().some((key) => {
+      const marker = parseMarkerKey(key)
+      return name !== undefined && marker !== undefined && compareEpochs(marker, name) > 0
+    })
+  )
 
 /** The agent that a stopping sequencer hands over to may stop too, before it learns of its epoch. */
 const endsWithNewEpoch = Effect.fnUntraced(function* (

@@ -18,6 +18,7 @@ import { declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { REGIONS_RESOURCE } from "#regions/drained-regions.ts"
 import { Membership } from "#regions/membership.ts"
 import * as Archiver from "#replication/archive/archiver.ts"
+import { markClosed } from "#replication/archive/close-marks.ts"
 import { findCompleteness } from "#replication/archive/completeness.ts"
 import * as EpochMarkers from "#replication/archive/epoch-markers.ts"
 import * as FinalStatement from "#replication/archive/final-statement.ts"
@@ -269,6 +270,16 @@ describe("a successor", () => {
 
   it("that dies with the database makes the statement of a deposed sequencer void", () => {
     assert.equal(deposed().verdict(), LATER)
+  })
+
+  it("that has not noticed a clean stop makes the close mark void", () => {
+    const w = deposed()
+    const archive = w.run(openArchive(w.access()))!
+    const { state } = w.run(openView(archive, { scratch: w.newDatabase(), pageRuns: PAGE_RUNS }))
+    w.run(markClosed({ ...archive, store: w.newDatabase() }, { seq: state.seq, closedAtMs: state.timeMs }))
+    assert.equal(w.verdict(), LATER)
+    w.set(w.keys("/epochs/", "b3").toSorted().at(-1)!, undefined)
+    assert.equal(w.verdict(), state.seq)
   })
 
   it("may be hidden by a bucket that is unavailable, or that the topology file omits", () => {
