@@ -33,6 +33,7 @@ import { type Simulation } from "../simulation.ts"
 import { type Actor, RETRY_MS_MAX } from "../workload/actor.ts"
 import { sendToLeader, writeKeyed } from "../workload/keyed.ts"
 import { encodePayload } from "../workload/payload.ts"
+import { runRecovery } from "../workload/recoverer.ts"
 import { type NewTopic } from "../workload/topics.ts"
 import { isKeyed } from "./compacted.ts"
 import { FREE_SETTINGS } from "./freed.ts"
@@ -108,11 +109,13 @@ export class Restore {
     if (world.failure !== undefined) return
     const bodyOf = (key: string): Buffer => scrubbing.bodyOf(key)!
     const parts = { world, cluster, bodyOf, count: (path: string) => history.count(path) }
-    const rebuild = new Rebuild(parts, { ...ended, ...this.#circumstances(), lost: this.#lost, rows: truth.rows })
+    const circumstances = this.#circumstances()
+    const rebuild = new Rebuild(parts, { ...ended, ...circumstances, lost: this.#lost, rows: truth.rows })
     rebuild.run({
       rewind: (seq) => (this.#now = new Timeline(bodyOf, truth.rows.slice(0, seq))),
       append: (row) => void this.#now.append(row)
     })
+    if (circumstances.away !== undefined) this.#adoptRestoreGuards()
     const recovery: Recovery = { history, lost: this.#lost, recovered: this.#now, rebuild }
     checkRecoveredTransactions(recovery)
     this.#checkDoubles(rebuild.keptSeq)
@@ -129,6 +132,12 @@ export class Restore {
     for (const agent of cluster.agents) agent.kill("reset")()
     if (world.failure === undefined) this.#readEverything()
     rebuild.checkKept(this.#now)
+  }
+
+  /** A bucket that returns may have a restore guard that the others lack. The agents would then ask for this command. */
+  #adoptRestoreGuards(): void {
+    const failure = runRecovery(this.#simulation, { accept: true }, () => {})
+    if (failure !== undefined) throw new CheckFailed("restored", "a second recovery fails", { failure })
   }
 
   /** With a recreated bucket and an unavailable one, an acknowledged object of the archive could have no copy. */

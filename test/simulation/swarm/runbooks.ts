@@ -95,7 +95,8 @@ export const replaceDatabase = (
   const { method } = replacement
   swarm.killUsers("operator")
   const { releases, ...ended } = endAgents(swarm, injector, replacement)
-  injector.healAll()
+  // The faults have healed before a region is lost, and its bucket must stay away.
+  if (cluster.lostRegion === undefined) injector.healAll()
   swarm.pass(LAST_RESPONSE_MS)
   swarm.killUsers(random.chance(0.7) ? "worker" : undefined)
   // The applications would only retry meanwhile, which costs CPU time.
@@ -136,9 +137,11 @@ const recover = (swarm: Swarm, ended: Omit<Ended, "releases">, method: Replaceme
   const { world, cluster, model, losses, jobs, random, plan } = swarm
   const command = method === "rebuild" ? "rebuild" : "recover"
   // The bucket must not have the only copy of a record, now or at the next disaster.
-  const isSpare = !swarm.has("local") && !swarm.has("async") && !swarm.has("region-loss") && !swarm.has("evacuate")
+  const isSpare = !swarm.has("local") && !swarm.has("async") && !swarm.has("region-loss")
   const isDamaged = cluster.buckets.some(({ isStrange }) => isStrange)
-  const isStruck = cluster.lostRegion === undefined && !isDamaged && random.chance(0.4)
+  // Without an evacuated region, the quorum needs all other buckets.
+  const mayLackMember = cluster.lostRegion !== undefined || swarm.has("evacuate")
+  const isStruck = !mayLackMember && !isDamaged && random.chance(0.4)
   const hasRecreatedBucket = isStruck && isSpare
   if (hasRecreatedBucket) recreateBucket(cluster, plan.region, model.state.clusterId!)
   const rebuild = new Rebuild(
