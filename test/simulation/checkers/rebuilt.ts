@@ -7,6 +7,7 @@
  *   applied. It uses no offset of the lost log again, and no transaction stays open. accounted.ts checks the lost batches.
  */
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
@@ -148,9 +149,11 @@ export class Rebuild {
   }
 
   #checkUnchanged(effects: ReadonlyArray<LogEffect>): void {
-    const isOfProducerIds = (effect: LogEffect): boolean =>
-      effect.kind === "configured" && effect.resource.name === PRODUCER_IDS_RESOURCE.name
-    const visible = effects.find((effect) => !INVISIBLE.has(effect.kind) && !isOfProducerIds(effect))
+    const isInternal = (effect: LogEffect): boolean =>
+      effect.kind === "configured" &&
+      (effect.resource.name === PRODUCER_IDS_RESOURCE.name ||
+        (effect.resource.name === REGIONS_RESOURCE.name && this.#printed.includes("joins the write quorum")))
+    const visible = effects.find((effect) => !INVISIBLE.has(effect.kind) && !isInternal(effect))
     if (visible !== undefined)
       throw new CheckFailed("verdict", "a complete rebuild changes what clients see", { kind: visible.kind })
     const warning = WARNING.exec(this.#printed)?.[0]
@@ -166,7 +169,10 @@ export class Rebuild {
       const lostEnd = lost.state.storedTopicById(topicId)?.partitions[partition]?.highWatermark ?? 0
       const added = [...rebuilt.recordsOf(topicId, partition)].find(([, { seq }]) => seq > this.keptSeq)
       const facts = { partition: `${name}/${partition}`, lostEnd, nextOffset: added?.[0] ?? highWatermark }
-      if (facts.nextOffset < lostEnd)
+      // If only the lost rows had the mirror topic, nothing shows the offset at which its source had begun.
+      const [first] = lost.recordsOf(topicId, partition).values()
+      const isUnknownCopy = first?.isCopy === true && first.seq > this.keptSeq && name !== lost.state.storedTopicById(topicId)?.name
+      if (facts.nextOffset < lostEnd && !isUnknownCopy)
         throw new CheckFailed("offsets-once", "an offset of the lost log is assigned again", facts)
       if (rebuilt.spansOf(topicId, partition).open.size > 0)
         throw new CheckFailed("torn", "a transaction stays open, although it may have lost batches", facts)

@@ -137,11 +137,9 @@ const recover = (swarm: Swarm, ended: Omit<Ended, "releases">, method: Replaceme
   const { world, cluster, model, losses, jobs, random, plan } = swarm
   const command = method === "rebuild" ? "rebuild" : "recover"
   // The bucket must not have the only copy of a record, now or at the next disaster.
-  const isSpare = !swarm.has("local") && !swarm.has("async") && !swarm.has("region-loss")
+  const isSpare = !swarm.has("local") && !swarm.has("async") && !swarm.has("region-loss") && !swarm.has("evacuate")
   const isDamaged = cluster.buckets.some(({ isStrange }) => isStrange)
-  // Without an evacuated region, the quorum needs all other buckets.
-  const mayLackMember = cluster.lostRegion !== undefined || swarm.has("evacuate")
-  const isStruck = !mayLackMember && !isDamaged && random.chance(0.4)
+  const isStruck = cluster.lostRegion === undefined && !isDamaged && random.chance(0.4)
   const hasRecreatedBucket = isStruck && isSpare
   if (hasRecreatedBucket) recreateBucket(cluster, plan.region, model.state.clusterId!)
   const rebuild = new Rebuild(
