@@ -33,6 +33,7 @@ import { readPart } from "#replication/archive/parts.ts"
 import { replayRows } from "#replication/archive/replay.ts"
 import { type ArchiveAccess, listClaims } from "#replication/archive/timelines.ts"
 import { type ArchiveView, openView } from "#replication/archive/view.ts"
+import { findAdmitted } from "#replication/recovery/quorum-admission.ts"
 import { parseTopicNames } from "#replication/recovery/recovered-topics.ts"
 import { findStanding, type Standing } from "#replication/recovery/standing.ts"
 import { makeSuccession, openOfflineAccess, type Succession } from "#replication/recovery/succession.ts"
@@ -140,6 +141,8 @@ const recover = Effect.fnUntraced(function* (run: Run): Recovering {
   if (isReplaced(run)) yield* verifyParts(source!, report)
   const log = yield* openEnd(run, standing === "current" ? cluster.existing! : source!.view.store)
   yield* requireQuorum(log)
+  for (const name of findAdmitted(log, log.tail.state).keys())
+    yield* report(`bucket ${name} joins the write quorum, because too few of its members are available\n`)
   if (wouldExposeAccess(cluster.custody, log.tail.state)) return yield* failed(NEEDS_PROTECTED_ARCHIVE)
   const expected = yield* judge(run, log, standing === "current" ? undefined : source!.view.gap)
   yield* reportVerdict(run, log, expected)

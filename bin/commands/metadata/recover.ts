@@ -15,15 +15,16 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { deriveAllSets } from "#regions/active-bucket-sets.ts"
-import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type ArchiveError } from "#replication/archive/archive-buckets.ts"
 import { replayRows } from "#replication/archive/replay.ts"
+import { WALK_REQUESTED } from "#replication/copies/scrub/background-scrub.ts"
 import { adoptRestoreGuards } from "#replication/copies/scrub/restore-guard.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { Ledger } from "#replication/recovery/ledger.ts"
 import { deleteLostLists, relistLiveGarbage } from "#replication/recovery/list-repair.ts"
 import * as Precautions from "#replication/recovery/precautions.ts"
+import { admitBuckets, findAdmitted, membersAfterAdmission } from "#replication/recovery/quorum-admission.ts"
 import { endFeeds, holdSealedTopics } from "#replication/recovery/recovered-owners.ts"
 import { salvage } from "#replication/recovery/salvage.ts"
 import { type SalvageError, type SalvageParts } from "#replication/recovery/salvage-parts.ts"
@@ -60,6 +61,7 @@ type Incomplete = Extract<Verdict, { readonly kind: "incomplete" }>
 export const rehearseSalvage = Effect.fnUntraced(function* (log: OpenedLog, verdict: Incomplete): Recovering<string> {
   const recovery = yield* makeRecovery(log, true)
   if (needsMigration(log.tail.state)) yield* recovery.begin
+  yield* admitBuckets(log, log.tail.state, recovery)
   return yield* makeUpForLoss(log, { recovery, verdict, isDryRun: true, isResumed: false })
 })
 
@@ -82,6 +84,10 @@ export const continueLog = Effect.fnUntraced(function* (
     { label: "starting a timeline" },
     Effect.andThen(recovery.begin, succession.begin(state, recovery))
   )
+  // A full scrub copies the older segments to the new members.
+  if (findAdmitted(log, state).size > 0)
+    yield* store.noteProgress({ name: WALK_REQUESTED, value: Math.ceil(yield* store.now) })
+  yield* admitBuckets(log, state, recovery)
   if (verdict.kind === "incomplete")
     yield* report(yield* makeUpForLoss(log, { recovery, verdict, isDryRun: false, isResumed }))
   yield* step(report, { label: "writing a checkpoint" }, recovery.checkpoint)
@@ -132,8 +138,8 @@ export const discardAfterEnd = Effect.fnUntraced(function* ({ store, tail, decla
   if (deleted > 0) yield* report(`${deleted} rows after a hole in the log were deleted\n`)
 })
 
-const setsOf = ({ declared, tail }: OpenedLog): SalvageParts["bucketSets"] =>
-  deriveAllSets(declared, bucketMembersOf(tail.state))
+const setsOf = ({ declared, buckets, tail }: OpenedLog): SalvageParts["bucketSets"] =>
+  deriveAllSets(declared, membersAfterAdmission({ declared, buckets }, tail.state))
 
 const makeRecovery = Effect.fnUntraced(function* (log: OpenedLog, isDryRun: boolean): Recovering<LogRecovery> {
   const { buckets } = log
@@ -150,7 +156,6 @@ const makeRecovery = Effect.fnUntraced(function* (log: OpenedLog, isDryRun: bool
   })
 })
 
-/** Only agents add a bucket to the quorum, so a bucket that has joined after the end of the log does not count. */
 export const requireQuorum = (log: OpenedLog): Effect.Effect<TopologyBucketSet, CommandFailed> => {
   const set = setsOf(log).get(QUORUM_SET)!
   return hasQuorum(set, log.buckets)

@@ -171,7 +171,8 @@ export class Rebuild {
       const facts = { partition: `${name}/${partition}`, lostEnd, nextOffset: added?.[0] ?? highWatermark }
       // If only the lost rows had the mirror topic, nothing shows the offset at which its source had begun.
       const [first] = lost.recordsOf(topicId, partition).values()
-      const isUnknownCopy = first?.isCopy === true && first.seq > this.keptSeq && name !== lost.state.storedTopicById(topicId)?.name
+      const isUnknownCopy =
+        first?.isCopy === true && first.seq > this.keptSeq && name !== lost.state.storedTopicById(topicId)?.name
       if (facts.nextOffset < lostEnd && !isUnknownCopy)
         throw new CheckFailed("offsets-once", "an offset of the lost log is assigned again", facts)
       if (rebuilt.spansOf(topicId, partition).open.size > 0)

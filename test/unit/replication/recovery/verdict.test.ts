@@ -10,7 +10,7 @@ import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts
 import { decide } from "#core/log/sequencer/decide.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import * as config from "#core/model/mirror-config.ts"
-import { declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
+import { bucketMembersOf, declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { promotionCommandOf } from "../../log/features/feeds/feed-builders.ts"
@@ -163,17 +163,28 @@ describe("an incomplete rebuild", () => {
     assert.throws(() => w.start({ store: existing }), /has not finished/)
   })
 
-  it("changes nothing while too few buckets of the log's quorum are available", () => {
+  const withMembers = (...names: ReadonlyArray<string>): SalvageWorld => {
     const w = new SalvageWorld()
-    const members = new Map(declaredMembers(w.cluster.declared))
-    members.delete("b3")
-    w.submit({
-      kind: "configure",
-      resource: REGIONS_RESOURCE,
-      before: [],
-      after: [...withBucketMembers(new Map(), members)]
-    })
-    assert.match(w.recover({ without: "b2" }), /FAILED: 2 of the buckets b1, b2 must be available/)
+    const b1 = declaredMembers(w.cluster.declared).get("b1")!
+    const members = new Map(names.map((name) => [name, { ...b1, region: name, zone: name }]))
+    const after = [...withBucketMembers(new Map(), members)]
+    w.submit({ kind: "configure", resource: REGIONS_RESOURCE, before: [], after })
+    return w
+  }
+
+  it("replaces a lost member of the quorum with a bucket outside it", () => {
+    const w = withMembers("b1", "b2")
+    const key = w.lose("a", { holders: ["b1", "b2"] })
+    assert.include(w.recover({ without: "b2", accept: false }), "bucket b3 joins the write quorum")
+    assert.isFalse(bucketMembersOf(w.stateOf()).has("b3"))
+    assert.include(w.recover({ without: "b2" }), STARTS)
+    assert.equal(bucketMembersOf(w.stateOf()).get("b3")!.state, "counts")
+    assert.deepEqual([w.valuesOf("orders"), w.holdersOf(key)], ["a", ["b1", "b2", "b3"]])
+  })
+
+  it("changes nothing while too few buckets of the log's quorum are available", () => {
+    const w = withMembers("b1", "b2", "b4", "b5")
+    assert.match(w.recover({ without: "b2" }), /FAILED: 3 of the buckets .* must be available/)
     assert.deepEqual([w.stateOf().seq, w.areAgentsBlocked], [w.state.seq, false])
   })
 
