@@ -14,14 +14,14 @@ import {
 } from "./migrations.ts"
 import {
   globalTableStatements,
+  logTtlSteps,
   NO_REGIONS,
   type RegionConfig,
   regionQueries,
   regionStatements,
-  shortenLogTtl
 } from "./region-config.ts"
 import {
-  clearStatements,
+  clearings,
   confirmStatements,
   copyStatements,
   guardedAppend,
@@ -70,7 +70,7 @@ export const everyStatement = ({ dialect, database, regionConfig }: CatalogOptio
     ...Object.values(memberStatements),
     ...Object.values(copyStatements),
     ...Object.values(transferStatements),
-    ...clearStatements
+    ...clearings.flatMap(({ find, remove }) => [find, remove])
   ].map((statement) => ({ ...statement, sql: sqlOf(statement, dialect) }))
 }
 
@@ -79,7 +79,7 @@ const cockroachDbStatements = (
   regionConfig: RegionConfig,
   migrations: ReadonlyArray<Statement>
 ): ReadonlyArray<Statement> => {
-  const tableChanges = [...globalTableStatements, shortenLogTtl]
+  const tableChanges = [...globalTableStatements, ...logTtlSteps.map(({ shorten }) => shorten)]
   const changedTables = new Set(
     [...migrations, ...tableChanges].flatMap((statement) => tableChangedBy(statement) ?? [])
   )
@@ -88,6 +88,7 @@ const cockroachDbStatements = (
   const elsewhere = { ...NO_REGIONS, primaryRegion: "another", secondaryRegion: regionConfig.home }
   return [
     ...Object.values(regionQueries),
+    ...logTtlSteps.map(({ readZone }) => readZone),
     ...regionStatements(database, regionConfig, NO_REGIONS),
     ...tableChanges,
     ...regionStatements(database, regionConfig, elsewhere),

@@ -12,12 +12,12 @@ import { migrationStatements } from "./migrations.ts"
 import {
   globalTableStatements,
   isRegionConfigDue,
+  logTtlSteps,
   missingRegionsText,
   type RegionConfig,
   regionQueries,
   regionConfigText,
-  regionStatements,
-  shortenLogTtl
+  regionStatements
 } from "./region-config.ts"
 import { sessionStatements } from "./statements.ts"
 
@@ -28,7 +28,7 @@ export type StepResult =
 
 export interface Configured {
   readonly regionConfig: StepResult
-  /** The result of shortening the garbage collection TTL of the commit log. The TTL only affects speed. */
+  /** The result of shortening the garbage collection TTL of the log's tables. It affects only speed and disk space. */
   readonly logTtl: StepResult
 }
 
@@ -102,15 +102,19 @@ const setAndRecord = (session: SchemaSession, wanted: RegionConfig, when: "if-du
   })
 
 /**
- * Shortens the garbage collection TTL of the log table, unless the table already has its own zone configuration. In
+ * Shortens the garbage collection TTL of each of the log's tables, unless it already has its own zone configuration. In
  * that case Meridian or the operator has set the configuration, and it is never overwritten.
  */
 const setLogTtl = (session: SchemaSession): Promise<StepResult> =>
   attempt(async () => {
-    const [zone] = (await session.run(regionQueries.logZone)).rows
-    if (String(zone?.["target"]).startsWith("TABLE ")) return "unchanged"
-    await withGuard(session, (change) => change(shortenLogTtl))
-    return "applied"
+    let result: "unchanged" | "applied" = "unchanged"
+    for (const { readZone, shorten } of logTtlSteps) {
+      const [zone] = (await session.run(readZone)).rows
+      if (String(zone?.["target"]).startsWith("TABLE ")) continue
+      await withGuard(session, (change) => change(shorten))
+      result = "applied"
+    }
+    return result
   })
 
 /** CockroachDB's codes for a missing enterprise build or licence. */

@@ -28,7 +28,7 @@ import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { asBuffer, historyOperations, splitBySize } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
 import {
-  clearStatements,
+  clearings,
   copyStatements,
   guardedAppend,
   logStatements,
@@ -54,6 +54,7 @@ export const makeStore = (
     ...historyOperations,
     ...makeBulkPageOperations(),
     ...transferOperations,
+    clear: makeClear(),
     ...memberOperations,
     ...copyOperations
   }
@@ -227,12 +228,31 @@ const transferOperations = {
     if (notes.length > 0) await run(transferStatements.loadNotes, ...columnsOf(notes, "name", "value"))
     if (agents.length > 0)
       await run(transferStatements.loadAgents, ...columnsOf(agents, "nodeId", "name", "host", "port"))
-  },
-  clear: async (run) => {
-    for (const statement of clearStatements) {
-      const { count } = await run(statement, portLimits.rowsPerClear)
-      if (count > 0) return count
-    }
-    return 0
   }
 } satisfies Partial<Operations>
+
+interface ClearCursor {
+  /** An index into `clearings`. */
+  readonly table: number
+  readonly key?: ReadonlyArray<unknown>
+}
+
+/**
+ * Each call continues where the last one stopped. A scan from the start would pass over all rows that were deleted
+ * before, because CockroachDB keeps their old versions. Only a scan from the start shows that all tables are empty.
+ */
+const makeClear = (): Operations["clear"] => {
+  let cursor: ClearCursor = { table: 0 }
+  const clearFrom = async (run: Run, { table, key }: ClearCursor): Promise<number> => {
+    const clearing = clearings[table]
+    if (clearing === undefined) return 0
+    const first = key ?? clearing.lowestKey
+    const { rows } = await run(clearing.find, ...first, portLimits.rowsPerClear)
+    if (rows.length === 0) return await clearFrom(run, { table: table + 1 })
+    const last = Object.values(rows.at(-1)!)
+    await run(clearing.remove, ...first, ...last)
+    cursor = { table, key: last }
+    return rows.length
+  }
+  return async (run) => (await clearFrom(run, cursor)) || (await clearFrom(run, { table: 0 }))
+}

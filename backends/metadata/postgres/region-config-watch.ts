@@ -17,7 +17,7 @@ import { type DatabaseRegions, type DatabaseSurvival, type ServerDurability } fr
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { goalDurability } from "./durability-rule.ts"
-import { expectsRegionGoal, type RegionConfig, shortenLogTtl } from "./region-config.ts"
+import { expectsRegionGoal, LOG_TTL_SQL, type RegionConfig } from "./region-config.ts"
 import { type Configured } from "./configure-regions.ts"
 
 interface WatchParts {
@@ -117,7 +117,7 @@ export class RegionConfigWatch {
         loggedTtlWhy = logTtl.why
         yield* logEvent("database.setting_not_applied", {
           why: logTtl.why,
-          statement: shortenLogTtl.sql
+          statement: LOG_TTL_SQL
         })
       }
       this.unfinishedWhy = why

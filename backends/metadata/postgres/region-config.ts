@@ -42,9 +42,7 @@ export const regionQueries = {
     `SELECT survival_goal AS goal, primary_region AS "primaryRegion", secondary_region AS "secondaryRegion",
        array_to_string(regions, ',') AS regions
      FROM [SHOW DATABASES] WHERE database_name = current_database()`
-  ),
-  /** `target` is the object whose zone configuration applies: the table, its database, or the default range. */
-  logZone: session("log-zone", "SHOW ZONE CONFIGURATION FROM TABLE commit_log")
+  )
 }
 
 /**
@@ -82,13 +80,19 @@ export const globalTableStatements: ReadonlyArray<Statement> = ["migrations", "d
 )
 
 /**
- * Shortens the garbage collection TTL of the log table. Otherwise, reads of the log would scan over trimmed rows for
- * hours.
+ * The statements that shorten the garbage collection TTL of the log's tables. Otherwise, reads of the log would scan over
+ * trimmed rows for hours, and every replica would keep hundreds of deleted checkpoints.
  */
-export const shortenLogTtl: Statement = change(
-  "log-ttl",
-  "ALTER TABLE commit_log CONFIGURE ZONE USING gc.ttlseconds = 600"
-)
+export const logTtlSteps: ReadonlyArray<{ readonly readZone: Statement; readonly shorten: Statement }> = Object.entries({
+  log: "commit_log",
+  checkpoints: "checkpoints"
+}).map(([name, table]) => ({
+  // Its column `target` is the object whose zone configuration applies: the table, its database, or the default range.
+  readZone: session(`${name}-zone`, `SHOW ZONE CONFIGURATION FROM TABLE ${table}`),
+  shorten: change(`${name}-ttl`, `ALTER TABLE ${table} CONFIGURE ZONE USING gc.ttlseconds = 600`)
+}))
+
+export const LOG_TTL_SQL = logTtlSteps.map(({ shorten }) => shorten.sql).join("; ")
 
 /**
  * Returns the text that is stored in `database_identity` when the configuration is complete. Agents of older versions

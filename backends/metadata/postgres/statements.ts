@@ -419,11 +419,28 @@ export const copyStatements = {
   )
 }
 
-const clearing = (table: string, key: string): Statement =>
-  write(
-    `clear-${table.replaceAll("_", "-")}`,
-    `DELETE FROM ${table} WHERE (${key}) IN (SELECT ${key} FROM ${table} ORDER BY ${key} LIMIT $1::INT8)`
-  )
+/** The statements that empty one table in the order of its primary key. */
+export interface Clearing {
+  /** A key that is not above any row's key. */
+  readonly lowestKey: ReadonlyArray<unknown>
+  /** Takes a key and a limit, and returns the keys from that one on. */
+  readonly find: Statement
+  /** Takes the first and the last key to delete. */
+  readonly remove: Statement
+}
+
+const LOWEST = { INT4: -(2 ** 31), INT8: Number.MIN_SAFE_INTEGER, UUID: UUID_ZERO, TEXT: "" }
+
+const clearing = (table: string, columns: Readonly<Record<string, keyof typeof LOWEST>>): Clearing => {
+  const [name, key, types] = [table.replaceAll("_", "-"), Object.keys(columns).join(", "), Object.values(columns)]
+  const keyAt = (first: number): string => types.map((type, index) => `$${first + index}::${type}`).join(", ")
+  const rows = `FROM ${table} WHERE (${key}) >= (${keyAt(1)})`
+  return {
+    lowestKey: types.map((type) => LOWEST[type]),
+    find: read(`clearable-${name}`, `SELECT ${key} ${rows} ORDER BY ${key} LIMIT $${types.length + 1}::INT8`),
+    remove: write(`clear-${name}`, `DELETE ${rows} AND (${key}) <= (${keyAt(types.length + 1)})`)
+  }
+}
 
 /** These statements copy a database to the archive, and from the archive into another database. */
 export const transferStatements = {
@@ -457,14 +474,14 @@ export const transferStatements = {
   )
 }
 
-export const clearStatements: ReadonlyArray<Statement> = [
-  clearing("commit_log", "shard, seq"),
-  clearing("checkpoints", "shard, seq, chunk"),
-  clearing("index_pages", "topic_id, partition_index, base_offset"),
-  clearing("segment_lists", "shard, bucket_set, period_ms, through_seq"),
-  clearing("missing_copies", "segment_id, bucket"),
-  clearing("shards", "shard"),
-  clearing("agents", "node_id")
+export const clearings: ReadonlyArray<Clearing> = [
+  clearing("commit_log", { shard: "INT4", seq: "INT8" }),
+  clearing("checkpoints", { shard: "INT4", seq: "INT8", chunk: "INT4" }),
+  clearing("index_pages", { topic_id: "UUID", partition_index: "INT4", base_offset: "INT8" }),
+  clearing("segment_lists", { shard: "INT4", bucket_set: "TEXT", period_ms: "INT8", through_seq: "INT8" }),
+  clearing("missing_copies", { segment_id: "UUID", bucket: "TEXT" }),
+  clearing("shards", { shard: "INT4" }),
+  clearing("agents", { node_id: "INT4" })
 ]
 
 /**

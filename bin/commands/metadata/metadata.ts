@@ -8,7 +8,7 @@ import { existsSync } from "node:fs"
 import { dirname } from "node:path"
 import { Effect, type Scope } from "effect"
 import { type DialectName } from "#backends/metadata/postgres/dialect.ts"
-import { type RegionConfig, regionConfigText, shortenLogTtl } from "#backends/metadata/postgres/region-config.ts"
+import { LOG_TTL_SQL, type RegionConfig, regionConfigText } from "#backends/metadata/postgres/region-config.ts"
 import { type SchemaState } from "#backends/metadata/postgres/migrator.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
@@ -53,8 +53,8 @@ export const migrate = Effect.fnUntraced(function* (flags: {
   const { regionConfig, logTtl } = (yield* Effect.mapError(postgres.configure, explainServer)) ?? {}
   const lines = applied.map((name) => `applied migration ${name}`)
   if (regionConfig?.kind === "applied") lines.push(`placed the tables: ${regionConfigText(databaseRegions(topology))}`)
-  if (logTtl?.kind === "applied") lines.push("shortened gc.ttlseconds of commit_log")
-  if (logTtl && "why" in logTtl) lines.push(`could not apply the optional \`${shortenLogTtl.sql}\`: ${logTtl.why}`)
+  if (logTtl?.kind === "applied") lines.push("shortened gc.ttlseconds of commit_log and checkpoints")
+  if (logTtl && "why" in logTtl) lines.push(`could not apply the optional \`${LOG_TTL_SQL}\`: ${logTtl.why}`)
   const { version } = yield* Effect.mapError(postgres.schema, explainServer)
   lines.push(lines.length === 0 ? `nothing to do: schema version ${version}` : `schema version ${version}`)
   const why = regionConfig && "why" in regionConfig ? regionConfig.why : undefined

@@ -126,4 +126,15 @@ const clearing = (make: Make): void => {
       assert.equal(yield* store.append(rowOf(1)), "appended")
     })
   )
+
+  it.live("clears a table in several calls, including a row that was written between them", () =>
+    Effect.gen(function* () {
+      const store = yield* make
+      yield* store.load({ rows: numbersTo(portLimits.rowsPerLoad).map((seq) => rowOf(seq)) })
+      assert.isAbove(yield* store.clear, 0)
+      yield* store.load({ rows: [rowOf(1)] })
+      yield* Effect.repeat(store.clear, { until: (deleted) => deleted === 0 })
+      assert.isEmpty(yield* readAll(store))
+    })
+  )
 }

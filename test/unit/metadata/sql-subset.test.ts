@@ -18,6 +18,8 @@ describe("the statements of the PostgreSQL adapter", () => {
         "append",
         "begin",
         "commit",
+        "checkpoints-ttl",
+        "checkpoints-zone",
         "cluster-regions",
         "confirm-commits-on-standby",
         "confirm-rows-on-standby",

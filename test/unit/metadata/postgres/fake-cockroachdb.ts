@@ -37,7 +37,8 @@ export class FakeCockroachDb {
   primary: string | undefined
   secondary: string | undefined
   goal: "zone" | "region" | undefined
-  logTtlSeconds: number | undefined
+  /** The tables that have their own `gc.ttlseconds`. */
+  readonly ttlSeconds: Record<string, number> = {}
   recordedConfig = ""
   readonly tables = new Map<string, Table>()
   /** The schema changes that had an effect. */
@@ -93,7 +94,8 @@ export class FakeCockroachDb {
       identity: [{ placement: this.recordedConfig }],
       "cluster-regions": this.clusterRegions.map((region) => ({ region })),
       "database-regions": [{ goal, primaryRegion, secondaryRegion, regions: this.regions.join(",") }],
-      "log-zone": [{ target: this.logTtlSeconds === undefined ? "DATABASE orders" : "TABLE commit_log" }]
+      "log-zone": [{ target: "commit_log" in this.ttlSeconds ? "TABLE commit_log" : "DATABASE orders" }],
+      "checkpoints-zone": [{ target: "checkpoints" in this.ttlSeconds ? "TABLE checkpoints" : "DATABASE orders" }]
     }
     return rows[name] ?? []
   }
@@ -144,7 +146,7 @@ export class FakeCockroachDb {
     const added = /(?:INDEX|COLUMN) IF NOT EXISTS (\w+)/.exec(sql)?.[1]
     if (sql.includes("schema_locked = false")) table.isLocked = false
     else if (table.isLocked) throw sqlError("57000", `the schema of ${name} is locked`)
-    else if (ttl !== undefined) this.logTtlSeconds = Number(ttl)
+    else if (ttl !== undefined) this.ttlSeconds[name] = Number(ttl)
     else if (added === undefined) {
       if (this.primary === undefined) throw sqlError("42P16", "the database has no regions")
       table.isGlobal = sql.endsWith("GLOBAL")

@@ -143,21 +143,22 @@ describe("a CockroachDB that locks new tables", () => {
   })
 })
 
-describe("the commit log's gc.ttlseconds", () => {
+describe("gc.ttlseconds of the log's tables", () => {
   it("is set by a later attempt after a refusal, which does not affect the region configuration", async () => {
     const server = serverWith({ fault: { sql: /CONFIGURE ZONE/, code: "0A000" } })
     const { regionConfig, logTtl } = await start(server)
     assert.deepStrictEqual([regionConfig.kind, logTtl.kind], ["applied", "refused"])
     server.fault = undefined
     await start(server)
-    assert.strictEqual(server.logTtlSeconds, 600)
+    assert.deepStrictEqual(server.ttlSeconds, { commit_log: 600, checkpoints: 600 })
   })
 
-  it("keeps an operator's value", async () => {
+  it("keeps an operator's value, and is still set for the other table", async () => {
     const server = new FakeCockroachDb()
     await start(server)
-    server.logTtlSeconds = 14_400
+    server.ttlSeconds["commit_log"] = 14_400
+    delete server.ttlSeconds["checkpoints"]
     await configure(server.session(), REGION_CONFIG, "always")
-    assert.strictEqual(server.logTtlSeconds, 14_400)
+    assert.deepStrictEqual(server.ttlSeconds, { commit_log: 14_400, checkpoints: 600 })
   })
 })
