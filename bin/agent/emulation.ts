@@ -4,17 +4,19 @@
  *
  * Connections from clients are not delayed, so a client is in the region of the agent that it connects to.
  */
+import { dirname, join } from "node:path"
 import { Effect, Layer } from "effect"
 import { delayedBucket } from "#backends/emulation/delayed-bucket.ts"
 import { delayedConnector } from "#backends/emulation/delayed-connector.ts"
 import { delayedDatabase } from "#backends/emulation/delayed-database.ts"
+import { openLatchFile } from "#backends/emulation/latch-file.ts"
+import { type LatchTimes } from "#backends/emulation/latches.ts"
 import { roundTripMs, wanOf } from "#backends/emulation/wan.ts"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { Connector } from "#core/ports/connector.ts"
-import { type DatabaseDurability } from "#core/ports/database-survival.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
-import { type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
+import { emulatedDatabaseOf, type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
 import { type OpenedMetadata } from "../stores/metadata-database.ts"
 
 /** Each function takes an adapter without delays. */
@@ -31,8 +33,11 @@ const NO_EMULATION: Emulation = {
   connector: () => TcpConnector.layer
 }
 
-/** The emulated buckets are on this machine too, so the database survives whatever they survive. */
-const REPLICATED: DatabaseDurability = { kind: "postgres", survives: "region" }
+/** The agents share the latches through a file beside their first bucket. Buckets in memory serve only one agent. */
+const openLatches = ({ buckets }: Topology): LatchTimes => {
+  const { location } = buckets[0]!
+  return location.kind === "file" ? openLatchFile(join(dirname(location.directory), "latches")) : new Map()
+}
 
 /** Returns the emulation for an agent in `region`. */
 export const emulationOf = (topology: Topology, region: string): Emulation => {
@@ -40,12 +45,18 @@ export const emulationOf = (topology: Topology, region: string): Emulation => {
   const names = topology.regions.map(({ name }) => name)
   const wan = wanOf(names, topology.home)
   const oneWayMsTo = (other: string): number => roundTripMs(wan, region, other) / 2
+  const kind = emulatedDatabaseOf(topology)
+  const delays = { oneWayMs: oneWayMsTo(topology.home), standbyMs: wan.standbyMs }
   return {
     bucket: (store, declared) => delayedBucket(store, oneWayMsTo(declared.region)),
     database: (opened) => ({
       ...opened,
-      store: delayedDatabase(opened.store, { oneWayMs: oneWayMsTo(topology.home), standbyMs: wan.standbyMs }),
-      durability: () => REPLICATED
+      store: delayedDatabase(opened.store, {
+        ...delays,
+        latches: kind === "cockroachdb" ? openLatches(topology) : undefined
+      }),
+      // The emulated buckets are on this machine too, so the database survives whatever they survive.
+      durability: () => ({ kind, survives: "region" })
     }),
     connector: (store) => {
       const findRegion = makeRegionFinder(store)

@@ -186,7 +186,9 @@ const TopologyDocument = Schema.Struct({
   listeners: Schema.optionalKey(listOf(ListenerDeclaration, "listeners")),
   security: Schema.optionalKey(SecurityDeclaration),
   // Only `meridian playground --realistic` writes this field, so the messages about a topology's form omit it.
-  emulation: Schema.optionalKey(Schema.Literal("realistic").annotate({ expected: "realistic" })),
+  emulation: Schema.optionalKey(
+    Schema.Literals(["realistic", "realistic-cockroachdb"]).annotate({ expected: "realistic or realistic-cockroachdb" })
+  ),
   // core/config/settings.ts checks the names, types and limits.
   settings: Schema.optionalKey(Schema.Record(Schema.String, Schema.Unknown).annotate({ expected: "settings by name" }))
 }).annotate({

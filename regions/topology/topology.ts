@@ -95,7 +95,7 @@ export interface Topology {
   /** The region that sequencers and the database's leaders prefer while the home region is down. */
   readonly secondary?: string
   /** Present if the agents emulate the delays of distant regions and of buckets in a cloud (bin/agent/emulation.ts). */
-  readonly emulation?: "realistic"
+  readonly emulation?: NonNullable<TopologyDocument["emulation"]>
   /** The settings, including the overrides from this process's environment and flags. */
   readonly settings: Settings
   /** The source of each setting that is set explicitly, by name. */
@@ -223,6 +223,9 @@ const checkedTopology = (
     security: checkedSecurity(document, { directory: place.directory, settings: checked.settings }, problems)
   }
 }
+
+export const emulatedDatabaseOf = ({ emulation }: Pick<Topology, "emulation">): "postgres" | "cockroachdb" =>
+  emulation === "realistic-cockroachdb" ? "cockroachdb" : "postgres"
 
 /**
  * The emulation slows every request down, and takes any database for a replicated one. A topology that was copied from

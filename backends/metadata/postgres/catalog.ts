@@ -18,7 +18,7 @@ import {
   NO_REGIONS,
   type RegionConfig,
   regionQueries,
-  regionStatements,
+  regionStatements
 } from "./region-config.ts"
 import {
   clearings,

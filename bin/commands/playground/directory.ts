@@ -47,7 +47,8 @@ export const findTopology = Effect.fnUntraced(function* (
     edited === text
       ? Effect.succeed(written)
       : Effect.mapError(parseTopologyText(file, edited), ({ message }) => invalid(`${cause}: ${message}`))
-  const keepsEmulation = (flags.realistic === true) === (written.emulation !== undefined)
+  const keepsEmulation =
+    (flags.realistic === true) === (written.emulation !== undefined) && flags.emulatedDatabase === undefined
   const hasNoFlags = flags.listeners.length + flags.settings.length === 0 && keepsEmulation
   const edited = hasNoFlags ? { text } : withFlags(text, flags, agentRegions(written.regions))
   if ("problem" in edited) return yield* invalid(edited.problem)

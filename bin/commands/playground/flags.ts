@@ -1,5 +1,6 @@
 /** The flags and help of `meridian playground`. */
 import { Effect } from "effect"
+import { Flag } from "effect/cli"
 import { programLimits } from "../../limits.ts"
 import { listedIn, processCommand } from "../shared/command.ts"
 import {
@@ -35,6 +36,10 @@ export const playground = processCommand("playground", {
     realistic: toggle(
       "realistic",
       "Emulate the delays of distant regions, cloud buckets and a replicated database, and use production defaults"
+    ),
+    emulatedDatabase: optional(
+      Flag.Literals("emulated-database", ["postgres", "cockroachdb"]),
+      "Database whose timing --realistic emulates (default: the topology's choice, or postgres)"
     ),
     host: optional(
       text("host"),

@@ -33,6 +33,8 @@ export interface PlaygroundOptions extends AddressFlags {
   readonly metadata: string | undefined
   /** Whether the agents emulate a deployment. Unlike the other flags that change the topology, it is not saved. */
   readonly realistic?: boolean
+  /** If it is undefined, an emulation that the topology already has stays as it is. */
+  readonly emulatedDatabase?: "postgres" | "cockroachdb" | undefined
   readonly portBase: number
   readonly httpPortBase: number
   readonly agentsPerRegion: number

@@ -13,7 +13,7 @@ import { Effect, Scope } from "effect"
 import { BASE_MEMORY_BYTES } from "#core/config/memory-budgets.ts"
 import { variableOf } from "#core/config/setting-sources.ts"
 import { SETTINGS } from "#core/config/settings.ts"
-import { type Topology } from "#regions/topology/topology.ts"
+import { emulatedDatabaseOf, type Topology } from "#regions/topology/topology.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { renderJson } from "#core/telemetry/log.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
@@ -261,13 +261,14 @@ ready in ${readySeconds.toFixed(1)} s
 `
 }
 
-const emulationText = ({ regions, home, settings }: Topology): string => {
+const emulationText = (topology: Topology): string => {
+  const { regions, home, settings } = topology
   const names = regions.map(({ name }) => name)
   const { roundTripsMs, standbyMs } = wanOf(names, home)
   const trips = Object.entries(roundTripsMs).map(([pair, ms]) => `${pair.replace(" ", " to ")} ${ms} ms`)
   return `  emulated round trips     ${trips.join(", ") || "none"}
   emulated buckets         a PUT takes ${EMULATED_PUT_MS} ms, and a GET ${EMULATED_GET_MS} ms; the flush interval is ${settings.flushIntervalMs} ms
-  emulated database        in ${home}; a commit waits ${standbyMs} ms for a standby
+  emulated database        ${emulatedDatabaseOf(topology)} in ${home}; a commit waits ${standbyMs} ms for a standby
 
 `
 }

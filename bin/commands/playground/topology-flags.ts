@@ -17,7 +17,10 @@ import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION, SHORTCUTS } fro
 /** These paths are relative to the playground's directory. */
 export const PLAYGROUND_TLS = { certificate: "tls/agent.crt", key: "tls/agent.key", ca: "tls/ca.crt" } as const
 
-export type TopologyFlags = Pick<PlaygroundOptions, "listeners" | "settings" | "portBase" | "realistic">
+export type TopologyFlags = Pick<
+  PlaygroundOptions,
+  "listeners" | "settings" | "portBase" | "realistic" | "emulatedDatabase"
+>
 
 type Edited = { readonly text: string } | { readonly problem: string }
 
@@ -25,7 +28,11 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
   const ports = portsOf(flags, regions)
   if (typeof ports === "string") return { problem: ports }
   let edited = text.endsWith("\n") ? text : `${text}\n`
+  if (flags.emulatedDatabase !== undefined && flags.realistic !== true)
+    return { problem: "--emulated-database needs --realistic: add that flag" }
   edited = flags.realistic === true ? withEmulation(edited) : withoutEmulation(edited)
+  if (flags.emulatedDatabase !== undefined)
+    edited = edited.replace(/^emulation:.*\n/m, emulationField(flags.emulatedDatabase))
   if (ports.size > 0) edited = edited.replace(sectionOf("listeners"), "") + listenersText(ports, regions)
   if ([...ports.keys()].some(hasTls) && !/\btls:/.test(sectionOf("security").exec(edited)?.[0] ?? "")) {
     const { certificate, key, ca } = PLAYGROUND_TLS
@@ -63,7 +70,9 @@ export const withAccess = (text: string, topology: Topology, host: string): stri
     : withField(opened, { section: "security", name: "http", value: `{ token: "${TOKEN_REFERENCE}" }` })
 }
 
-const EMULATION_FIELD = "emulation: realistic # A start without --realistic removes this line.\n"
+const emulationField = (database: TopologyFlags["emulatedDatabase"]): string =>
+  `emulation: realistic${database === "cockroachdb" ? "-cockroachdb" : ""} # A start without --realistic removes this line.\n`
+
 /** This prefix turns a shortcut into a comment. */
 const SUSPENDED = "# without --realistic: "
 
@@ -73,7 +82,7 @@ const withEmulation = (text: string): string => {
   const shortcuts: ReadonlyArray<string> = Object.values(SHORTCUTS)
   const suspend = (line: string): string =>
     shortcuts.includes(line.trim()) ? line.replace(/^ */, `$&${SUSPENDED}`) : line
-  return text.split("\n").map(suspend).join("\n") + EMULATION_FIELD
+  return text.split("\n").map(suspend).join("\n") + emulationField("postgres")
 }
 
 /** Restores each shortcut, unless the user has chosen a value for its setting in the meantime. */

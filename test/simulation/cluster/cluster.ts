@@ -36,6 +36,8 @@ export interface ClusterPlan {
   readonly buckets: BucketPlan
   /** The buckets that are added to the topology during the run. */
   readonly laterBuckets: BucketPlan["buckets"]
+  /** The default is PostgreSQL. */
+  readonly database?: SimDatabase["kind"] | undefined
   readonly isLedAway: boolean
   readonly clockOf: (host: string) => ClockError
   /** See AgentHostOptions. */
@@ -64,6 +66,7 @@ export class Cluster {
     this.links = new Links(world)
     this.network = new SimNetwork(world, this.links)
     this.database = new SimDatabase(world, this.links, REGIONS)
+    this.database.kind = plan.database ?? "postgres"
     this.buckets = [...plan.buckets.buckets, ...plan.laterBuckets].map(
       (bucket) => new SimBucket(world, this.links, bucket)
     )

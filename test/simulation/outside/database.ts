@@ -12,6 +12,7 @@
  * lease moves to another region after a delay.
  */
 import { Clock, Context, Effect, Exit } from "effect"
+import { queueForLatch } from "#backends/emulation/latches.ts"
 import { listsBegin } from "#core/log/format/segment-list.ts"
 import { decorated, makeStoreFromCalls, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
@@ -21,7 +22,7 @@ import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import {
   type LogRow,
-  MetadataError,
+  type MetadataError,
   type MetadataStore,
   type MissingCopy,
   type NewRow,
@@ -34,6 +35,7 @@ import { type Place, Process, type ProcessClock } from "../engine/process.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
 import { EPOCH_MS, type World } from "../engine/world.ts"
 import { type Links, roundTripMs } from "../network/links.ts"
+import { afterOthers, failure, inTime } from "./database-errors.ts"
 import { JoinedRows } from "./joined-rows.ts"
 import { RandomFaults } from "./random-faults.ts"
 import { RowHistory } from "./row-history.ts"
@@ -114,6 +116,7 @@ export type CopyName = Pick<MissingCopy, "segmentId" | "bucket" | "isDamaged">
 interface Call {
   readonly process: Process
   readonly operation: string
+  readonly args: ReadonlyArray<unknown>
   readonly isRead: boolean
   /** The server to which the statement was sent (see `breakConnections`). */
   readonly server: number
@@ -159,6 +162,9 @@ export class SimDatabase {
   abortPagesRead = 0
   /** The region of PostgreSQL's primary, as reported to agents. CockroachDB has none. */
   primaryRegion: string | undefined = undefined
+  /** On CockroachDB, scans and writes wait for each other (backends/emulation/latches.ts). */
+  kind: "postgres" | "cockroachdb" = "postgres"
+  readonly #latches = new Map<number, number>()
   watcher: DatabaseWatcher = { appended: () => {}, missingRecorded: () => {}, missingForgotten: () => {} }
 
   constructor(world: World, links: Links, regions: ReadonlyArray<string>) {
@@ -270,10 +276,10 @@ export class SimDatabase {
   #remoteStoreOf(process: Process): Store {
     const { truth } = this
     return withTimeouts({
-      ...decorated(this.unreplicated.over(truth), (operation, effect) =>
-        this.#call(process, operation, () => this.#runTruth(effect))
+      ...decorated(this.unreplicated.over(truth), (operation, effect, args) =>
+        this.#call(process, operation, () => this.#runTruth(effect), { args })
       ),
-      append: (row) => this.#call(process, "append", () => this.#append(process, row), row),
+      append: (row) => this.#call(process, "append", () => this.#append(process, row), { row }),
       discard: (strays) => this.#call(process, "discard", () => this.#discard(process, strays)),
       load: (loaded) =>
         this.#call(process, "load", () => {
@@ -435,7 +441,7 @@ export class SimDatabase {
     process: Process,
     operation: string,
     execute: () => Exit.Exit<A, MetadataError>,
-    row?: LogRow
+    { row, args = [] }: { readonly row?: LogRow; readonly args?: ReadonlyArray<unknown> } = {}
   ): Effect.Effect<A, MetadataError> {
     return Effect.callback<A, MetadataError>((resume) => {
       const world = this.#world
@@ -447,7 +453,7 @@ export class SimDatabase {
         resume(outcome as Exit.Exit<A, MetadataError>)
       }
       const isRead = READS.has(operation)
-      const call: Call = { process, operation, isRead, server: this.#server, row, execute, end }
+      const call: Call = { process, operation, args, isRead, server: this.#server, row, execute, end }
       const timer = world.after(limits.metadataTimeoutMs, process, () => end(failure(call, "TimedOut", "indefinite")))
       this.#send(call)
       return Effect.sync(() => {
@@ -524,7 +530,9 @@ export class SimDatabase {
   #execute(call: Call, reply: Reply): void {
     const serviceMs = this.#random.next() * SERVICE_MS_MAX
     const quorumMs = commits(call) ? this.#quorumMs() * (1 + 0.1 * this.#random.next()) : 0
-    this.#world.after(serviceMs + quorumMs, undefined, () => this.#takeEffect(call, reply))
+    const latched = { ...call, heldMs: serviceMs + quorumMs }
+    const waitMs = this.kind === "cockroachdb" ? queueForLatch(this.#latches, latched, this.#world.nowMs) : 0
+    this.#world.after(waitMs + serviceMs + quorumMs, undefined, () => this.#takeEffect(call, reply))
   }
 
   #takeEffect(call: Call, reply: Reply): void {
@@ -588,30 +596,4 @@ export class SimDatabase {
 
 const commits = ({ isRead, operation }: Call): boolean => !isRead || CONFIRMATIONS.has(operation)
 
-/** Makes an error indefinite, because earlier statements of the same call have taken effect. */
-const afterOthers = ({ reason, operation, cause }: MetadataError): MetadataError =>
-  new MetadataError({ reason, outcome: "indefinite", operation, cause })
-
-/** Applies the timeout of a single statement to a call that consists of several. */
-const inTime = <A>(operation: string, parts: Effect.Effect<A, MetadataError>): Effect.Effect<A, MetadataError> =>
-  Effect.timeoutOrElse(parts, {
-    duration: limits.metadataTimeoutMs,
-    orElse: () =>
-      Effect.fail(new MetadataError({ reason: "TimedOut", outcome: "indefinite", operation, cause: "simulated" }))
-  })
-
 type Reply = "answer" | "broken" | "silent"
-
-const failure = (
-  { operation, isRead }: Call,
-  reason: MetadataError["reason"],
-  outcome: MetadataError["outcome"]
-): Exit.Exit<never, MetadataError> =>
-  Exit.fail(
-    new MetadataError({
-      reason,
-      outcome: isRead ? "definite" : outcome,
-      operation,
-      cause: "simulated"
-    })
-  )

@@ -2,6 +2,7 @@
  * Goal: the emulated database, buckets and connections have the timing that the manual states.
  * Method: the decorators wrap in-memory adapters, and the test moves the clock.
  */
+import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
@@ -9,7 +10,9 @@ import { vi } from "vitest"
 import { delayedBucket } from "#backends/emulation/delayed-bucket.ts"
 import { delayedTransport } from "#backends/emulation/delayed-connector.ts"
 import { delayedDatabase } from "#backends/emulation/delayed-database.ts"
+import { openLatchFile } from "#backends/emulation/latch-file.ts"
 import { wanOf } from "#backends/emulation/wan.ts"
+import { temporaryDirectory } from "../bin/temporary-directory.ts"
 import { POOL_SIZES } from "#backends/metadata/call-classes.ts"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import * as MemoryBucket from "#backends/object/memory.ts"
@@ -76,6 +79,27 @@ describe("the emulated database", () => {
       const fibers = [...(yield* Effect.forEach(appends, start)), yield* start(store.tail(0))]
       assert.deepStrictEqual((yield* endsOf(fibers)).slice(-3), [85, 170, 20])
     })
+  )
+
+  it.effect(
+    "as CockroachDB, makes a scan wait for the appends of another process, and later appends for the scan",
+    () =>
+      Effect.gen(function* () {
+        const [server, file] = [yield* MemoryMetadata.make, join(temporaryDirectory(), "latches")]
+        const connect = () => delayedDatabase(server, { oneWayMs: 0, standbyMs: 65, latches: openLatchFile(file) })
+        const [writer, reader] = [connect(), connect()]
+        const calls: Array<Effect.Effect<unknown, unknown>> = [
+          writer.append(rowOf(1)),
+          writer.append(rowOf(2)),
+          reader.tail(0),
+          writer.append(rowOf(3)),
+          // One row, and another table.
+          reader.read({ shard: 0, after: 0, limit: 1 }),
+          reader.agents
+        ]
+        const fibers = yield* Effect.forEach(calls, (call) => Effect.tap(start(call), TestClock.adjust(10)))
+        assert.deepStrictEqual(yield* endsOf(fibers), [65, 75, 75, 140, 40, 50])
+      })
   )
 })
 

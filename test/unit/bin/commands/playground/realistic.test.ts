@@ -18,7 +18,7 @@ const FLAGS = { portBase: 9092, listeners: [], settings: [], metadata: undefined
 
 const prepare = Effect.fnUntraced(function* (
   dir: string,
-  flags: { realistic?: boolean; settings?: Array<string> } = {}
+  flags: { realistic?: boolean; emulatedDatabase?: "postgres" | "cockroachdb"; settings?: Array<string> } = {}
 ) {
   const found = yield* findTopology(dir, { ...FLAGS, ...flags })
   yield* makeMissing(found)
@@ -37,6 +37,24 @@ it.live("an existing playground has the defaults of production with the flag, an
       assert.deepStrictEqual(settings, defaultSettingsOf("regional"))
     }
     assert.isUndefined((yield* prepare(dir)).emulation)
+    assert.strictEqual(textIn(dir), topologyText())
+  })
+)
+
+it.live("the emulated database stays until a start chooses another one, and needs --realistic", () =>
+  Effect.gen(function* () {
+    const dir = temporaryDirectory()
+    const starts = [undefined, "cockroachdb", undefined, "postgres", "cockroachdb"] as const
+    const topologies = yield* Effect.forEach(starts, (emulatedDatabase) =>
+      prepare(dir, { realistic: true, ...(emulatedDatabase && { emulatedDatabase }) })
+    )
+    assert.deepStrictEqual(
+      topologies.map(({ emulation }) => emulation),
+      ["realistic", "realistic-cockroachdb", "realistic-cockroachdb", "realistic", "realistic-cockroachdb"]
+    )
+    const refusal = yield* Effect.flip(prepare(dir, { emulatedDatabase: "cockroachdb" }))
+    assert.include(refusal.message, "needs --realistic")
+    yield* prepare(dir)
     assert.strictEqual(textIn(dir), topologyText())
   })
 )
