@@ -149,10 +149,13 @@ export class Rebuild {
   }
 
   #checkUnchanged(effects: ReadonlyArray<LogEffect>): void {
-    const isInternal = (effect: LogEffect): boolean =>
-      effect.kind === "configured" &&
-      (effect.resource.name === PRODUCER_IDS_RESOURCE.name ||
-        (effect.resource.name === REGIONS_RESOURCE.name && this.#printed.includes("joins the write quorum")))
+    const isInternal = (effect: LogEffect): boolean => {
+      // Without offsets, this effect only notes the time.
+      if (effect.kind === "offsets-committed") return effect.offsets.length === 0
+      if (effect.kind !== "configured") return false
+      if (effect.resource.name === REGIONS_RESOURCE.name) return this.#printed.includes("joins the write quorum")
+      return effect.resource.name === PRODUCER_IDS_RESOURCE.name
+    }
     const visible = effects.find((effect) => !INVISIBLE.has(effect.kind) && !isInternal(effect))
     if (visible !== undefined)
       throw new CheckFailed("verdict", "a complete rebuild changes what clients see", { kind: visible.kind })

@@ -275,6 +275,7 @@ export class Restore {
     for (;;) {
       const left = this.#workLeft() ?? this.#garbageLeft()
       if (left === undefined || world.failure !== undefined || world.nowMs > untilMs) return left
+      world.trace.add("check", () => `waits, because ${left}`)
       world.runUntil(world.nowMs + LOOK_MS)
     }
   }

@@ -1,5 +1,5 @@
 /** Mutations of a rebuild: of its verdict, of the precautions after an incomplete one, and of the salvage. */
-import { type Ending } from "../faults/database-loss.ts"
+import type { Ending } from "../faults/database-loss.ts"
 import { type Mutation } from "./mutation.ts"
 
 const RECOVER = "bin/commands/metadata/recover.ts"
