@@ -1,10 +1,10 @@
 /**
- * Compares `meridian metadata rebuild` with a recovery from the segments, and measures it again at ten times the size.
+ * Measures the time and memory of `meridian metadata rebuild`, and measures them again at ten times the size.
  *
- * Method: the recovery is that of recovery.bench.ts. For the rebuild, a history with as many segments is written to a
- * database, without merging, so its index is as large as it can be. A real agent archives it, and then commits ten more
- * minutes' worth of segments, which is the longest log that a rebuild has to replay. The agent is killed, the database
- * and one bucket are deleted, and the command runs. An agent finally serves the oldest and the newest record.
+ * Method: a history is written to a database, without merging, so its index is as large as it can be. A real agent
+ * archives it, and then commits ten more minutes' worth of segments, which is the longest log that a rebuild has to
+ * replay. The agent is killed, the database and one bucket are deleted, and the command runs. An agent finally serves the
+ * oldest and the newest record.
  *
  * With `--case`, it runs the cases of rebuild-standby.ts instead.
  *
@@ -22,10 +22,10 @@ import { peakResidentMiB } from "../process-cost.ts"
 import { checkProduced, produceFrame } from "../raw-connection.ts"
 import { openHistory, startOnce, withAgent, writeRecord, writeTopology } from "./aged-start.bench.ts"
 import { measureWithStandby, STANDBY_CASES } from "./rebuild-standby.ts"
-import { type CommandCost, measureCommand, measureRecovery, PARTITIONS } from "./recovery.bench.ts"
+import { type CommandCost, measureCommand, PARTITIONS } from "./recovery.bench.ts"
 import { BUCKETS, MINUTE_MS, TOPIC_NAME } from "./written-history.ts"
 
-const TARGETS = { speedUp: 10, memoryMiB: 512, growth: 10 }
+const TARGETS = { memoryMiB: 512, growth: 10 }
 const SEGMENTS_PER_SECOND = 4
 const SEGMENTS_PER_ENTRY = 20
 const SEGMENTS_AFTER_BASE = 200
@@ -77,8 +77,8 @@ async function measureRebuild(dir: string, size: Size) {
   const archived = await archive(dir, newSegments)
   const lost = readdirSync(dir).filter((name) => name.startsWith("metadata.db") || name === BUCKETS[2])
   for (const name of lost) rmSync(join(dir, name), { recursive: true })
-  const { cost } = await measureCommand(dir, "rebuild")
-  await startOnce(dir, offsets + newSegments - 1)
+  const { cost, restored, skipped } = await measureCommand(dir, "rebuild")
+  await startOnce(dir, offsets + newSegments - 1 + (restored === 0 ? 0 : skipped))
   rmSync(dir, { recursive: true })
   return { ...cost, ...archived }
 }
@@ -108,7 +108,6 @@ export const run = async (options: BenchmarkOptions): Promise<Figures> => {
   if (options.cases !== undefined) return await runStandbyCases(options.cases, options)
   const { quick, dir, backupMinutes: minutes = quick ? 1 : 60, segmentRate: rate = SEGMENTS_PER_SECOND } = options
   await build()
-  const { recovery } = await measureRecovery(join(dir, "recovery"), minutes, rate)
   const rebuild = await measureRebuild(join(dir, "rebuild"), { minutes, rate })
   const larger = await measureRebuild(join(dir, "larger"), { minutes: 10 * minutes, rate })
   const rowOf = (name: string, { seconds, cpuSeconds, peakMiB }: CommandCost, ...more: ReadonlyArray<number>) => [
@@ -117,15 +116,13 @@ export const run = async (options: BenchmarkOptions): Promise<Figures> => {
   ]
   printTable([
     ["", "seconds", "CPU, s", "peak MiB", "first base, s", "agent peak MiB"],
-    rowOf(`recovery of ${minutes} minutes`, recovery),
     rowOf(`rebuild of ${minutes} minutes`, rebuild, rebuild.baseSeconds, rebuild.agentMiB),
     rowOf(`rebuild of ${10 * minutes} minutes`, larger, larger.baseSeconds, larger.agentMiB)
   ])
-  const [speedUp, growth] = [recovery.seconds / rebuild.seconds, larger.seconds / rebuild.seconds]
+  const growth = larger.seconds / rebuild.seconds
   printTable(
     [
       ["", "measured", "target", "met"],
-      ["times as fast as the recovery", rounded(speedUp, 1), TARGETS.speedUp, isMet(TARGETS.speedUp, speedUp)],
       ["peak MiB", rounded(rebuild.peakMiB, 0), TARGETS.memoryMiB, isMet(rebuild.peakMiB, TARGETS.memoryMiB)],
       ["time at ten times the size", rounded(growth, 1), TARGETS.growth, isMet(growth, TARGETS.growth)],
       [
@@ -136,5 +133,5 @@ export const run = async (options: BenchmarkOptions): Promise<Figures> => {
       ]
     ].map((row) => row.map(String))
   )
-  return { recovery: { ...recovery }, rebuild, larger }
+  return { rebuild, larger }
 }

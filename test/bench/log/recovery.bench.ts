@@ -1,8 +1,8 @@
 /**
- * Measures whether the memory of a recovery, or of the agent that starts after it, grows with the age of the backup.
+ * Measures the speed of a salvage, and whether its memory, or that of the agent after it, grows with the age of the backup.
  *
  * Method: since the backup, three agents have each written four segments per second. Every segment has an idempotent
- * batch of one record for each of 100 partitions. The bundle recovers them in its own process, on SQLite and three
+ * batch of one record for each of 100 partitions. The bundle salvages them in its own process, on SQLite and three
  * directories. An agent then starts, and serves the oldest and the newest record. Memory is the kernel's peak RSS. The
  * copies of a segment are hard links, so a day takes 28 GB of disk.
  *
@@ -17,9 +17,10 @@ import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { ENVIRONMENT, NODE_FLAGS } from "../../../bin/launcher/process-settings.mjs"
 import { start } from "../../peers/child-process.ts"
+import { skippedOffsetsOf } from "../../system/database/rebuild-steps.ts"
 import { build, bundle } from "../../system/harness.ts"
 import { TOPIC } from "../../unit/log/log-builders.ts"
-import { openHistory, startOnce, writeTopology } from "./aged-start.bench.ts"
+import { openHistory, startOnce, writeRecord, writeTopology } from "./aged-start.bench.ts"
 import { type BenchmarkOptions, type Figures, isMet, printTable, rounded } from "../benchmark.ts"
 import { cpuSeconds, peakResidentMiB } from "../process-cost.ts"
 import { BUCKETS, MINUTE_MS, newId } from "./written-history.ts"
@@ -62,9 +63,10 @@ function writeSegments(dir: string, backupMs: number, segments: number, rate: nu
 
 export type CommandCost = Readonly<Record<"seconds" | "cpuSeconds" | "peakMiB", number>>
 
+/** Runs the command on an incomplete log, which is its slowest case. */
 export async function measureCommand(dir: string, name: "recover" | "rebuild") {
   const beganMs = performance.now()
-  const command = ["metadata", name, "--config", join(dir, "topology.json"), "--accept"]
+  const command = ["metadata", name, "--config", join(dir, "topology.json"), "--accept", "--accept-gaps"]
   const logFile = join(dir, `${name}.log`)
   const recovery = start(process.execPath, [...NODE_FLAGS, bundle, ...command], { logFile, env: ENVIRONMENT })
   let printed = ""
@@ -83,19 +85,26 @@ export async function measureCommand(dir: string, name: "recover" | "rebuild") {
   clearInterval(reporter)
   clearInterval(sampler)
   assert.match(printed, /^agents can start now$/m)
-  return { printed, cost: { ...cost, seconds: (performance.now() - beganMs) / 1_000 } }
+  const seconds = (performance.now() - beganMs) / 1_000
+  return {
+    cost: { ...cost, seconds },
+    restored: Number(/^restored: (\d+) record/m.exec(printed)![1]),
+    /** The offsets that each partition skips before its restored records. */
+    skipped: skippedOffsetsOf(printed)
+  }
 }
 
-export async function measureRecovery(dir: string, minutes: number, rate: number) {
+async function measureRecovery(dir: string, minutes: number, rate: number) {
   mkdirSync(dir)
   writeTopology(dir)
   const backupMs = Date.now() - minutes * MINUTE_MS
-  await Effect.runPromise(Effect.scoped(openHistory(dir, backupMs)))
+  const writeBackup = Effect.flatMap(openHistory(dir, backupMs), ({ history, stores }) => writeRecord(history, stores))
+  await Effect.runPromise(Effect.scoped(writeBackup))
   const segments = minutes * 60 * rate
   writeSegments(dir, backupMs, segments, rate)
-  const { printed, cost: recovery } = await measureCommand(dir, "recover")
-  assert.match(printed, new RegExp(`^${segments * PARTITIONS} records are back$`, "m"))
-  const agent = await startOnce(dir, segments - 1)
+  const { restored, skipped, cost: recovery } = await measureCommand(dir, "recover")
+  assert.equal(restored, segments * PARTITIONS)
+  const agent = await startOnce(dir, skipped + segments)
   rmSync(dir, { recursive: true })
   return { segments, recovery, agent }
 }
@@ -109,6 +118,7 @@ export const run = async (options: BenchmarkOptions): Promise<Figures> => {
     all[minutes] = {
       segments,
       seconds: rounded(recovery.seconds, 0),
+      segmentsPerSecond: rounded(segments / recovery.seconds, 0),
       cpuSeconds: rounded(recovery.cpuSeconds, 0),
       recoveryMiB: rounded(recovery.peakMiB, 0),
       agentReadyMs: rounded(agent.readyMs, 0),
@@ -116,7 +126,17 @@ export const run = async (options: BenchmarkOptions): Promise<Figures> => {
     }
   }
   printTable([
-    ["minutes", "segments", "recovery, s", "CPU, s", "peak MiB", "agent ready, ms", "agent peak MiB", "within 1 GiB"],
+    [
+      "minutes",
+      "segments",
+      "recovery, s",
+      "segments/s",
+      "CPU, s",
+      "peak MiB",
+      "agent ready, ms",
+      "agent peak MiB",
+      "within 1 GiB"
+    ],
     ...Object.entries(all).map(([minutes, figures]) => [
       minutes,
       ...Object.values(figures).map(String),
