@@ -19,7 +19,9 @@ const RELEASE_TESTS = [
   "groups: their coordinator is killed, frozen, cut off",
   "database-reads: consumers read old records while the database is down, also after a restart",
   "database-store: PostgreSQL, failures and operations",
-  "rebuild: the database is dropped under load, and a bucket is lost",
+  "rebuild: the database is dropped under load, alone",
+  "rebuild: the database is dropped under load, with the sequencer's region",
+  "rebuild: the database is dropped under load, with all agents",
   "migration: applications move, return and move again, from three brokers of Kafka 4.3, with faults",
   "package: a tarball and a git URL, installed in empty folders, carry records through three regions",
   "terraform apply: from an empty account to records in three regions, and destroy"

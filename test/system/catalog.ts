@@ -20,8 +20,12 @@ import { cutSequencer, killedDatabase, resetConnections } from "./database/datab
 import { readsWithoutDatabase } from "./database/database-reads.ts"
 import { cockroachdbContainer, cockroachdbStore, postgresOperations, postgresStore } from "./database/database-store.ts"
 import { clientsAfterLostRows } from "./database/lost-rows.ts"
-import { rebuildUnderLoad } from "./database/rebuild-under-load.ts"
-import { restoreAfterMerges } from "./database/restore-after-merges.ts"
+import { oldBackup } from "./database/old-backup.ts"
+import {
+  rebuildAfterLossOfAgents,
+  rebuildAfterRegionLoss,
+  rebuildOfDatabaseAlone
+} from "./database/rebuild-under-load.ts"
 import { sqlGrammar } from "./database/sql-grammar.ts"
 import { briefExactlyOnce, exactlyOnceThroughFaults } from "./exactly-once/faults.ts"
 import { groupOutage } from "./failover/group-outage.ts"
@@ -128,11 +132,13 @@ export const ALL_TESTS: readonly SystemTest[] = [
   zones,
   garbageCollection,
   garbageCollectionOnPostgres,
-  restoreAfterMerges,
+  oldBackup,
   changeDatabase,
   ...rebuildsOfReleases,
-  rebuildUnderLoad,
   clientsAfterLostRows,
+  rebuildOfDatabaseAlone,
+  rebuildAfterRegionLoss,
+  rebuildAfterLossOfAgents,
   shadowMode,
   prometheus,
   chartValues,

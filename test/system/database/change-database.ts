@@ -49,7 +49,7 @@ export const changeDatabase: SystemTest = {
     const oldConfig = join(cluster.dir, "old.yaml")
     copyFileSync(configOf(cluster), oldConfig)
     const config = writeConfig(cluster, await makeDatabase(server.url()))
-    assert.match((await metadata(["rebuild", "--config", config])).text, /nothing is lost/)
+    assert.match((await metadata(["rebuild", "--config", config])).text, /^complete: /m)
     await metadata(["rebuild", "--config", config, "--accept"])
     await requireNoUserChange(cluster, oldConfig)
     const oldAgent = [bundle, "agent", "--config", oldConfig, ...firstAgentFlagsOf(cluster)]
@@ -63,18 +63,20 @@ export const changeDatabase: SystemTest = {
     })
 
     await writeDay(cluster, 2)
-    // Without a clean stop, a rebuild expires the transactional ids, which changes the description of their producers.
-    const isCompared = (topic: string): boolean => topic !== "ledger"
-    const onPostgres = await readVisibleState(cluster, isCompared)
+    const onPostgres = await readVisibleState(cluster)
     await untilArchived(cluster)
-    await metadata(["rebuild", "--config", writeConfig(cluster, await makeDatabase(server.url())), "--accept"])
+    const rebuild = ["rebuild", "--config", writeConfig(cluster, await makeDatabase(server.url())), "--accept"]
+    assert.match((await metadata(rebuild, [1])).text, /^incomplete after [^]*^nothing was changed/m)
+    // The sequencer completes the archive when it stops, so the command has no gap to accept in the end.
+    const { text } = await metadata([...rebuild, "--accept-gaps"])
+    assert.match(text, /^incomplete after [^]*^complete: .*\nagents can start now$/m)
     await until("the agents of the old database have exited", () =>
       cluster.agents.every(({ region }) => cluster.pidsOf(region).length === 0)
     )
     assert.match(readFileSync(join(cluster.dir, "playground-output.log"), "utf8"), /database\.replaced/)
     await cluster.stop()
     await startWith(cluster, config)
-    assert.deepEqual(await readVisibleState(cluster, isCompared), onPostgres)
+    assert.deepEqual(await readVisibleState(cluster), onPostgres)
   }
 }
 

@@ -4,7 +4,7 @@ import { type NewBatch } from "#core/records/build-batch.ts"
 import { liveDay } from "../../goldens/format-1/history.ts"
 import { readAcls, readUsers } from "../../goldens/format-4/agent.ts"
 import { addAcls, addUser } from "../../goldens/format-4/writer.ts"
-import { readContents } from "../../integration/cluster-contents.ts"
+import { type Contents, type PartitionContents, readContents } from "../../integration/cluster-contents.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import { clusterCommand } from "../../integration/requests.ts"
 import { until } from "../../support/until.ts"
@@ -60,6 +60,26 @@ export const readVisibleState = (cluster: Cluster, isAsked?: (topic: string) => 
       snapshot: await clusterCommand(client, "snapshot", { action: "show", name: "nightly" })
     }
   })
+
+/** Returns the number of offsets that each partition skips, according to the report of an incomplete rebuild. */
+export const skippedOffsetsOf = (report: string): number => Number(/^offsets: .* skips (\d+) offsets/m.exec(report)![1])
+
+/** Returns the topics as they would be if no partition had skipped offsets. */
+export function removeGaps(topics: Contents["topics"], skipped: number): Contents["topics"] {
+  if (skipped === 0) return topics
+  const close = (partition: PartitionContents): PartitionContents => ({
+    ...partition,
+    highWatermark: partition.highWatermark - skipped,
+    newest: [partition.newest[0] % skipped, partition.newest[1]],
+    // A gap at the end of a partition is served as a control record without a timestamp.
+    records: partition.records
+      .filter(([offset, timestampMs]) => offset < skipped - 1 || timestampMs !== -1)
+      .map(([offset, ...rest]) => [offset % skipped, ...rest])
+  })
+  return Object.fromEntries(
+    Object.entries(topics).map(([name, topic]) => [name, { ...topic, partitions: topic.partitions.map(close) }])
+  )
+}
 
 /** Waits until `meridian metadata check --archive` proves that the archive has everything that happened so far. */
 export async function untilArchived(cluster: Cluster): Promise<void> {

@@ -125,9 +125,9 @@ export class Pipeline {
   /**
    * Waits until the committed offsets point exactly to the end of the committed output. The wait is necessary because
    * the last request of a crashed application can take effect between the two reads, and because an open transaction
-   * hides later ones.
+   * hides later ones. Each partition of the input lacks `skipped` offsets before its last record.
    */
-  async untilOffsetsMatchOutput(): Promise<void> {
+  async untilOffsetsMatchOutput(skipped = 0): Promise<void> {
     const { name, readOffsets } = this.application
     const bootstrap = this.#cluster.bootstrapOfAll
     const admin = await adminOf(bootstrap, this.#context)
@@ -144,17 +144,17 @@ export class Pipeline {
         const committed = await (readOffsets?.(bootstrap) ?? readGroupOffsets())
         const output = await this.#read(bootstrap, "read_committed")
         counts = this.#check.counts.map((_, index) => output.filter(({ partition }) => partition === index).length)
-        offsets = counts.map((_, partition) => committed.get(partition) ?? 0)
+        offsets = counts.map((_, partition) => (committed.get(partition) ?? 0) - skipped)
         return isDeepStrictEqual(offsets, counts)
       }
     )
   }
 
   /** Checks the complete output in every region, after the input has ended with `count` records. Returns a summary. */
-  async verify(count: number): Promise<string> {
+  async verify(count: number, skipped = 0): Promise<string> {
     const { name, kind, usesVersion2 } = this.application
     await this.untilProcessed(count)
-    await this.untilOffsetsMatchOutput()
+    await this.untilOffsetsMatchOutput(skipped)
     const seen = this.#seen.map(({ partition, offset, value }) => ({ partition, offset, value })).toSorted(byPosition)
     assert.equal(seen.length, count, `the number of records in ${this.output}`)
     for (const bootstrap of this.#cluster.bootstrap) {
@@ -167,9 +167,8 @@ export class Pipeline {
         all.some(({ value }) => value === "aborted"),
         `${name} aborted no transaction`
       )
-    const { markers, epochs } = await this.#countTransactions(
-      all.findLast(({ partition }) => partition === 0)!.offset + 1
-    )
+    const endOffset = all.findLast(({ partition }) => partition === 0)!.offset + 1
+    const { markers, epochs } = await this.#countTransactions(endOffset, skipped)
     if (usesVersion2) assert(epochs > markers / 2, `${name} used only ${epochs} epochs for ${markers} transactions`)
     return `${count} records exactly once, ${all.length - count} aborted records, ${markers} transactions in partition 0`
   }
@@ -182,12 +181,17 @@ export class Pipeline {
   }
 
   /** Counts the markers and the distinct producer epochs in partition 0 of the output. */
-  async #countTransactions(endOffset: number): Promise<{ readonly markers: number; readonly epochs: number }> {
+  async #countTransactions(
+    endOffset: number,
+    skipped: number
+  ): Promise<{ readonly markers: number; readonly epochs: number }> {
     const cluster = clusterAt(this.#cluster.bootstrap[0]!)
     const batches = await run(Effect.flatMap(cluster, (connected) => readBatches(connected, this.output, endOffset)))
     const epochs = new Set<string>()
     let markers = 0
     batchHeader.walkBatches(batches, (at) => {
+      const standsForGap = batchHeader.isControl(batches, at) || batchHeader.recordCount(batches, at) === 0
+      if (skipped > 0 && standsForGap && !batchHeader.isTransactional(batches, at)) return
       assert(batchHeader.isTransactional(batches, at), `${this.output} has a batch outside of a transaction`)
       if (batchHeader.isControl(batches, at)) markers++
       else epochs.add(`${batchHeader.producerId(batches, at)}/${batchHeader.producerEpoch(batches, at)}`)

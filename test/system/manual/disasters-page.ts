@@ -2,9 +2,9 @@
  * Runs the commands of docs/disasters.md, and those for backups in docs/reference/recovery.md, exactly as written,
  * against a playground on a real PostgreSQL server.
  *
- * The database and the agents are lost together three times, so that no agent observes the loss. The first time, the
- * archive is lost too, and the cluster is restored from a backup. The second time, it is rebuilt from the archive. The third time,
- * the archive completes the old backup. disasters-regions.ts runs the remaining commands.
+ * The database is lost three times. The first time, the agents and the archive are lost too, and the cluster is restored
+ * from a backup. The second time, the agents survive, so the rebuild from the archive is complete. The third time, they are
+ * lost again, and the archive brings the old backup up to date. disasters-regions.ts runs the remaining commands.
  */
 import { strict as assert } from "node:assert"
 import { existsSync, readdirSync } from "node:fs"
@@ -38,7 +38,7 @@ export const disastersPage: SystemTest = {
     const produce = (numbers: string, topic = "orders") =>
       shell(`seq ${numbers} | kcat -P -b "$AGENT" -t ${topic} -X enable.idempotence=true`)
     const consume = (topic: string) => shell(`kcat -C -b ${cluster.bootstrap[2]} -t ${topic} -e -q`)
-    const loseDatabase = async (): Promise<void> => {
+    const loseDatabaseAndAgents = async (): Promise<void> => {
       await cluster.killEverything()
       await shell("dropdb --force meridian")
     }
@@ -49,15 +49,18 @@ export const disastersPage: SystemTest = {
     await produce("101 200")
     // Agents write one restore guard a minute.
     await until("a restore guard", 150_000, () => guardsOf(cluster).some((name) => !guardsBefore.includes(name)))
-    assert.match(await shell(tryIt), /^(\d+) of \1 segments have 3 copies$[^]*segments .* that the log does not know/m)
+    assert.match(
+      await shell(tryIt),
+      /^(\d+) of \1 segments have 3 copies$[^]*^restored: 100 records[^]*^nothing was changed/m
+    )
 
-    await loseDatabase()
+    await loseDatabaseAndAgents()
     deleteArchive(cluster)
     await shell(restore)
     const early = await shell(`meridian agent --config topology.yaml ${firstAgentFlagsOf(cluster).join(" ")}`, [1, 2])
     assert.match(early, /database\.older_than_buckets[^]*meridian metadata recover/)
-    assert.match(await shell(recover), /^100 records are back\nagents can start now$/m)
-    const again = await metadata(["recover", "--config", configOf(cluster)])
+    assert.match(await shell(recover), /^incomplete after [^]*^restored: 100 records[^]*^agents can start now$/m)
+    const again = await metadata(["recover", "--config", configOf(cluster), "--accept-gaps"])
     assert.doesNotMatch(again.text, /later database/)
 
     await cluster.startAgain()
@@ -66,15 +69,20 @@ export const disastersPage: SystemTest = {
     await produce("1 10", "newer")
     assert.match(await shell(checkArchive), /^the archive rebuilds the database$/m)
     await produce("301 400")
-    await loseDatabase()
+    await shell("dropdb --force meridian")
+    await cluster.stop()
     await shell(create)
-    assert.match(await shell(rebuild), /^nothing was changed[^]*^agents can start now$/m)
+    assert.match(await shell(rebuild), /^nothing was changed[^]*^complete: [^]*^agents can start now$/m)
 
     await cluster.startAgain()
     await produce("401 500")
-    await loseDatabase()
+    await loseDatabaseAndAgents()
     await shell(restore)
-    assert.match(await shell(commandsOf(/^meridian metadata recover/)), /^agents can start now$/m)
+    assert.match(
+      await shell(commandsOf(/^meridian metadata recover/), [1]),
+      /^incomplete after [^]*^nothing was changed/m
+    )
+    assert.match(await shell(recover), /the archive replaces its contents[^]*^agents can start now$/m)
 
     await cluster.startAgain()
     assert.equal(await consume("orders"), await shell("seq 1 500"))

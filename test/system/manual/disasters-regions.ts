@@ -1,10 +1,10 @@
 /**
  * Runs the commands of docs/disasters.md that disasters-page.ts omits, against a playground on PostgreSQL with a standby.
- * Only the placeholder `STANDBY` is replaced.
+ * Only the placeholder `STANDBY` is replaced, and `--accept-gaps` is added where the page asks for it.
  *
- * The primary fails, and the standby is promoted. A rebuild then holds a promoted topic until its owner is confirmed.
- * Finally a region is drained, restored, lost, and abandoned. Its evacuation takes 20 minutes, so the test interrupts
- * that command once it reports progress.
+ * The primary fails, and the standby is promoted. An incomplete rebuild then holds a promoted topic until its owner is
+ * confirmed. Finally a region is drained, restored, lost, and abandoned. Its evacuation takes 20 minutes, so the test
+ * interrupts that command once it reports progress.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -63,10 +63,9 @@ export const disastersRegions: SystemTest = {
     await untilArchived(cluster)
     await cluster.killEverything()
     const [, create, rebuild] = shellBlocksOf(page)
-    assert.match(
-      await shell(`dropdb --force meridian\n${create}\n${rebuild}`),
-      /confirm-owner[^]*^agents can start now$/m
-    )
+    assert.match(await shell(`dropdb --force meridian\n${create}\n${rebuild}`, [1]), /^incomplete after /m)
+    const accept = `${rebuild!.trimEnd().split("\n").at(-1)} --accept-gaps`
+    assert.match(await shell(accept), /^held: .*confirm-owner[^]*^agents can start now$/m)
     await cluster.startAgain()
     await shell(commandsOf(/^meridian mirror confirm-owner/))
     await produce("21 30")

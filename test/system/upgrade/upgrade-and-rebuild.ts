@@ -1,8 +1,8 @@
 /**
  * A playground of a released version is upgraded, loses its database, and is rebuilt from the archive.
  *
- * A backup that the release has written is recovered twice: in a copy of the cluster from before the upgrade, which has
- * no archive, and in the rebuilt cluster, whose archive replaces it.
+ * A backup that the release has written is recovered twice: in a copy of the cluster from before the upgrade, without
+ * an archive, and in the rebuilt cluster, whose archive replaces it.
  */
 import { strict as assert } from "node:assert"
 import { appendFileSync, cpSync } from "node:fs"
@@ -10,7 +10,14 @@ import { join } from "node:path"
 import { addUser } from "../../goldens/format-4/writer.ts"
 import { readContents } from "../../integration/cluster-contents.ts"
 import { produce } from "../../integration/requests.ts"
-import { FORMAT_4_COMMIT, FORMAT_5_COMMIT, RELEASED_COMMIT, releasedMeridian } from "../../peers/released-meridian.ts"
+import {
+  FORMAT_4_COMMIT,
+  FORMAT_5_COMMIT,
+  FORMAT_6_COMMIT,
+  RELEASED_COMMIT,
+  releasedMeridian
+} from "../../peers/released-meridian.ts"
+import { deleteArchive } from "../database/delete-archive.ts"
 import { metadata } from "../database/metadata-command.ts"
 import {
   addAccessAndSnapshot,
@@ -18,6 +25,8 @@ import {
   configOf,
   ENFORCED_ACLS,
   readVisibleState,
+  removeGaps,
+  skippedOffsetsOf,
   untilArchived,
   withClient,
   writeDay
@@ -47,10 +56,12 @@ const rebuildOf = (commit: string): SystemTest => ({
 
     const dir = join(context.dir, "without-archive")
     cpSync(cluster.dir, dir, { recursive: true })
-    assert.match(await recoverBackup({ dir }), /^1 records are back$/m)
+    deleteArchive({ dir })
+    const report = await recoverBackup({ dir }, "--accept-gaps")
+    assert.match(report, /^restored: 1 record, /m)
     const recovered = await startPlayground(dir)
     context.onEnd(recovered.stop)
-    assert.deepEqual(await readTopics(recovered), released)
+    assert.deepEqual(removeGaps(await readTopics(recovered), skippedOffsetsOf(report)), released)
     await recovered.killEverything()
 
     // The settings are the last section of the topology file.
@@ -63,13 +74,13 @@ const rebuildOf = (commit: string): SystemTest => ({
     await addAccessAndSnapshot(cluster)
     const upgraded = await readVisibleState(cluster)
     await untilArchived(cluster)
-    await cluster.killEverything()
+    await cluster.stop()
 
     deleteSqlite(cluster.dir)
     await metadata(["rebuild", "--config", configOf(cluster), "--accept"])
     await cluster.startAgain({ program: bundle })
     assert.deepEqual(await readVisibleState(cluster), upgraded)
-    await cluster.killEverything()
+    await cluster.stop()
 
     assert.match(await recoverBackup(cluster), /the archive replaces its contents/)
     await cluster.startAgain({ program: bundle })
@@ -77,11 +88,11 @@ const rebuildOf = (commit: string): SystemTest => ({
   }
 })
 
-export const rebuildsOfReleases = [RELEASED_COMMIT, FORMAT_4_COMMIT, FORMAT_5_COMMIT].map(rebuildOf)
+export const rebuildsOfReleases = [RELEASED_COMMIT, FORMAT_4_COMMIT, FORMAT_5_COMMIT, FORMAT_6_COMMIT].map(rebuildOf)
 
 const readTopics = async (cluster: Cluster) => (await withClient(cluster, (client) => readContents(client))).topics
 
-async function recoverBackup(cluster: Pick<Cluster, "dir">): Promise<string> {
+async function recoverBackup(cluster: Pick<Cluster, "dir">, ...flags: readonly string[]): Promise<string> {
   await restoreSqlite(cluster.dir)
-  return (await metadata(["recover", "--config", configOf(cluster), "--accept"])).text
+  return (await metadata(["recover", "--config", configOf(cluster), "--accept", ...flags])).text
 }
