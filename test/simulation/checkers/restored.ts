@@ -17,6 +17,7 @@ import { RecordCursor } from "#core/records/record-cursor.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
 import { mergeBacklogBytes } from "#replication/rewrite/merge/merge-backlog.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { checkCommittedRead, READ_COMMITTED } from "../transactions/read-committed.ts"
 import { checkRecoveredTransactions, type Recovery } from "../transactions/recovered.ts"
@@ -27,6 +28,7 @@ import { streamOf } from "../engine/prng.ts"
 import { drawEnding, type Ended, endDatabase, failOver, recreateBucket } from "../faults/database-loss.ts"
 import { type Schedule } from "../faults/fault.ts"
 import { Injector } from "../faults/inject.ts"
+import { SCRUB_KNOBS } from "../faults/storage-knobs.ts"
 import { keyOfList } from "../outside/database.ts"
 import { recordKeyOf } from "../placements/residency.ts"
 import { type Simulation } from "../simulation.ts"
@@ -94,11 +96,15 @@ export class Restore {
   /** Runs the rollback, the recovery and the checks. Call this while the workload and the faults are still active. */
   run(injector: Injector): void {
     const { world } = this.#simulation
+    // Only the scrub finds the copies that the command could not write. Scenarios with zones would wait too long for it.
+    const turnBack = changeLimits({ orphanGraceMs: SCRUB_KNOBS.orphanGraceMs! })
     try {
       if (world.failure === undefined) this.#run(injector)
     } catch (error) {
       if (!(error instanceof CheckFailed)) throw error
       world.fail(error.check, error.message, error.facts)
+    } finally {
+      turnBack()
     }
   }
 
