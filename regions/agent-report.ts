@@ -82,6 +82,15 @@ export const SurvivalReport = Schema.Struct({
 })
 export type SurvivalReport = typeof SurvivalReport.Type
 
+/** `PostgresFailover` in core/ports/database-survival.ts describes the fields. */
+const FailoverReport = Schema.Struct({
+  primaryRegion: Schema.NullOr(Schema.String),
+  promotionMs: Schema.NullOr(Count),
+  standbysNeeded: Schema.NullOr(Count),
+  standbyRegions: Schema.Array(Schema.String),
+  reachedRegions: Schema.Array(Schema.String)
+})
+
 export const AgentReport = Schema.Struct({
   version: Schema.String,
   /** The advertised port of the agent's first listener. The `agents` table stores only a plaintext port. */
@@ -116,6 +125,8 @@ export const AgentReport = Schema.Struct({
     refusedWhy: Schema.optionalKey(Schema.String),
     /** The host and port of the server in use. */
     server: Schema.optionalKey(Schema.String),
+    /** Present only on PostgreSQL, if the agent has read it recently. Agents of 0.4.0 omit it. */
+    failover: Schema.optionalKey(FailoverReport),
     /** Present only on CockroachDB. */
     survival: Schema.optionalKey(SurvivalReport)
   }),

@@ -332,6 +332,7 @@ const databaseReport = (
         ? durability.survives === "region"
         : undefined,
     needsStandby: durability.kind === "postgres" ? isRequired : undefined,
+    failover: durability.kind === "postgres" ? durability.failover : undefined,
     survival: survival && survivalReport({ ...survival, isRegionGoalExpected: isRequired })
   })
 }

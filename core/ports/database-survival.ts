@@ -21,11 +21,24 @@ export interface DatabaseSurvival {
   readonly why: string | undefined
 }
 
+/** The facts from which the status predicts whether PostgreSQL accepts commits without a region. */
+export interface PostgresFailover {
+  readonly primaryRegion: string | null
+  /** The primary's setting `meridian.failover_seconds`. Null if nothing is known to promote a standby. */
+  readonly promotionMs: number | null
+  /** The number of standbys that a commit waits for. Null unless they are a quorum (`ANY`) outside the primary's region. */
+  readonly standbysNeeded: number | null
+  /** The region of each connected standby that `synchronous_standby_names` lists by name, if it is known. */
+  readonly standbyRegions: ReadonlyArray<string>
+  /** The regions in which the agent reaches a server. */
+  readonly reachedRegions: ReadonlyArray<string>
+}
+
 /**
  * The largest loss that a committed row is known to survive (backends/metadata/postgres/durability-rule.ts). It is
  * `unknown` if the configuration could not be read recently. `why` explains why it is not `region`, and names the fix.
  */
-export type ServerDurability = { readonly kind: "postgres" | "cockroachdb" } & (
+export type ServerDurability = { readonly kind: "postgres" | "cockroachdb"; readonly failover?: PostgresFailover } & (
   | { readonly survives: "region" }
   | { readonly survives: "server" | "nothing" | "unknown"; readonly why: string }
 )

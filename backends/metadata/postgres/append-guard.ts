@@ -7,7 +7,7 @@
  */
 import { type ServerDurability } from "#core/ports/database-survival.ts"
 import { rowsOf, type Run } from "./database.ts"
-import { type DurabilityPolicy, refusalOf, type Replication, standbyDurability } from "./durability-rule.ts"
+import { type DurabilityPolicy, failoverOf, refusalOf, type Replication, standbyDurability } from "./durability-rule.ts"
 import { refusal } from "./failure.ts"
 import { type PostgresServers } from "./servers.ts"
 import { readReplication } from "./statements.ts"
@@ -15,10 +15,14 @@ import { readReplication } from "./statements.ts"
 export const queryReplication = async (
   run: Run,
   servers: PostgresServers
-): Promise<Replication & { readonly setup: string }> => {
-  const row = rowsOf<{ waitsFor: string; connected: string; region: string | null; setup: string }>(
-    await run(readReplication)
-  )[0]!
+): Promise<Replication & { readonly setup: string; readonly failoverSeconds: string | null }> => {
+  const row = rowsOf<{
+    waitsFor: string
+    connected: string
+    region: string | null
+    setup: string
+    failoverSeconds: string | null
+  }>(await run(readReplication))[0]!
   return { ...row, connected: JSON.parse(row.connected), region: row.region ?? servers.primaryRegion }
 }
 
@@ -45,7 +49,7 @@ export class AppendGuard {
     const durability = standbyDurability(replication, this.policy)
     this.note(durability)
     if (this.policy.isRequired) this.#setup = replication.setup
-    return durability
+    return { ...durability, failover: failoverOf(replication, this.#servers.describe(), this.policy) }
   }
 
   /** Throws a retriable failure if appends are refused. Returns the setup that an append must find, if there is one. */

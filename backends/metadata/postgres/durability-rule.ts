@@ -12,7 +12,8 @@
  * Invariant: a standby that is down never worsens the verdict, because commits then wait for it or for another one.
  */
 import { settingAdvice } from "#core/model/text/setting-advice.ts"
-import { type DatabaseRegions, type ServerDurability } from "#core/ports/database-survival.ts"
+import { type DatabaseServer } from "#core/ports/database-servers.ts"
+import { type DatabaseRegions, type PostgresFailover, type ServerDurability } from "#core/ports/database-survival.ts"
 
 export interface DurabilityPolicy {
   /** The names of the topology's regions. */
@@ -65,6 +66,30 @@ export const standbyDurability = (replication: Replication, policy: DurabilityPo
   return doubts.length < needed ? { kind, survives: "region" } : { kind, survives: "server", why: doubts[0]! }
 }
 
+/**
+ * Collects the facts for the forecast. Unlike the verdict, it counts only the standbys that work now. `*` matches none,
+ * because Patroni lists every standby that it could promote by name.
+ */
+export const failoverOf = (
+  replication: Replication & { readonly failoverSeconds: string | null },
+  servers: ReadonlyArray<Pick<DatabaseServer, "region" | "state">>,
+  policy: DurabilityPolicy
+): PostgresFailover => {
+  const { waitsFor, connected, region: primary, failoverSeconds } = replication
+  const { needed, names } = parseStandbyNames(waitsFor)
+  const isQuorum = /^\s*any\s+\d/i.test(waitsFor) && standbyDurability(replication, policy).survives === "region"
+  const listed = connected.filter((name) => names.includes(name.toLowerCase()))
+  const reached = servers.filter(({ state }) => state === "primary" || state === "standby")
+  return {
+    primaryRegion: primary ?? null,
+    // PostgreSQL accepts any text in a custom setting.
+    promotionMs: /^[1-9]\d{0,4}$/.test(failoverSeconds ?? "") ? Number(failoverSeconds) * 1_000 : null,
+    standbysNeeded: isQuorum ? needed : null,
+    standbyRegions: listed.flatMap((name) => regionOf(name, primary, policy) ?? []),
+    reachedRegions: [...new Set(reached.flatMap(({ region }) => region ?? []))]
+  }
+}
+
 /** The setting is `[FIRST | ANY] N (NAME, …)` or `NAME, …`. The server accepts no other form, and ignores case. */
 const parseStandbyNames = (setting: string): { readonly needed: number; readonly names: ReadonlyArray<string> } => {
   const [, needed = "1", list = setting] = /^\s*(?:first|any)?\s*(\d+)\s*\((.*)\)\s*$/is.exec(setting) ?? []
@@ -91,7 +116,7 @@ const STATEMENT = `or, if no two servers share a region, ${settingAdvice("metada
 /** Returns why a standby may share the primary's region, or undefined if it does not. */
 const doubtAbout = (name: string, primary: string | undefined, policy: DurabilityPolicy): string | undefined => {
   const standby = `the synchronous standby ${JSON.stringify(name)}`
-  const region = regionOf(name, primary === undefined ? policy.regions : [primary, ...policy.regions])
+  const region = regionOf(name, primary, policy)
   if (region !== undefined && region === primary) {
     return `${standby} is in the primary's region, ${primary}: list only standbys of other regions in synchronous_standby_names`
   }
@@ -105,8 +130,12 @@ const doubtAbout = (name: string, primary: string | undefined, policy: Durabilit
 }
 
 /** Returns the region that equals the name, or else the first one whose words the name contains. */
-const regionOf = (name: string, regions: ReadonlyArray<string>): string | undefined =>
-  regions.find((region) => wordsOf(region) === wordsOf(name)) ??
-  regions.find((region) => wordsOf(name).includes(wordsOf(region)))
+const regionOf = (name: string, primary: string | undefined, policy: DurabilityPolicy): string | undefined => {
+  const regions = primary === undefined ? policy.regions : [primary, ...policy.regions]
+  return (
+    regions.find((region) => wordsOf(region) === wordsOf(name)) ??
+    regions.find((region) => wordsOf(name).includes(wordsOf(region)))
+  )
+}
 
 const wordsOf = (name: string): string => `-${name.toLowerCase().replaceAll(/[^a-z0-9]+/g, "-")}-`

@@ -527,6 +527,7 @@ export const readReplication = session(
   "replication",
   `SELECT current_setting('synchronous_standby_names') AS "waitsFor", ${SETUP} AS setup,
      nullif(current_setting('meridian.region', true), '') AS region,
+     current_setting('meridian.failover_seconds', true) AS "failoverSeconds",
      coalesce(json_agg(application_name ORDER BY application_name), '[]')::TEXT AS connected
    FROM pg_stat_replication`
 )

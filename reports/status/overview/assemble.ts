@@ -102,7 +102,7 @@ export const assembleOverview = (given: StatusFacts): Assembled => {
   const database = databaseOf(facts, reports, sequencer)
   const buckets = bucketsOf(facts, reports)
   const regions = topology.regions.map(({ name }) => regionOf(facts, name, sequencer.agent))
-  const standing = standingOf(facts, { sequencer, database, buckets, regions })
+  const standing = standingOf(facts, { sequencer, database, buckets, regions }, databaseViewOf(self.report, reports))
   const roles = rolesOf(facts, reports, sequencer)
   const now = prospectWithout(standing, undefined)
   const { moves } = facts.placement
@@ -207,17 +207,18 @@ const sequencerOf = (
  * agent that reached it most recently. The status then shows this agent as fenced, instead of showing the database as
  * down.
  */
+const databaseViewOf = ({ database: own }: AgentReport, reports: ReadonlyArray<Reporter>): AgentReport["database"] => {
+  const seen = own.silentForMs < statusLimits.readinessStaleMs ? [] : reports.map(({ report }) => report.database)
+  return seen.reduce((best, each) => (each.silentForMs < best.silentForMs ? each : best), own)
+}
+
 const databaseOf = (
   { topology: { metadata }, self, nowMs }: StatusFacts,
   reports: ReadonlyArray<Reporter>,
   sequencer: SequencerStatus
 ): DatabaseStatus => {
   const own = self.report.database
-  const seen = own.silentForMs < statusLimits.readinessStaleMs ? [] : reports.map(({ report }) => report.database)
-  const { silentForMs, latencyMs, fullWhy, server, survival, primaryRegion } = seen.reduce(
-    (best, each) => (each.silentForMs < best.silentForMs ? each : best),
-    own
-  )
+  const { silentForMs, latencyMs, fullWhy, server, survival, primaryRegion } = databaseViewOf(self.report, reports)
   const isAnswering = silentForMs < statusLimits.readinessStaleMs
   const regions = metadata.kind === "postgres" ? metadata.endpoints.map(({ region }) => region) : []
   return {
@@ -387,7 +388,8 @@ const waysOf = ({ topology }: StatusFacts, reports: ReadonlyArray<Reporter>): Re
 
 const standingOf = (
   { topology }: StatusFacts,
-  known: Pick<Overview, "sequencer" | "database" | "buckets" | "regions">
+  known: Pick<Overview, "sequencer" | "database" | "buckets" | "regions">,
+  { failover }: AgentReport["database"]
 ): Standing => ({
   home: topology.home,
   secondary: topology.secondary,
@@ -403,16 +405,17 @@ const standingOf = (
     isAnswering: known.database.isAnswering && known.database.fullWhy === null,
     isStalled: known.database.isCommitting === false,
     regions: known.database.regions,
-    server: serverOf(topology, known.database)
+    server: serverOf(topology, known.database, failover)
   }
 })
 
 const serverOf = (
   { metadata, regions }: StatusFacts["topology"],
-  { kind, survival }: DatabaseStatus
+  { kind, survival }: DatabaseStatus,
+  failover: AgentReport["database"]["failover"]
 ): StandingDatabase["server"] => {
   if (kind !== "postgres") return undefined
-  if (!survival) return { kind }
+  if (!survival) return { kind, failover }
   const primary = regions.filter(({ name }) => databaseNameOf(metadata, name) === survival.primaryRegion)
   return { kind: "cockroachdb", goal: survival.goal, primaryRegions: primary.map(({ name }) => name) }
 }

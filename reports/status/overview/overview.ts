@@ -95,12 +95,14 @@ export interface RegionLoss {
   /**
    * `isUnknown` means that writes might continue: `goOn` is false only because Meridian cannot tell whether the
    * metadata database would survive, or whether clients could fail over. `isByClients` means that `clients` is the reason.
+   * `pauseMs` is about how long PostgreSQL would accept no commit before writes continue. It is 0 for a standby's region.
    */
   readonly writes: {
     readonly goOn: boolean
     readonly why: string | null
     readonly isUnknown?: true
     readonly isByClients?: true
+    readonly pauseMs?: number
   }
   /**
    * `isByPlacement` means that only async and local topics are affected. `writes` describes quorum topics. `isUnchanged`

@@ -4,6 +4,7 @@
  * Every prediction is conservative. Only the number of missing copies in each bucket is known, not which segments they
  * belong to. The prediction assumes the worst case, in which all buckets lack the same segments.
  */
+import { type PostgresFailover } from "#core/ports/database-survival.ts"
 import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type DatabaseSurvivalStatus, type RegionLoss } from "./overview.ts"
 
@@ -93,9 +94,12 @@ const isAnotherDown = ({ regions, buckets }: Standing, lost: string): boolean =>
  * If there is both a reason why writes certainly stop and a reason why they might stop, the certain reason is reported.
  */
 const writesOf = (left: Left): Prospect["writes"] => {
+  const { standing, lost, databaseLoss } = left
   const why = whyNoWrites(left)
-  if (why !== null || left.databaseLoss === undefined) return { goOn: why === null, why }
-  return { goOn: false, why: left.databaseLoss.why, isUnknown: true }
+  if (why !== null) return { goOn: false, why }
+  if (databaseLoss !== undefined) return { goOn: false, why: databaseLoss.why, isUnknown: true }
+  const pauseMs = lost === undefined ? undefined : pauseWithout(standing.database, lost)
+  return { goOn: true, why, ...(pauseMs !== undefined && { pauseMs }) }
 }
 
 const domainsOf = ({ standing }: Left, buckets: ReadonlyArray<StandingBucket>): number =>
@@ -187,6 +191,7 @@ export interface StandingDatabase {
 
 interface PostgresServer {
   readonly kind: "postgres"
+  readonly failover?: PostgresFailover | undefined
 }
 
 interface CockroachCluster extends Pick<DatabaseSurvivalStatus, "goal"> {
@@ -211,8 +216,49 @@ const databaseLossWithout = (
     return { why: `all servers of the metadata database are in ${lost}`, isUnknown: false }
   }
   if (server?.kind === "cockroachdb") return cockroachLoss(server, lost, isAnotherDown)
-  if (server === undefined || (regions.length > 0 && !regions.includes(lost))) return undefined
-  return unknown(`it is not known whether PostgreSQL accepts commits without ${lost}`)
+  if (server === undefined) return undefined
+  const { failover } = server
+  const all = new Set([regions, failover?.primaryRegion ?? [], failover?.standbyRegions ?? []].flat())
+  if (regions.length > 0 && !all.has(lost)) return undefined
+  // Without a list of the servers' regions, the region that is down may have had a server.
+  if (failover === undefined || (regions.length === 0 && isAnotherDown))
+    return unknown(`it is not known whether PostgreSQL accepts commits without ${lost}`)
+  const why = doubtAboutPostgres(failover, lost, all.size)
+  return why === undefined ? undefined : unknown(why)
+}
+
+/**
+ * Returns why PostgreSQL may accept no commits without `lost`. No reason is certain, because Patroni or an operator may
+ * change the standbys. `regionCount` is the number of regions that have a server, including those that are down.
+ */
+const doubtAboutPostgres = (failover: PostgresFailover, lost: string, regionCount: number): string | undefined => {
+  const { primaryRegion, promotionMs, standbysNeeded, standbyRegions, reachedRegions } = failover
+  if (primaryRegion === null) return "the region of PostgreSQL's primary is unknown (meridian.region is not set)"
+  if (standbysNeeded === null) return "PostgreSQL's commits do not wait for a quorum (ANY) of standbys in other regions"
+  const isPrimaryLost = lost === primaryRegion
+  if (isPrimaryLost && promotionMs === null)
+    return "nothing is known to promote a PostgreSQL standby (meridian.failover_seconds is not set)"
+  const standbys = standbyRegions.filter((region) => region !== lost)
+  // The primary lists a failed standby until wal_sender_timeout. Agents must also be able to follow a promotion.
+  const unreached = standbys.find((region) => !reachedRegions.includes(region))
+  if (unreached !== undefined) return `agents reach no PostgreSQL server in ${unreached}`
+  // A promoted standby needs standbys of its own, and none of them may be in its region.
+  const needed = standbysNeeded + (isPrimaryLost ? 1 : 0)
+  if (standbys.length < needed)
+    return `${standbys.length} of ${needed} needed synchronous standbys of PostgreSQL are known to remain`
+  if (isPrimaryLost && new Set(standbys).size < standbys.length)
+    return "a promoted PostgreSQL server may have a synchronous standby in its own region"
+  // Patroni runs no primary without a majority of etcd, which has a member beside each server.
+  const remaining = new Set([primaryRegion, ...standbys].filter((region) => region !== lost)).size
+  if (2 * remaining > regionCount) return undefined
+  return `${remaining} of PostgreSQL's ${regionCount} regions are known to remain, which is not a majority`
+}
+
+/** Returns the pause of a database that survives `lost`. It is undefined unless PostgreSQL has a working server there. */
+const pauseWithout = ({ server }: StandingDatabase, lost: string): number | undefined => {
+  const failover = server?.kind === "postgres" ? server.failover : undefined
+  if (failover?.primaryRegion === lost) return failover.promotionMs ?? undefined
+  return failover?.standbyRegions.includes(lost) ? 0 : undefined
 }
 
 const cockroachLoss = (

@@ -29,7 +29,13 @@ export const problemText = ({ kind, name, text }: StatusProblem): string => {
 }
 
 export const writesText = ({ writes }: Pick<RegionLoss, "writes">): string =>
-  writes.goOn ? writesVerdict(writes) : `${writesVerdict(writes)}: ${writes.why}`
+  writes.goOn ? (pauseText(writes) ?? writesVerdict(writes)) : `${writesVerdict(writes)}: ${writes.why}`
+
+/** Returns undefined unless writes continue through a change of PostgreSQL's servers. */
+export const pauseText = ({ pauseMs }: RegionLoss["writes"]): string | undefined => {
+  if (pauseMs === undefined) return undefined
+  return `writes continue ${pauseMs === 0 ? "with at most a short pause" : `after about ${pauseMs / 1_000} s`}`
+}
 
 export const writesVerdict = ({ goOn, isUnknown, isByClients }: RegionLoss["writes"]): string => {
   if (goOn) return "writes continue"

@@ -114,7 +114,10 @@ const forecastOf = ({ ifRegionLost }: Overview): string => {
   const isOneDown = downCount > 0
   const needed = remaining.filter((loss) => !isHarmless(loss)).map(({ region }) => region)
   if (needed.length === 0) {
-    return `If ${isOneDown ? "another" : "any one"} region failed now, clients would continue to write and read.`
+    const pauses = remaining.flatMap(({ region, writes: { pauseMs } }) =>
+      pauseMs ? ` Losing ${region} would pause writes for about ${pauseMs / 1_000} s.` : []
+    )
+    return `If ${isOneDown ? "another" : "any one"} region failed now, clients would continue to write and read.${pauses.join("")}`
   }
   if (remaining.every((loss) => isHarmless(loss) || (loss.writes.goOn && loss.reads.isByPlacement))) {
     return `Quorum topics would survive the loss of any one region. Losing ${anyOf(needed)} would affect async or local topics.`

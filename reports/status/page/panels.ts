@@ -5,6 +5,7 @@ import {
   clientsText,
   isDown,
   lossTone,
+  pauseText,
   problemText,
   quorumText,
   sequencerText,
@@ -59,7 +60,11 @@ const forecastOf = (loss: RegionLoss): Forecast => {
     reads.why ??
     quorumText(loss) ??
     [clientsText(loss), sequencerText(loss)].filter(Boolean).join(", and ")
-  return { tone: lossTone(loss), verdict: verdictOf(loss), details }
+  return {
+    tone: lossTone(loss),
+    verdict: verdictOf(loss),
+    details: [pauseText(writes), details].filter(Boolean).join("; ")
+  }
 }
 
 const verdictOf = (loss: RegionLoss): string => {

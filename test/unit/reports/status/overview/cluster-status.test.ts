@@ -300,7 +300,7 @@ describe("the database's survival", () => {
     assert.include(headlineOf(status).lead, "It is not known")
   })
 
-  it("is unknown on PostgreSQL, which is not a problem", () => {
+  it("is unknown on PostgreSQL if the agent reports no standbys, which is not a problem", () => {
     const status = statusOf({}, { topology: onServer() })
     assert.strictEqual(status.state, "healthy")
     assert.deepStrictEqual(writesOf(status), ["writes may stop", "writes may stop", "writes may stop"])

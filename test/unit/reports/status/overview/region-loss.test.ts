@@ -121,6 +121,26 @@ describe("without one region", () => {
     assert.include(prospectWithout(withDown("far"), "east").writes, { goOn: false, isUnknown: true })
   })
 
+  it("a region that is down matters to PostgreSQL unless it is known to have no server", () => {
+    const names = [...REGIONS, "south", "far"]
+    const failover = {
+      primaryRegion: "east",
+      promotionMs: 20_000,
+      standbysNeeded: 1,
+      standbyRegions: REGIONS.slice(1),
+      reachedRegions: REGIONS
+    }
+    const withServersIn = (regions: ReadonlyArray<string>): Standing =>
+      standing({
+        regions: names.map((name) => ({ name, liveAgents: name === "far" ? 0 : 1, isFenced: false })),
+        buckets: names.map((name) => bucket(name, { isOut: name === "far" })),
+        bucketSet: { buckets: names, writes: 3, failureDomain: "region" },
+        database: { isAnswering: true, regions, server: { kind: "postgres", failover } }
+      })
+    assert.isTrue(prospectWithout(withServersIn(REGIONS), "east").writes.goOn)
+    assert.include(prospectWithout(withServersIn([]), "east").writes, { goOn: false, isUnknown: true })
+  })
+
   it("zones of one region are lost together, and what has moved on is read from where it went", () => {
     const zones = ["a", "b", "c"].map((zone) => ({ ...bucket("east", { name: zone }), zone }))
     const regional = bucket("west", { name: "regional" })
