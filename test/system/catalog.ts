@@ -76,6 +76,7 @@ import { segmentInspection } from "./storage/segment-inspection.ts"
 import { sparkSnapshot } from "./storage/spark-snapshot.ts"
 import { type SystemTest } from "./system-test.ts"
 import { terraformFolders, terraformModule, terraformRules } from "./terraform/checks.ts"
+import { terraformNodeSettings } from "./terraform/node-settings.ts"
 import { terraformDeployments } from "./terraform/deployment.ts"
 import { rebuildsOfReleases } from "./upgrade/upgrade-and-rebuild.ts"
 import { rollingUpgrade } from "./upgrade/upgrade.ts"
@@ -183,6 +184,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   onExpress,
   terraformRules,
   terraformModule,
+  terraformNodeSettings,
   terraformFolders,
   ...terraformDeployments,
   benchmarkSmoke,
@@ -194,7 +196,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
 export const CI_QUEUES: readonly BackgroundQueue[] = [
   // These tests mostly wait, or use one core.
   {
-    tests: [disastersPage, terraformRules, terraformModule, chartValues, messageSchema],
+    tests: [disastersPage, terraformRules, terraformModule, terraformNodeSettings, chartValues, messageSchema],
     startsWith: postgresStore,
     niceness: 0
   },

@@ -2,8 +2,7 @@
 # hold the key of the cluster's CA, and could use it to become the superuser.
 
 locals {
-  node_common_name = "meridian-database"
-  validity_hours   = 10 * 8766
+  validity_hours = 10 * 8766
 
   secrets = {
     for region in keys(var.nodes) : region => jsonencode({
@@ -51,7 +50,7 @@ resource "tls_cert_request" "node" {
   ip_addresses    = [each.value.address]
 
   subject {
-    common_name = local.node_common_name
+    common_name = local.layout.common_name
   }
 }
 

@@ -1,17 +1,22 @@
 # The configuration and the start-up script of each database node. Nothing here depends on AWS's provider, so the outage test
-# (test/system/outages) applies this module and runs the result.
+# (test/system/outages) applies this module and runs the result. The values are in settings/.
 
 locals {
-  ports = { postgres = 5432, patroni = 8008, etcd = 2379, etcd_peers = 2380, empty_disk = 2381 }
+  layout = yamldecode(file("${path.module}/settings/layout.yaml"))
+  ports  = local.layout.ports
 
-  paths = {
-    ca       = "/etc/meridian/secrets/ca.crt"
-    cert     = "/etc/meridian/secrets/node.crt"
-    key      = "/etc/meridian/secrets/node.key"
-    secrets  = "/etc/meridian/secrets"
-    etcd     = "/var/lib/meridian/etcd"
-    postgres = "/var/lib/meridian/postgres"
-    reporter = "/var/lib/meridian/journal.cursor"
+  settings = {
+    for region, node in var.nodes : region => yamldecode(templatefile("${path.module}/settings/node.yaml", merge(local.layout, {
+      cluster   = var.name
+      region    = region
+      address   = node.address
+      addresses = values(var.nodes)[*].address
+      wal_mib   = var.disk_gib * 1024 / 4
+    })))
+  }
+
+  patroni = {
+    for region, settings in local.settings : region => merge(settings.patroni, { for name in ["bootstrap"] : name => settings[name] if region == var.founder })
   }
 
   files = {
@@ -25,14 +30,14 @@ locals {
           founder    = var.founder
           addresses  = { for other, each in var.nodes : other => each.address }
           ports      = local.ports
-          paths      = local.paths
-          etcd_flags = local.etcd_flags[region]
+          paths      = local.layout.paths
+          etcd_flags = local.settings[region].etcd
 
-          cluster_settings = { maximum_lag_on_failover = local.cluster_settings.maximum_lag_on_failover }
+          cluster_settings = { maximum_lag_on_failover = local.settings[region].bootstrap.dcs.maximum_lag_on_failover }
         }))
       },
     )
   }
 
-  start_scripts = { for region, files in local.files : region => templatefile("${path.module}/start.sh.tftpl", { files = files }) }
+  start_scripts = { for region, files in local.files : region => templatefile("${path.module}/start.sh.tftpl", { files = files, region = region }) }
 }

@@ -4,7 +4,7 @@ variable "name" {
 }
 
 variable "nodes" {
-  description = "The nodes by region: each node's IPv4 address, the secret from which it reads its entry of the output `secrets`, and its log group."
+  description = "The three nodes by region: each node's IPv4 address, the secret from which it reads its entry of the output `secrets`, and its log group."
   type        = map(object({ address = string, secret_id = string, log_group = string }))
 }
 

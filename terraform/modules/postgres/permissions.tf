@@ -1,4 +1,15 @@
 # A node can read its secret and write its logs. Both are in the node's own region, so it starts while any other region is down.
+# It can also accept Session Manager's sessions. AWS's managed policy for that is not used, because it can read every SSM parameter.
+
+locals {
+  session_actions = [
+    "ssm:UpdateInstanceInformation",
+    "ssmmessages:CreateControlChannel",
+    "ssmmessages:CreateDataChannel",
+    "ssmmessages:OpenControlChannel",
+    "ssmmessages:OpenDataChannel",
+  ]
+}
 
 resource "aws_secretsmanager_secret" "node" {
   for_each = var.nodes
@@ -34,6 +45,7 @@ resource "aws_iam_role_policy" "node" {
     Statement = [
       { Effect = "Allow", Action = ["secretsmanager:GetSecretValue"], Resource = values(aws_secretsmanager_secret.node)[*].arn },
       { Effect = "Allow", Action = ["logs:CreateLogStream", "logs:PutLogEvents"], Resource = formatlist("%s:*", values(aws_cloudwatch_log_group.node)[*].arn) },
+      { Effect = "Allow", Action = local.session_actions, Resource = "*" },
     ]
   })
 }

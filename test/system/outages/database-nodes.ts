@@ -29,6 +29,7 @@ await createNetwork()
 const cluster = new PatroniCluster([home, west, eu], process.argv[2]!)
 await startWithoutStandbys()
 await checkNewCluster()
+await checkFailoverSetting()
 await checkAuthentication()
 await checkStrictCommits()
 await replaceEachMachine()
@@ -67,6 +68,30 @@ async function checkNewCluster(): Promise<void> {
     return (await cluster.changeSettings({ ttl: 20 }))["maximum_lag_on_failover"] === 2 ** 40
   })
   say("three empty machines have formed a cluster")
+}
+
+/** Agents read this setting for their forecast. */
+async function checkFailoverSetting(): Promise<void> {
+  const readServer = async (host: Host) => {
+    const columns = "current_setting('meridian.failover_seconds', true) AS seconds, pg_postmaster_start_time() AS start"
+    return (await sql(cluster.urlOf(host), `SELECT ${columns}`))[0]!
+  }
+  const readServers = () => Promise.all([home, west, eu].map(readServer))
+  const before = await readServers()
+  const untilSeconds = (expected: string) =>
+    until(`meridian.failover_seconds is "${expected}" on every server`, async () => {
+      await cluster.report(west)
+      return (await readServers()).every(({ seconds }) => (seconds ?? "") === expected)
+    })
+  await untilSeconds("20")
+  await cluster.changeSettings({ pause: true })
+  await untilSeconds("")
+  await cluster.changeSettings({ pause: null, ttl: 25 })
+  await untilSeconds("25")
+  await cluster.changeSettings({ ttl: 20 })
+  await untilSeconds("20")
+  assert.deepEqual(await readServers(), before, "no server has restarted")
+  say("the failover setting follows Patroni's lease, and is absent while Patroni is paused")
 }
 
 async function checkAuthentication(): Promise<void> {

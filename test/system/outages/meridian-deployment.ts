@@ -7,6 +7,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { constants, getPriority } from "node:os"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
+import { isDeepStrictEqual } from "node:util"
 import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { run, type Running, start, setNiceness, stop } from "../../peers/child-process.ts"
 import { ACCESS_KEY_ID, SECRET_ACCESS_KEY } from "../../peers/object-stores/s3-fake.ts"
@@ -84,6 +85,8 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
   const endpoints = REGIONS.map((region) => ({ region, url: database.urlOf(hostOf(region)) }))
   writeFileSync(join(dir, "topology.yaml"), JSON.stringify({ ...TOPOLOGY, metadata: { endpoints } }))
   await Promise.all(agents.map((agent) => agent.start()))
+  // An agent of the previous release does not know the database's failover.
+  if (patroni === "fastest" && bundles.first === bundles.present) await agents[0]!.untilWritesWouldContinue()
   return {
     bootstrapOf,
     createTopic: (topic, partitions) => createTopic(bootstrapOf("home"), topic, partitions, 1),
@@ -194,6 +197,16 @@ class Agent {
     return await until(describe, DEADLINE_MS, async () => {
       status = await this.readStatus()
       return status?.state === "healthy" ? status : await sleep(POLL_MS, undefined)
+    })
+  }
+
+  async untilWritesWouldContinue(): Promise<void> {
+    let writes: unknown
+    const describe = (): string => `the forecast says that writes continue: ${JSON.stringify(writes)}`
+    const expected = [20_000, 0, 0].map((pauseMs) => ({ goOn: true, why: null, pauseMs }))
+    await until(describe, DEADLINE_MS, async () => {
+      writes = (await this.readStatus())?.ifRegionLost.map((loss) => loss.writes)
+      return isDeepStrictEqual(writes, expected) || (await sleep(POLL_MS, false))
     })
   }
 

@@ -8,7 +8,10 @@ import { BlockList } from "node:net"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { assert, it } from "vitest"
+import { stringify } from "yaml"
 import { packageRoot, version } from "../../../bin/version.ts"
+import { renderNodeSettings } from "../../peers/postgres/node-settings.ts"
+import { keptEqual } from "../../support/generated-docs.ts"
 
 const ROOT = fileURLToPath(packageRoot)
 const PAGES = globSync(["README.md", "docs/**/*.md", "terraform/**/README.md"], { cwd: ROOT })
@@ -30,6 +33,23 @@ const containsStartOf = (cidr: string, other: string): boolean => {
 it("image tags and package files have the current version", () => {
   const named = PAGES.flatMap((page) => findAll(read(page), /meridian[:-](\d+\.\d+\.\d+)/g))
   assert.deepEqual([...new Set(named)], [version])
+})
+
+it("the guide's Patroni settings are those of the database nodes", () => {
+  const addresses = ["10.1.0.9", "10.2.0.9", "10.3.0.9"] as const
+  const node = { cluster: "orders", region: "us-east-1", address: addresses[0], addresses, wal_mib: 19_200 }
+  const { patroni, bootstrap } = renderNodeSettings(node)
+  const example = stringify({
+    name: patroni["name"],
+    bootstrap: { dcs: bootstrap["dcs"], initdb: bootstrap["initdb"] },
+    postgresql: { parameters: { "meridian.region": patroni["postgresql"].parameters["meridian.region"] } },
+    watchdog: patroni["watchdog"]
+  })
+  keptEqual(GUIDE, (page) => {
+    const block = /(?<=in `meridian\.region`:\n\n)(?: {4}.*\n)+/
+    assert.match(page, block)
+    return page.replace(block, example.replaceAll(/^(?=.)/gm, "    "))
+  })
 })
 
 it("the networks of a Terraform example do not overlap", () => {

@@ -44,6 +44,25 @@ run "user_data_is_small_and_has_no_secret" {
   }
 }
 
+run "operators_log_in_without_a_key_or_an_open_port" {
+  assert {
+    condition     = alltrue([for region, script in module.config.start_scripts : strcontains(script, "https://s3.dualstack.${region}.amazonaws.com/amazon-ssm-${region}/")])
+    error_message = "A node would need IPv4 or another region to install the SSM Agent."
+  }
+
+  assert {
+    condition = toset(flatten([for statement in jsondecode(aws_iam_role_policy.node.policy).Statement : statement.Action if statement.Resource == "*"])) == toset([
+      "ssm:UpdateInstanceInformation", "ssmmessages:CreateControlChannel", "ssmmessages:CreateDataChannel", "ssmmessages:OpenControlChannel", "ssmmessages:OpenDataChannel"
+    ])
+    error_message = "The nodes must have exactly the permissions that Session Manager needs."
+  }
+
+  assert {
+    condition     = alltrue([for rule in aws_vpc_security_group_ingress_rule.node : rule.from_port != 22])
+    error_message = "SSH would be open on a node without a key."
+  }
+}
+
 run "the_first_graviton_gets_an_arm_image" {
   command = plan
 

@@ -1,0 +1,14 @@
+# The ports and files of a database node, and the name in its certificate. node.yaml refers to these values.
+
+ports: { postgres: 5432, patroni: 8008, etcd: 2379, etcd_peers: 2380, empty_disk: 2381 }
+
+paths:
+  ca: /etc/meridian/secrets/ca.crt
+  cert: /etc/meridian/secrets/node.crt
+  key: /etc/meridian/secrets/node.key
+  secrets: /etc/meridian/secrets
+  etcd: /var/lib/meridian/etcd
+  postgres: /var/lib/meridian/postgres
+  reporter: /var/lib/meridian/journal.cursor
+
+common_name: meridian-database
