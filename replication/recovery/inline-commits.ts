@@ -11,15 +11,18 @@ import { declinedIdOf, type InlineIdentity, readInlineId } from "#core/log/featu
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
 import { REFUSED, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { batchesOf, type FoundCommit, withTransactions } from "./found-commit.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type SalvageParts } from "./salvage-parts.ts"
-import { type NextSegment, type ReadSegment } from "./segment-loader.ts"
+import { type NextSegment, type ValidCopy } from "./segment-loader.ts"
+import { noteSkippedPack } from "./skipped-ranges.ts"
+import { type StoredSegment } from "./unknown-segments.ts"
 
-type Parts = Pick<SalvageParts, "state" | "ledger">
+type Parts = Pick<SalvageParts, "store" | "state" | "ledger" | "isDryRun">
 
 export class InlineCommits {
   readonly #parts: Parts
@@ -40,7 +43,8 @@ export class InlineCommits {
     while (this.#nextPack !== undefined && this.#mayLackOlder(untilMs)) {
       const pack = yield* this.#nextPack
       if (pack === undefined) this.#nextPack = undefined
-      else this.#add(pack)
+      else if (typeof pack.copy === "string") yield* skipPack(this.#parts, pack.stored, pack.copy)
+      else this.#add(pack.stored, pack.copy)
     }
     const oldest = this.#waiting.at(-1)
     if (oldest === undefined || oldest.command.createdAtMs > untilMs) return undefined
@@ -55,8 +59,7 @@ export class InlineCommits {
     return !isPassed && this.#waitingBytes < recoveryLimits.inlineBytesAhead
   }
 
-  #add({ stored, copy }: ReadSegment): void {
-    if (typeof copy === "string") return this.#parts.ledger.skipped(stored.key, copy)
+  #add(stored: StoredSegment, copy: ValidCopy): void {
     const lacking = new Map<Uuid, { readonly builder: SegmentBuilder; readonly identity: InlineIdentity }>()
     for (const each of copy.summary.runs.flatMap((run) => batchesOf(copy.bytes, run))) {
       // Markers and skipped offsets belong to no commit.
@@ -80,6 +83,11 @@ export class InlineCommits {
     }
     this.#waiting.sort((left, right) => right.command.createdAtMs - left.command.createdAtMs)
   }
+}
+
+const skipPack = (parts: Parts, { key, address }: StoredSegment, why: string): Effect.Effect<void, MetadataError> => {
+  parts.ledger.skipped(key, why)
+  return parts.isDryRun ? Effect.void : noteSkippedPack(parts.store, address.segmentId)
 }
 
 /** Returns whether the log has decided this segment or inline commit, or no longer knows. */

@@ -15,11 +15,12 @@ import { isPackId } from "#core/segment/segment-id.ts"
 import { readExpectations, type ScrubSource } from "#replication/copies/expected.ts"
 import { scrubLimits } from "#replication/copies/limits.ts"
 import { parseRefusedKey, type Refusal, REFUSED_PREFIX } from "./refused-keys.ts"
+import { isSkippedPack } from "./skipped-ranges.ts"
 import { type NextSegments, openListing, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 
 export interface KeptObject extends StoredSegment {
   /**
-   * A `rewritten` segment is the output of a lost rewrite. A `salvaged` one is a pack, or the original of refused
+   * A `rewritten` segment is the output of a lost rewrite. A `salvaged` one is a readable pack, or the original of refused
    * batches, so each of its records is restored or in a refused copy.
    */
   readonly reason: Refusal | "skipped" | "rewritten" | "salvaged"
@@ -121,8 +122,10 @@ const unreferencedOf = (source: ScrubSource, listing: NextSegments): NextPage =>
         bySet.set(bucketSet, { ids, beforeMs: timeRange.beforeMs ?? Infinity, orphansToMs })
       }
       const { ids, orphansToMs } = bySet.get(bucketSet)!
-      const reason = isPackId(segmentId) ? "salvaged" : isOutputId(segmentId) ? "rewritten" : "skipped"
-      if (!ids.has(segmentId)) kept.push({ ...segment, reason, isDeletable: createdAtMs <= orphansToMs })
+      if (ids.has(segmentId)) continue
+      const isSalvaged = isPackId(segmentId) && !(yield* isSkippedPack(source.store, segmentId))
+      const reason = isSalvaged ? "salvaged" : isOutputId(segmentId) ? "rewritten" : "skipped"
+      kept.push({ ...segment, reason, isDeletable: createdAtMs <= orphansToMs })
     }
     return kept
   })

@@ -14,6 +14,7 @@ export class Ledger {
   /** The creation time of the last segment that was submitted. */
   reachedMs: number
   readonly #state: LogState
+  readonly #isResumed: boolean
   #restored = 0
   /** The refused records of each topic. */
   readonly #refused = new Map<Refusal, Tally<Uuid>>()
@@ -23,7 +24,8 @@ export class Ledger {
   readonly #extended = new Map<Uuid, number>()
   #transactionLines: ReadonlyArray<string> = []
 
-  constructor(state: LogState) {
+  constructor(state: LogState, isResumed: boolean) {
+    this.#isResumed = isResumed
     this.#state = state
     this.reachedMs = state.timeMs
   }
@@ -64,11 +66,12 @@ export class Ledger {
       ...(this.mirroredSegments === 0 ? [] : [`skipped: ${plural(this.mirroredSegments, "segment")} ${OF_MIRRORS}`])
     ]
     return [
+      ...(this.#isResumed ? [RESUMED] : []),
       `offsets: every partition, except those of mirror topics, skips ${skipCount} offsets, so that none is used twice`,
       `restored: ${plural(this.#restored, "record")}, after the skipped offsets`,
       ...Array.from(this.#extended, ([topicId, before]) => this.#extendedText(topicId, before)),
       ...kept,
-      ...(kept.length === 0 ? [] : [KEPT]),
+      ...(kept.length === 0 && !this.#isResumed ? [] : [KEPT]),
       ...this.#state
         .topics()
         .flatMap((topic) => unconfirmedProblem(topic) ?? [])
@@ -99,6 +102,8 @@ export class Ledger {
 const namesText = (names: ReadonlyArray<string>): string =>
   firstItemsText(names.slice(0, recoveryLimits.namesListed), names.length)
 
+const RESUMED =
+  "resumed: the next lines omit what the interrupted command has restored, refused, aborted and created. Look for topics named recovered-ID"
 const OF_MIRRORS = "of mirrors, which copy their records again"
 const KEPT = "refused and skipped records stay in the buckets: `meridian metadata refused` lists and exports them"
 const OF_LOST_TOPICS = "restart: the consumers of any topic that was created, extended or promoted after that time"

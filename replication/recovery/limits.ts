@@ -9,14 +9,15 @@ export const recoveryLimits = {
   entrySpanMs: 10_000,
   /** The size of the inline commits that are read ahead of the segments. */
   inlineBytesAhead: 64 * MiB,
-  /** The assumed maximum difference between the agents' clocks. It affects only the order of salvaged records. */
+  /** The assumed maximum difference between the agents' clocks. */
   clockSkewMs: 15_000,
   /**
    * Partitions skip this many offsets for each started `skipSpanMs` since the end of the log. That is 10 million a second,
-   * which is more than a cluster can write.
+   * which is more than a cluster can write. The span is shorter than the wait for old agents, so the count also covers the
+   * offsets that rebuilds in the lost rows have skipped.
    */
-  offsetsSkipped: 1_000_000_000,
-  skipSpanMs: 100_000,
+  offsetsSkipped: 100_000_000,
+  skipSpanMs: 10_000,
   /** The most names in one line of the report. */
   namesListed: 20,
   /** A step reports its progress this often. */

@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { LOST_BATCHES_FORMAT } from "#core/log/features/lost-rows/feature.ts"
+import { LOST_BATCHES_FORMAT, type SkipOffsets } from "#core/log/features/lost-rows/feature.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { SHARE_FLOORS_FORMAT } from "#core/log/features/share-floors/feature.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
@@ -12,8 +12,10 @@ import { buildLostStartsNote } from "#core/log/features/shares/lost-starts.ts"
 import { buildEvictionFence } from "#core/log/features/transactions/evicted-producers.ts"
 import { type AbortTransaction, type WriteAbortMarker } from "#core/log/features/transactions/format.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { assert } from "#core/model/assert.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -25,14 +27,33 @@ type Changing = Effect.fn.Return<void, RecoveryFailed>
 export const skipCountOf = (spanMs: number): number =>
   Math.max(1, Math.ceil(spanMs / recoveryLimits.skipSpanMs)) * recoveryLimits.offsetsSkipped
 
-/** No offset of the lost rows is used again, so a consumer that has read them skips no new record. */
-export const skipOffsets = Effect.fnUntraced(function* (
-  { recovery, skipCount: count }: SalvageParts,
-  all: ReadonlyArray<PartitionState>
-): Changing {
-  const places = all.map(({ topic: { topicId }, partition }) => ({ topicId, partition }))
-  for (const partitions of chunksOf(places, logLimits.markersPerEntry))
-    yield* recovery.submit({ kind: "skip-offsets", partitions, count })
+export const buildSkip = (partitions: ReadonlyArray<PartitionState>, count: number): SkipOffsets => ({
+  kind: "skip-offsets",
+  partitions: partitions.map(({ topic: { topicId }, partition }) => ({ topicId, partition })),
+  count
+})
+
+/** This reserved broker stores the number of the last loss of rows, and how many partitions have skipped offsets for it. */
+const SKIPS_RESOURCE: ConfigResource = { type: "broker", name: "skipped-offsets" }
+
+/**
+ * No offset of the lost rows is used again, so a consumer that has read them skips no new record. A resumed command does
+ * not skip twice, because a later rebuild from an older backup would not cover that.
+ */
+export const skipOffsets = Effect.fnUntraced(function* ({ state, recovery, skipCount, loss }: SalvageParts): Changing {
+  const topics = state.storedTopics().toSorted((left, right) => (left.topicId < right.topicId ? -1 : 1))
+  const all = topics.flatMap((topic) => topic.partitions)
+  const noted = state.configsOf(SKIPS_RESOURCE)
+  for (let done = noted.get("loss") === String(loss) ? Number(noted.get("partitions")) : 0; done < all.length;) {
+    const some = all.slice(done, (done += logLimits.markersPerEntry))
+    // The salvage adds partitions, so the last count must exceed all later ones.
+    const count = done < all.length ? done : Number.MAX_SAFE_INTEGER
+    const note = new Map(Object.entries({ loss: String(loss), partitions: String(count) }))
+    yield* recovery.submitAll([
+      buildSkip(some, skipCount),
+      buildConfigure(SKIPS_RESOURCE, state.configsOf(SKIPS_RESOURCE), note)
+    ])
+  }
 })
 
 /**

@@ -15,7 +15,9 @@
  * and run again could not tell otherwise that the topic needs one.
  */
 import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
 import { lastPromotionOf, linkOf, mirrorNameOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -53,12 +55,11 @@ export const holdSealedTopics = Effect.fnUntraced(function* ({ state, recovery }
  * their number and order. This follows the salvage, because a held topic accepts no records.
  */
 export const endFeeds = Effect.fnUntraced(function* ({ state, recovery }: SalvageParts): Changing {
-  for (const topic of state.topics()) {
+  const commands = state.topics().flatMap((topic) => {
     const promotion = promotionOf(state, topic)
-    if (promotion?.isFedBack !== true) continue
-    yield* recovery.submit(buildHold(topic, promotion.mirror))
-    yield* recovery.submit(buildFeedEnd(state, promotion))
-  }
+    return promotion?.isFedBack === true ? [buildHold(topic, promotion.mirror), buildFeedEnd(state, promotion)] : []
+  })
+  for (const some of chunksOf(commands, logLimits.commandsPerEntry)) yield* recovery.submitAll(some)
 })
 
 const buildHold = (topic: TopicState, mirror: string): ReturnType<typeof buildConfigure> =>

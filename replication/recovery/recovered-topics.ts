@@ -3,7 +3,10 @@
  * topic's id and not its name, so the name comes from `--topic-name`, or is `recovered-ID`.
  */
 import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
+import { type CreatePartitions, type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type OrProblem } from "#core/model/problem.ts"
@@ -11,7 +14,7 @@ import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
 import { PLACEMENT_CONFIG, placementText, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type FoundCommit } from "./found-commit.ts"
-import { skipOffsets } from "./precautions.ts"
+import { buildSkip } from "./precautions.ts"
 import { type SalvageError, type SalvageParts } from "./salvage-parts.ts"
 
 type TopicNames = SalvageParts["topicNames"]
@@ -60,27 +63,36 @@ export const createMissingPartitions = Effect.fnUntraced(function* (
   parts: SalvageParts,
   commits: ReadonlyArray<FoundCommit>
 ): Effect.fn.Return<void, SalvageError> {
-  const { state, recovery, ledger, topicNames } = parts
-  const lacking = commits.flatMap(({ command, bucketSet }) =>
-    command.runs.flatMap(({ topicId, partition }) =>
-      state.topicById(topicId)?.partitions[partition] === undefined ? [{ topicId, partition, bucketSet }] : []
-    )
+  const { state, recovery, ledger, skipCount } = parts
+  const places = commits.flatMap(({ command, bucketSet }) =>
+    command.runs.flatMap(({ topicId, partition }) => {
+      const topic = state.topicById(topicId)
+      // With more partitions than its source, a mirror would conclude that the source's topic was recreated.
+      const isReady = isMirrored(topic) || (topic?.partitions[partition]?.highWatermark ?? 0) > 0
+      return isReady ? [] : [{ topicId, partition, bucketSet }]
+    })
   )
-  for (const [topicId, places] of Map.groupBy(lacking, (place) => place.topicId)) {
-    // With more partitions than its source, the mirror would conclude that the source's topic was recreated.
-    if (isMirrored(state.topicById(topicId))) continue
-    const partitions = 1 + places.reduce((highest, { partition }) => Math.max(highest, partition), 0)
-    const known = state.topicById(topicId)?.partitions.length ?? 0
-    const name = topicNames.get(topicId) ?? `recovered-${topicId}`
-    const region = places.map(({ bucketSet }) => regionOfLocalSet(bucketSet)).find((each) => each !== undefined)
-    const pin = region === undefined ? [] : [[PLACEMENT_CONFIG, placementText({ kind: "local", region })] as const]
-    yield* known > 0
-      ? recovery.submit({ kind: "create-partitions", topicId, partitions, mayBeDone: false })
-      : recovery.submit({ kind: "create-topic", topicId, name, partitions, configs: [...KEEP_ALL_RECORDS, ...pin] })
-    const added = state.topicById(topicId)?.partitions.slice(known) ?? []
-    if (added.length === 0) continue
-    ledger.partitionsAdded(topicId, known)
-    yield* recovery.clearPages(added)
-    yield* skipOffsets(parts, added)
-  }
+  const byTopic = Map.groupBy(places, (place) => place.topicId)
+  const creations = Array.from(byTopic, ([topicId, some]) => buildCreation(parts, topicId, some))
+  for (const some of chunksOf(creations, logLimits.commandsPerEntry)) yield* recovery.submitAll(some)
+  // All other partitions have skipped offsets, so this also finds those that an interrupted command has created.
+  const added = [...byTopic.keys()].flatMap(
+    (topicId) => state.topicById(topicId)?.partitions.filter(({ highWatermark }) => highWatermark === 0) ?? []
+  )
+  for (const { topic, partition } of added) ledger.partitionsAdded(topic.topicId, partition)
+  yield* recovery.clearPages(added)
+  for (const some of chunksOf(added, logLimits.markersPerEntry)) yield* recovery.submit(buildSkip(some, skipCount))
 })
+
+const buildCreation = (
+  { state, topicNames }: SalvageParts,
+  topicId: Uuid,
+  places: ReadonlyArray<{ readonly partition: number; readonly bucketSet: string }>
+): CreateTopic | CreatePartitions => {
+  const partitions = 1 + places.reduce((highest, { partition }) => Math.max(highest, partition), 0)
+  if (state.topicById(topicId) !== undefined) return { kind: "create-partitions", topicId, partitions, mayBeDone: true }
+  const name = topicNames.get(topicId) ?? `recovered-${topicId}`
+  const region = places.map(({ bucketSet }) => regionOfLocalSet(bucketSet)).find((each) => each !== undefined)
+  const pin = region === undefined ? [] : [[PLACEMENT_CONFIG, placementText({ kind: "local", region })] as const]
+  return { kind: "create-topic", topicId, name, partitions, configs: [...KEEP_ALL_RECORDS, ...pin] }
+}

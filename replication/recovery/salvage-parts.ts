@@ -20,6 +20,8 @@ export interface SalvageParts {
   readonly topicNames: ReadonlyMap<Uuid, string>
   /** The database's time. */
   readonly nowMs: number
+  /** The number of this loss of rows (core/log/tail/log-history.ts). */
+  readonly loss: number
   /** The number of offsets that each partition skips. */
   readonly skipCount: number
   /** A dry run changes only the log state in memory. */

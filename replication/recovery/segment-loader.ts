@@ -111,11 +111,13 @@ export const makeDurable = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<string>, ObjectStoreError> {
   const holders = [...validBuckets]
   const isMoved = holders.some(({ name }) => set.moves?.to.includes(name) === true)
-  for (const bucket of buckets) {
+  let failure: ObjectStoreError | undefined
+  for (const bucket of buckets.filter((each) => set.buckets.includes(each.name) && !holders.includes(each))) {
     if (isMoved || hasQuorum(set, holders)) break
-    if (set.buckets.includes(bucket.name) && !holders.includes(bucket)) holders.push(bucket)
+    const put = isDryRun ? Result.void : yield* Effect.result(putOrReplace(bucket, key, [bytes]))
+    if (Result.isSuccess(put)) holders.push(bucket)
+    else failure = put.failure
   }
-  const added = isDryRun ? [] : holders.slice(validBuckets.length)
-  yield* Effect.forEach(added, (bucket) => putOrReplace(bucket, key, [bytes]), { concurrency: "unbounded" })
+  if (failure !== undefined && !hasQuorum(set, holders)) return yield* failure
   return holders.map(({ name }) => name).filter((name) => isMemberOf(set, name))
 })

@@ -8,6 +8,7 @@
  */
 import { Effect } from "effect"
 import { readLosses } from "#core/log/tail/log-history.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type TimeRange } from "./unknown-segments.ts"
@@ -62,3 +63,12 @@ export const readSkippedRanges = Effect.fnUntraced(function* (
 
 export const isInRange = (ranges: ReadonlyArray<TimeRange>, { createdAtMs }: SegmentAddress): boolean =>
   ranges.some(({ fromMs, untilMs }) => fromMs <= createdAtMs && createdAtMs <= untilMs)
+
+const packName = (segmentId: Uuid): string => `recovery/skipped-pack/${segmentId}`
+
+/** The records of any other pack in a range are restored or refused. */
+export const noteSkippedPack = (store: Store, segmentId: Uuid): Effect.Effect<void, MetadataError> =>
+  store.noteProgress({ name: packName(segmentId), value: 1 })
+
+export const isSkippedPack = (store: Pick<Store, "progress">, segmentId: Uuid): Effect.Effect<boolean, MetadataError> =>
+  Effect.map(store.progress(packName(segmentId)), (value) => value > 0)

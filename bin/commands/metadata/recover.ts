@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { needsMigration } from "#core/log/migrate/migration.ts"
-import { acceptLoss, openLoss } from "#core/log/tail/log-history.ts"
+import { acceptLoss, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { cutAfter, type LogRecovery, makeLogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -62,7 +62,8 @@ export const rehearseSalvage = Effect.fnUntraced(function* (log: OpenedLog, verd
   const recovery = yield* makeRecovery(log, true)
   if (needsMigration(log.tail.state)) yield* recovery.begin
   yield* admitBuckets(log, log.tail.state, recovery)
-  return yield* makeUpForLoss(log, { recovery, verdict, isDryRun: true, isResumed: false })
+  const isResumed = (yield* readVerdict(log.store, SHARD)) !== undefined
+  return yield* makeUpForLoss(log, { recovery, verdict, isDryRun: true, isResumed })
 })
 
 /** The agents of all earlier databases must have stopped, and the log must end with its last row. */
@@ -112,15 +113,15 @@ const makeUpForLoss = Effect.fnUntraced(function* (log: OpenedLog, attempt: Atte
   const { state } = tail
   const nowMs = Math.ceil(yield* store.now)
   const skipCount = Precautions.skipCountOf(nowMs - attempt.verdict.afterMs)
-  const ledger = new Ledger(state)
-  const parts: SalvageParts = { ...log, ...attempt, state, bucketSets: setsOf(log), ledger, nowMs, skipCount }
-  const partitions = state.storedTopics().flatMap((topic) => topic.partitions)
+  const ledger = new Ledger(state, attempt.isResumed)
+  const loss = (yield* readLosses(store, SHARD)).accepted + 1
+  const parts: SalvageParts = { ...log, ...attempt, state, bucketSets: setsOf(log), ledger, nowMs, loss, skipCount }
   const prepare = Effect.all([
     Precautions.protectShareStarts(parts, { hasAllConfigs: followsArchive, isResumed: attempt.isResumed }),
     Precautions.dropUnsealedRewrites(parts),
     holdSealedTopics(parts),
     Precautions.fenceTransactions(parts),
-    Precautions.skipOffsets(parts, partitions)
+    Precautions.skipOffsets(parts)
   ])
   yield* step(report, { label: "aborting transactions and skipping offsets" }, prepare)
   yield* step(report, { label: "salvaging segments", detail: () => ledger.progressText() }, salvage(parts))

@@ -75,7 +75,7 @@ const PRECAUTIONS: ReadonlyArray<Mutation> = [
   {
     name: "offsets-not-skipped",
     doc: "an incomplete log assigns the offsets of the lost rows again",
-    edits: [{ file: RECOVER, find: "Precautions.skipOffsets(parts, partitions)", replace: "Effect.void" }],
+    edits: [{ file: RECOVER, find: "Precautions.skipOffsets(parts)", replace: "Effect.void" }],
     ...after(CRASH),
     caughtBy: ["offsets-once"]
   },

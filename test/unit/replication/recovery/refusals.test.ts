@@ -115,9 +115,11 @@ it("no entry refuses a batch that could not be copied", () => {
   const w = new SalvageWorld().endArchive()
   w.lose([sequenced("a", 0), sequenced("b", 5)])
   w.crash()
-  const end = w.faults.b2.add({ keyPrefix: "meridian-refused/", fault: { kind: "storage-full" } })
+  const ends = [w.faults.b2, w.faults.b3].map((plan) =>
+    plan.add({ keyPrefix: "meridian-refused/", fault: { kind: "storage-full" } })
+  )
   assert.include(w.rebuild(), "FAILED")
-  end()
+  for (const end of ends) end()
   assert.include(w.rebuild(), STARTS)
   assert.deepEqual([w.values(), w.refused()], ["a", ["sequence: b in b1,b2"]])
 })

@@ -23,6 +23,7 @@ import { lowerLimits, SalvageWorld } from "./salvage-world.ts"
 
 const REBUILD = { command: "rebuild", acceptGaps: false } as const
 const { offsetsSkipped, skipSpanMs } = recoveryLimits
+const skipCountIn = (report: string): number => Number(/skips (\d+) offsets/.exec(report)![1])
 const MIRRORED = { [config.MIRROR_CONFIG]: "old" }
 const SEALED = { ...MIRRORED, [config.MIRROR_SEALED_CONFIG]: config.SEALED_DRAINED }
 
@@ -142,9 +143,11 @@ describe("an incomplete rebuild", () => {
     const { w } = startBusy()
     w.lose("b", { holders: ["b1"] })
     w.crash()
-    const end = w.faults.b2.add({ keyPrefix: "segments/", fault: { kind: "storage-full" } })
+    const ends = [w.faults.b2, w.faults.b3].map((plan) =>
+      plan.add({ keyPrefix: "segments/", fault: { kind: "storage-full" } })
+    )
     const [verdict] = /^incomplete after \S+:/m.exec(w.rebuild())!
-    end()
+    for (const end of ends) end()
     w.assertChangesNothing(REBUILD, new RegExp(`${verdict}[^]*FAILED: .*--accept-gaps`))
     assert.isTrue(w.areAgentsBlocked)
   })
@@ -202,9 +205,9 @@ describe("an incomplete rebuild", () => {
     w.pass(2_000)
     w.crash()
     w.lose([produced("b"), produced("new", { partition: 2 })])
-    w.pass(2 * skipSpanMs)
-    const count = 3 * offsetsSkipped
-    assert.include(w.salvage(), `skips ${count} offsets`)
+    w.pass(20 * skipSpanMs)
+    const count = skipCountIn(w.salvage())
+    assert.closeTo(count, 22 * offsetsSkipped, offsetsSkipped)
     assert.deepEqual(w.run(w.log.read()), ["0 a", `${count + 1} b`])
     const ends = w
       .stateOf()
@@ -253,11 +256,12 @@ describe("an incomplete rebuild", () => {
     }
     w.endArchive()
     lowerLimits({ markersPerEntry: 3, commandsPerEntry: 2, residentRunsMax: 4 })
-    assert.include(w.salvage(), "aborted: 5 open transactions")
+    const report = w.salvage()
+    assert.include(report, "aborted: 5 open transactions")
     const state = w.stateOf()
     assert.isEmpty([...state.transactions.values()])
     assert.deepEqual(
-      state.topicByName("wide")!.partitions.map(({ highWatermark }) => highWatermark - offsetsSkipped),
+      state.topicByName("wide")!.partitions.map(({ highWatermark }) => highWatermark - skipCountIn(report)),
       [1, 1, 1, 1, 1, 0, 0, 0, 5]
     )
   })
