@@ -114,6 +114,7 @@ export const COMMANDS = {
   "region abandon": "region-loss",
   "metadata recover": "restore",
   "metadata rebuild": "database-loss",
+  "metadata refused": NO_ACTOR,
   "mirror apply": "mirror",
   "mirror list": "mirror",
   "mirror status": "mirror",

@@ -37,6 +37,9 @@ export interface Command extends Omit<RecoverFlags, "config">, Circumstances {
 const REPORT =
   /^(complete|incomplete|can be missing|restored|created|extended|refused|skipped|held|aborted|restart)\b.*/gm
 
+/** A backup can become older than the delay of garbage collection after the dry run. */
+const AGED = "garbage collection may have deleted their segments since"
+
 /** A command is killed within this time, or after one of this many rows. */
 const [KILL_MS_MAX, KILL_ROWS_MAX] = [25_000, 24]
 
@@ -56,7 +59,7 @@ export const recoverByHandbook = (
     let printed = ""
     const failure = runRecovery(parts, { ...command, ...flags }, (text) => ((printed += text), hear(text)))
     if (world.failure !== undefined) throw world.failure
-    return { failure, report: [...(printed.match(REPORT) ?? [])] }
+    return { failure, report: (printed.match(REPORT) ?? []).filter((line) => !line.includes(AGED)) }
   }
   const before = fingerprintOf(cluster)
   const dryRun = run({ accept: false })
