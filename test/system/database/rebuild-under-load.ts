@@ -80,6 +80,8 @@ const MIRRORED = "orders"
 const HOME = 0
 /** The database is lost when a record was acknowledged this long after the last log object of the archive. */
 const ARCHIVE_LAG_MS = 600
+/** Agents may log this error until the region is abandoned. */
+const LOST_PINNED_SEGMENT = / eventName=repair\.segment_lost .* key="segments\/local=/
 
 type Loss = "alone" | "with the sequencer's region" | "with all agents"
 
@@ -155,7 +157,7 @@ const testOf = (loss: Loss): SystemTest => ({
     const secret = await withClient(cluster, (client) => client.describe("secret"))
     assert.equal(secret.errorCode, errorCodes.TOPIC_AUTHORIZATION_FAILED)
     await untilArchived(cluster)
-    requireNoAgentErrors(cluster)
+    requireNoAgentErrors(cluster, loss === "with the sequencer's region" ? LOST_PINNED_SEGMENT : undefined)
   }
 })
 

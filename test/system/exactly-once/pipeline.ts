@@ -231,10 +231,12 @@ export async function untilProgress(input: NumberedProducer, pipelines: readonly
 }
 
 /** The playground restarts an agent that crashes, so the applications alone would not reveal a crash. */
-export function requireNoAgentErrors({ dir, agents }: Cluster): void {
+export function requireNoAgentErrors({ dir, agents }: Cluster, expected?: RegExp): void {
   if (agents.length === 0) return
   const log = readFileSync(join(dir, "playground-output.log"), "utf8")
-  const errors = warningsOf(log).flatMap(({ level, line }) => (level === "error" ? [line] : []))
+  const errors = warningsOf(log).flatMap(({ level, line }) =>
+    level === "error" && !expected?.test(line) ? [line] : []
+  )
   assert.deepEqual([...errors, ...(log.match(/^playground \| agent .* exited with code .*$/gm) ?? [])], [])
 }
 

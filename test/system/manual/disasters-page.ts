@@ -87,6 +87,10 @@ export const disastersPage: SystemTest = {
     await cluster.startAgain()
     assert.equal(await consume("orders"), await shell("seq 1 500"))
     assert.equal(await consume("newer"), await shell("seq 1 10"))
+    // A salvage writes its own segments only to a quorum, and agents then add the other copies.
+    await until("the cluster is healthy", async () =>
+      /healthy/.test(await shell(commandsOf(/^meridian status/), [0, 1]))
+    )
     assert.match(await shell(check), /healthy[^]*^(\d+) of \1 segments have 3 copies$/m)
     await shell(commandsOf(/^meridian (status|scrub|(metadata|buckets|topology) check)/))
   }
