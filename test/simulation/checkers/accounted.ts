@@ -7,6 +7,7 @@
  * - No record of a local set is restored to a topic that is not pinned there.
  * - Refused objects and skipped segments still exist at the end of the run.
  */
+import { inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
 import { isMirrored, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic, isLocalSet, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
@@ -86,7 +87,7 @@ export class Accounting {
     const { bucketSet, reason } = parseRefusedKey(found.key)!
     if (bucketSet !== (segment?.bucketSet ?? bucketSet))
       throw new CheckFailed("resident", "refused records are in another bucket set", { key: found.key })
-    if (!batch.isSequenced && !mayRefuseAll(rebuilt, batch))
+    if (!batch.isSequenced && !mayRefuseAll(rebuilt, batch) && !mayDecline(rebuilt, this.#loss.lost, batch))
       throw new CheckFailed("accounted", "a batch is refused without a reason", { ...factsOf(batch), reason })
     this.#keptKeys.add(found.key)
     return `refused (${reason})`
@@ -158,8 +159,15 @@ const checkPlaced = (rebuilt: Timeline, batch: CommittedBatch): void => {
 const mayRefuseAll = (rebuilt: Timeline, batch: CommittedBatch): boolean => {
   const topic = rebuilt.state.topicById(batch.topicId)
   if (topic === undefined) return rebuilt.deletedTopicIds.has(batch.topicId)
-  if (isMirrored(topic) || unconfirmedProblem(topic) !== undefined) return true
-  return batch.segmentKey.startsWith(INLINE) ? isLocalSet(bucketSetOfTopic(topic.configs)) : isMisplaced(rebuilt, batch)
+  return isMirrored(topic) || unconfirmedProblem(topic) !== undefined || isMisplaced(rebuilt, batch)
 }
+
+/** The log declines a whole inline commit if one of its topics must not be inline. */
+const mayDecline = ({ state }: Timeline, lost: Timeline, { segmentKey: key }: CommittedBatch): boolean =>
+  key.startsWith(INLINE) &&
+  lost.batches.some(({ segmentKey: other, topicId }) => {
+    const configs = state.topicById(topicId)?.configs
+    return other === key && (configs === undefined || inlineModeOf(state, configs) === "never")
+  })
 
 const factsOf = ({ recordBytes: _recordBytes, ...facts }: CommittedBatch) => facts
