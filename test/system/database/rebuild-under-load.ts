@@ -283,7 +283,11 @@ async function abandonHome(cluster: Cluster): Promise<LostRanges> {
 async function exportRefused(cluster: Cluster): Promise<ReadonlyArray<{ topic: string; value: string }>> {
   const exports = [[], ["--set", `local=${PLAYGROUND_REGIONS[HOME]}`]].map(async (flags, index) => {
     const file = join(cluster.dir, `refused-${index}.jsonl`)
-    await metadata(["refused", "--config", configOf(cluster), "--export", file, ...flags])
+    const { code, text } = await metadata(
+      ["refused", "--config", configOf(cluster), "--export", file, ...flags],
+      [0, 1]
+    )
+    assert(code === 0 || (flags.length === 0 && text.includes("the export does not include pinned records")), text)
     return readFileSync(file, "utf8").split("\n").slice(0, -1)
   })
   return (await Promise.all(exports)).flat().map((line) => JSON.parse(line) as { topic: string; value: string })
