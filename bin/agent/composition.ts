@@ -77,6 +77,7 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 import * as AgentGroupJoin from "#regions/agent-group-join.ts"
 import * as Tiering from "#replication/copies/tiering/tiering.ts"
 import { makeControlPlaneGate } from "./control-plane.ts"
+import { pipelineDepthOf } from "./pipeline-depth.ts"
 import { followPrimary } from "#core/log/sequencer/region-preference.ts"
 import { type WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { type RepairStatus } from "#replication/copies/repair/repairer.ts"
@@ -325,13 +326,9 @@ const commitLog = ({ topology, settings, agent, peerHost, log, gate, durability,
       ...log,
       retentionCheckMs: settings.retentionCheckMs,
       formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
-      pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth
+      pipelineDepth: pipelineDepthOf(topology, durability())
     }
   })
-
-/** SQLite syncs one commit after the other, so concurrent entries would only wait for each other. */
-const commitsSerially = ({ metadata, emulation }: Parts["topology"]): boolean =>
-  metadata.kind === "sqlite" && emulation === undefined
 
 const backgroundWork = ({
   topology,

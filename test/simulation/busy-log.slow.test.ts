@@ -1,72 +1,50 @@
 /**
  * Goal: on a busy log, a small write takes little longer than one commit of the database and the trip to the sequencer.
- * Method: in simulated time, four producers in each region write to an inline topic at random moments. The database
- * commits in 65 to 73 ms, and the other regions are 65 and 80 ms from the sequencer. The network loses no packets.
+ * On CockroachDB, it also waits for the previous commit, but not for the agents' scans.
+ * Method: real agents in simulated time (workload/busy-log.ts).
  */
 import { assert, it } from "@effect/vitest"
-import { Effect, Random } from "effect"
-import { Produce } from "#core/protocol/api/00-produce.ts"
-import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
-import { buildBatch } from "#core/records/build-batch.ts"
-import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
+import { quantile } from "../bench/benchmark.ts"
 import { withLimits } from "../support/limits.ts"
 import { REGIONS } from "./cluster/regions.ts"
-import { ScriptedCluster } from "./database-outage/scripted-cluster.ts"
-import { type SimClient } from "./workload/client.ts"
-import { createTopicsRequest } from "./workload/topics.ts"
+import { type BusyLog, type RunningBusyLog, startBusyLog } from "./workload/busy-log.ts"
 
 const MEDIANS_MS_MAX = [85, 155, 175]
-const MEASURED_MS = 12_000
 
-const produce = Effect.fnUntraced(function* (client: SimClient, latenciesMs: Array<number>) {
-  for (;;) {
-    yield* Effect.sleep(yield* Random.nextBetween(0, 60))
-    const timestampMs = yield* Effect.clockWith((clock) => clock.currentTimeMillis)
-    const records = buildBatch({ records: [{ key: null, value: Buffer.alloc(1_000) }], timestampMs })
-    const topicData = [{ name: "busy", partitionData: [{ index: 0, records }] }]
-    const sentAtMs = yield* monotonicMs
-    const { answer } = yield* client.ask(Produce, 9, {
-      transactionalId: null,
-      acks: -1,
-      timeoutMs: 30_000,
-      topicData
-    })
-    assert.equal(answer.responses[0]!.partitionResponses[0]!.errorCode, 0)
-    latenciesMs.push((yield* monotonicMs) - sentAtMs)
+const onBusyLog = (name: string, options: BusyLog, check: (log: RunningBusyLog) => void): void =>
+  it.effect(
+    name,
+    () => Effect.map(withLimits({ formatUpgradeDelayMs: 0 }), () => check(startBusyLog(options))),
+    300_000
+  )
+
+const checkWritesFor =
+  (measuredMs: number) =>
+  ({ script, writesMs }: RunningBusyLog): void => {
+    const { state } = script.cluster.agents[0]!.running!.log
+    const seqBefore = state.seq
+    script.run(measuredMs)
+    for (const [index, ofRegion] of writesMs.entries()) {
+      const medianMs = quantile(ofRegion, 0.5)
+      assert.isAtMost(medianMs, MEDIANS_MS_MAX[index]!, REGIONS[index])
+      assert.isAtMost(quantile(ofRegion, 0.99), 1.3 * medianMs, REGIONS[index])
+    }
+    assert.isAtMost(state.seq - seqBefore, measuredMs / logLimits.pipelineIntervalMs + logLimits.pipelineBurstRows)
   }
-})
 
-it.effect(
+onBusyLog(
   "small writes on a busy log have a median of 85, 155 and 175 ms at most, and a p99 within 1.3 times that",
-  () =>
-    Effect.map(withLimits({ formatUpgradeDelayMs: 0 }), () => {
-      const script = new ScriptedCluster(1, [1, 1, 1])
-      script.cluster.links.resentChance = 0
-      const admin = script.client(REGIONS[0])
-      const topic = { name: "busy", partitions: 1, configs: { "meridian.inline": "true" } }
-      script.complete(admin.process, admin.ask(CreateTopics, 7, createTopicsRequest([topic])))
-      const latenciesMs = REGIONS.map((region) => {
-        const ofRegion: Array<number> = []
-        for (let count = 0; count < 4; count++) {
-          const client = script.client(region)
-          client.process.fork(Effect.orDie(produce(client, ofRegion)))
-        }
-        return ofRegion
-      })
-      script.run(2_000)
-      const { state } = script.cluster.agents[0]!.running!.log
-      const seqBefore = state.seq
-      for (const ofRegion of latenciesMs) ofRegion.length = 0
-      script.run(MEASURED_MS)
+  { agentsPerRegion: 1 },
+  checkWritesFor(12_000)
+)
 
-      for (const [index, ofRegion] of latenciesMs.entries()) {
-        const sorted = ofRegion.toSorted((left, right) => left - right)
-        const [medianMs, p99Ms] = [0.5, 0.99].map((share) => sorted[Math.floor(share * sorted.length)]!)
-        assert.isAtMost(medianMs!, MEDIANS_MS_MAX[index]!, REGIONS[index])
-        assert.isAtMost(p99Ms!, 1.3 * medianMs!, REGIONS[index])
-      }
-      assert.isAtMost(state.seq - seqBefore, MEASURED_MS / logLimits.pipelineIntervalMs + logLimits.pipelineBurstRows)
-    }),
-  120_000
+onBusyLog(
+  "on CockroachDB, a write with one entry in flight takes less than two commits, however often the agents scan the log",
+  { database: "cockroachdb", agentsPerRegion: 3, barrierPauseMs: 100, settings: { pipelineDepth: 1 } },
+  ({ script, writesMs }) => {
+    script.run(3_000)
+    assert.isAtMost(quantile(writesMs[0]!, 0.5), 130)
+  }
 )

@@ -128,8 +128,12 @@ export class Cluster {
     return preferring(this.agents, ({ roles }) => roles.includes("serve"))
   }
 
-  start(): void {
-    for (const agent of this.agents) agent.start()
+  /** With `spreadMs`, the agents start one after the other, so that their periodic work does not coincide. */
+  start(spreadMs = 0): void {
+    for (const [index, agent] of this.agents.entries()) {
+      if (spreadMs === 0) agent.start()
+      else this.world.after((spreadMs * index) / this.agents.length, undefined, () => agent.start())
+    }
   }
 
   /** Removes the region's agents, bucket and database replica. Returns a function that brings them back. */

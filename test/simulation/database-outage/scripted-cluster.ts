@@ -33,7 +33,11 @@ export class ScriptedCluster {
   groupChanges = 0
   #clients = 0
 
-  constructor(seed: number, agentsPerRegion: ReadonlyArray<number> = [2, 2, 2], plan: Partial<ClusterPlan> = {}) {
+  constructor(
+    seed: number,
+    agentsPerRegion: ReadonlyArray<number> = [2, 2, 2],
+    { startSpreadMs, ...plan }: Partial<ClusterPlan> & { readonly startSpreadMs?: number } = {}
+  ) {
     this.world = new World({ seed, trace: "lines" })
     this.cluster = new Cluster(this.world, {
       agentsPerRegion,
@@ -50,7 +54,7 @@ export class ScriptedCluster {
     this.faults = new Injector(this.cluster, { holder: () => undefined, source: undefined })
     const { database } = this.cluster
     database.watcher = { ...database.watcher, appended: ({ entry }) => this.#appended(entry) }
-    this.cluster.start()
+    this.cluster.start(startSpreadMs)
     this.run(10_000)
     const client = this.client(REGIONS[0])
     const topic = { name: TOPIC, partitions: 3, configs: {} }
