@@ -15,8 +15,8 @@
  * - The state that the load does not change is identical.
  */
 import { strict as assert } from "node:assert"
-import { globSync, mkdirSync, readFileSync, renameSync, statSync } from "node:fs"
-import { join } from "node:path"
+import { globSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs"
+import { basename, join } from "node:path"
 import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ARCHIVE_PREFIX } from "#replication/archive/layout.ts"
@@ -80,6 +80,8 @@ const MIRRORED = "orders"
 const HOME = 0
 /** The database is lost when a record was acknowledged this long after the last log object of the archive. */
 const ARCHIVE_LAG_MS = 600
+/** About two seconds of one producer. */
+const UNARCHIVED_RECORDS = 60
 /** Agents may log this error until the region is abandoned. */
 const LOST_PINNED_SEGMENT = / eventName=repair\.segment_lost .* key="segments\/local=/
 
@@ -230,7 +232,14 @@ async function loseDatabase({ server, cluster, load }: Running, loss: Loss): Pro
     const archivedAtMs = statSync(globSync(logObjects).toSorted().at(-1)!).mtimeMs
     return agent.region === HOME && producer.acknowledged.at(-1)!.atMs > archivedAtMs + ARCHIVE_LAG_MS
   })
-  if (loss === "with all agents") await cluster.killEverything()
+  if (loss === "with all agents") {
+    // Without a rescue, the archive lacks up to 1.5 s. Deleting its newest objects makes such a lag certain.
+    const listLog = (): string[] => globSync(join(cluster.dir, "buckets/*", ARCHIVE_PREFIX, "*/log/*"))
+    const archived = new Set(listLog().map((path) => basename(path)))
+    await producer.acknowledgesMore(UNARCHIVED_RECORDS, deadlineMs)
+    await cluster.killEverything()
+    for (const path of listLog()) if (!archived.has(basename(path))) rmSync(path)
+  }
   if (loss === "with the sequencer's region") {
     cluster.agents[HOME]!.signal("SIGKILL")
     renameSync(bucketDirectory(cluster.dir, HOME), join(cluster.dir, "lost-bucket"))
