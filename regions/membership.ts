@@ -48,6 +48,11 @@ export interface MembershipOptions {
   readonly addresses?: ReadonlyArray<AdvertisedAddress>
   readonly ttlMs: number
   readonly profile: AgentProfile
+  /**
+   * Makes all agents read the list at the same moments of their wall clocks. On CockroachDB, each read between two
+   * renewals makes the later renewal wait for the earlier one, and reads that arrive together do so only once.
+   */
+  readonly alignsReads?: boolean
 }
 
 export class Membership extends Context.Service<
@@ -130,7 +135,7 @@ export const make = Effect.fnUntraced(function* (
   const superseded = yield* Deferred.make<void>()
   // Read the list of agents now. Otherwise a restarted agent would list only itself during its first second.
   yield* refresh(store, state, options.ttlMs)
-  yield* keepAlive({ store, state, superseded, ttlMs: options.ttlMs }).pipe(Effect.forkScoped)
+  yield* keepAlive({ ...options, store, state, superseded }).pipe(Effect.forkScoped)
   const membership = Membership.of({
     self,
     agents: () => state.agents,
@@ -298,8 +303,10 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
   readonly state: State
   readonly superseded: Deferred.Deferred<void>
   readonly ttlMs: number
+  readonly alignsReads?: boolean
 }) {
-  const { store, state, superseded, ttlMs } = membership
+  const { store, state, superseded, ttlMs, alignsReads = false } = membership
+  const [clock, intervalMs] = [yield* Clock.Clock, intervalMsOf(ttlMs)]
   const taken = yield* Deferred.make<void>()
   // Allow at most two renewals at a time, so that one can proceed while another hangs. Each renewal may hold a database
   // connection long after its timeout.
@@ -321,10 +328,14 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
   })
   yield* startBackgroundTask({
     work: Effect.forkChild(renewalUnlessFenced),
-    pauseMs: Math.min(intervalMsOf(ttlMs), regionLimits.renewalIntervalMaxMs),
+    pauseMs: Math.min(intervalMs, regionLimits.renewalIntervalMaxMs),
     pausesFirst: true
   })
-  yield* startBackgroundTask({ work: refresh(store, state, ttlMs), pauseMs: intervalMsOf(ttlMs), pausesFirst: true })
+  yield* startBackgroundTask({
+    work: refresh(store, state, ttlMs),
+    pauseMs: () => intervalMs - (alignsReads ? clock.currentTimeMillisUnsafe() % intervalMs : 0),
+    pausesFirst: true
+  })
   yield* Deferred.await(taken)
   yield* logEvent("agent.name_taken_over", {
     agent: state.self.name,

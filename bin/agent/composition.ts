@@ -77,7 +77,6 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 import * as AgentGroupJoin from "#regions/agent-group-join.ts"
 import * as Tiering from "#replication/copies/tiering/tiering.ts"
 import { makeControlPlaneGate } from "./control-plane.ts"
-import { pipelineDepthOf } from "./pipeline-depth.ts"
 import { followPrimary } from "#core/log/sequencer/region-preference.ts"
 import { type WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { type RepairStatus } from "#replication/copies/repair/repairer.ts"
@@ -297,7 +296,7 @@ const setUpLog = ({ startsAtOldestFormat, settings }: Parts) =>
   )
 
 const membership = (parts: Parts) => {
-  const joined = Membership.layer(membershipOptionsOf(parts))
+  const joined = Membership.layer({ ...membershipOptionsOf(parts), alignsReads: hasLatches(parts) })
   return parts.agentGroup === undefined ? joined : AgentGroupJoin.checked(joined)
 }
 
@@ -326,9 +325,17 @@ const commitLog = ({ topology, settings, agent, peerHost, log, gate, durability,
       ...log,
       retentionCheckMs: settings.retentionCheckMs,
       formatUpgradeDelayMs: settings.formatUpgradeDelayMs,
-      pipelineDepth: pipelineDepthOf(topology, durability())
+      pipelineDepth: commitsSerially(topology) ? 1 : settings.pipelineDepth,
+      avoidsScans: hasLatches({ durability })
     }
   })
+
+/** On CockroachDB, scans and writes of the same rows wait for each other. */
+const hasLatches = ({ durability }: Pick<Parts, "durability">): boolean => durability().kind === "cockroachdb"
+
+/** SQLite syncs one commit after the other, so concurrent entries would only wait for each other. */
+const commitsSerially = ({ metadata, emulation }: Parts["topology"]): boolean =>
+  metadata.kind === "sqlite" && emulation === undefined
 
 const backgroundWork = ({
   topology,

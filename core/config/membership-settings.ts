@@ -21,7 +21,7 @@ export const MEMBERSHIP_SETTINGS = {
     max: portLimits.logRowsAhead,
     doc:
       "The most log entries that the sequencer inserts concurrently, each on its own connection to the database. With 1, " +
-      "a write on a busy log waits for the previous insert. On CockroachDB, the default is 1. SQLite always gets one entry at a time."
+      "a write on a busy log waits for the previous insert. SQLite always gets one entry at a time."
   }),
   isStandbyRequired: boolean({
     name: "metadata.standby.required",

@@ -52,7 +52,7 @@ export class CommitLog extends Context.Service<
     readonly stateLimits?: () => StateLimits
     /**
      * Queries the database for the end of the log, and waits until the log state has reached it. This makes reads
-     * linearizable.
+     * linearizable. On CockroachDB, it may wait for a new entry instead (entry-barriers.ts).
      */
     readonly barrier: Effect.Effect<void, CommitLogError>
     /**

@@ -249,6 +249,12 @@ export const logLimits = {
    * from the database.
    */
   logUpdatePatienceMs: 50,
+  /** The log counts as busy for this long after a client's write (entry-barriers.ts). */
+  logBusyMs: 5_000,
+  /** An agent sends at most one command for its barriers in this interval. */
+  entryBarrierIntervalMs: 50,
+  /** A barrier waits this long for the entry of that command, and then scans the log. */
+  entryBarrierWaitMs: 1_000,
   /** How many callers may wait for a barrier, and for how long. */
   barriersWaiting: 10_000,
   barrierWaitMs: 15_000,

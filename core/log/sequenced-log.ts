@@ -36,6 +36,7 @@ import {
   type ResultOf,
   type SubmittableCommand
 } from "./format/command.ts"
+import { avoidScans, type Barriers } from "./entry-barriers.ts"
 import { logLimits } from "./limits.ts"
 import { makeStateLease, withPinDelay } from "./state-lease.ts"
 import { CommandQueue, type Outcome, SegmentBackPressure } from "./sequencer/command-queue.ts"
@@ -132,6 +133,8 @@ export interface SequencedLogOptions {
   readonly retentionCheckMs?: number
   /** The most entries in flight. */
   readonly pipelineDepth?: number
+  /** True if a scan of the log delays the appends, as on CockroachDB (entry-barriers.ts). */
+  readonly avoidsScans?: boolean
   /** See format-raiser.ts. */
   readonly formatUpgradeDelayMs?: number
 }
@@ -196,7 +199,7 @@ const make = Effect.fnUntraced(function* (
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
   const failover = makeFailoverWatch({ ...common, submitter, broadcaster })
   const parts = { ...common, submitter, inlineSubmitter, segmentSubmitter, held, broadcaster, failover, residentLimits }
-  const log = makeCommitLog(parts, logClock)
+  const log = makeCommitLog(parts, options.avoidsScans === true ? yield* avoidScans(parts) : tail, logClock)
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })
   sequencer.onAppended((rows) => broadcaster.broadcast({ ...logEndOf(tail), rows }))
   yield* Effect.forkScoped(guardedLoop(tail, sequencer.run))
@@ -239,11 +242,15 @@ const followResidentLimits = Effect.fnUntraced(function* (
 })
 
 /** The log without `withPinDelay` and `withWriteHold`, which upkeep does not need. */
-const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"]): CommitLog["Service"] => ({
+const makeCommitLog = (
+  parts: Parts,
+  barriers: Barriers,
+  logClock: FollowedLog["Service"]["logClock"]
+): CommitLog["Service"] => ({
   submit: (command) => submit(parts, command),
   state: parts.tail.state,
-  barrier: parts.tail.barrier,
-  ...makeStateLease(parts),
+  barrier: barriers.barrier,
+  ...makeStateLease({ ...parts, barriers }),
   nowMs: () => logClock.nowMs(),
   databaseMs: () => logClock.databaseMs(),
   steadyMs: () => logClock.steadyMs(),

@@ -5,15 +5,14 @@
  * The agent's own barriers extend the lease, and log-check.ts takes one every second. `withPinDelay` relies on the lease.
  */
 import { type Clock, Effect } from "effect"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { makeLeaseClock } from "#core/runtime/lease-clock.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type CommitLog, type CommitLogError } from "./commit-log.ts"
+import { awaitNewEntry, type Barriers } from "./entry-barriers.ts"
 import { logLimits } from "./limits.ts"
-import { effectOf, type Submitter } from "./sequencer/submitter.ts"
+import { type Submitter } from "./sequencer/submitter.ts"
 import { type LogTail } from "./tail/log-tail.ts"
-import { type Configure } from "./features/configs/format.ts"
 import { type SubmittableCommand } from "./format/command.ts"
 import { type LogState } from "./state/log-state.ts"
 import { type Configs } from "./format/resource.ts"
@@ -21,13 +20,13 @@ import { type Configs } from "./format/resource.ts"
 type Barrier = Effect.Effect<void, CommitLogError>
 
 interface Parts {
-  readonly tail: Pick<LogTail, "ownBarrier">
+  readonly barriers: Pick<Barriers, "ownBarrier">
   readonly submitter: Pick<Submitter, "submit">
   readonly clock: Clock.Clock
 }
 
 export const makeStateLease = ({
-  tail,
+  barriers,
   submitter,
   clock
 }: Parts): Pick<CommitLog["Service"], "ownBarrier" | "lease"> => {
@@ -38,20 +37,10 @@ export const makeStateLease = ({
       const untilMs = nowMs() + logLimits.stateLeaseMs
       return Effect.map(barrier, () => void (endMs = Math.max(endMs, untilMs)))
     })
-  const ownBarrier = extending(tail.ownBarrier)
+  const ownBarrier = extending(barriers.ownBarrier)
   const fallback = Effect.delay(extending(awaitNewEntry(submitter)), logLimits.stateLeaseFallbackMs)
   return { ownBarrier, lease: { isValid: () => nowMs() < endMs, renew: Effect.race(ownBarrier, fallback) } }
 }
-
-/** A command that changes nothing. Sequencers of all versions still append an entry before they respond. */
-const NO_CHANGE: Configure = { kind: "configure", resource: { type: "topic", name: UUID_ZERO }, before: [], after: [] }
-
-/** A barrier that needs only the sequencer. */
-const awaitNewEntry = (submitter: Parts["submitter"]): Barrier =>
-  Effect.callback((resume) => {
-    const withdraw = submitter.submit(NO_CHANGE, (outcome) => resume(Effect.asVoid(effectOf(outcome))))
-    return Effect.sync(withdraw)
-  })
 
 type Submit = CommitLog["Service"]["submit"]
 

@@ -97,6 +97,7 @@ export interface Plan {
   readonly isOtherwiseWell: boolean
   readonly frees: boolean
   readonly isLedAway: boolean
+  readonly database: Scenario["database"]
   readonly awaitsAllAgents: boolean
   readonly hasOperator: boolean
   readonly killsWorkers: boolean
@@ -301,6 +302,7 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
     isOtherwiseWell: scenario.isOtherwiseWell === true,
     frees: scenario.frees === true,
     isLedAway: scenario.isLedAway === true,
+    database: scenario.database,
     awaitsAllAgents: scenario.awaitsAllAgents === true,
     hasOperator: scenario.hasOperator === true,
     hasGeneralWorkload: true,

@@ -198,6 +198,7 @@ class Simulation {
       buckets: plan.buckets,
       laterBuckets: plan.hasOperator ? [{ name: FOURTH, region: FOURTH, zone: FOURTH }] : [],
       isLedAway: plan.isLedAway,
+      database: plan.database,
       isExpected: (event, facts) =>
         this.scrubbing.isReportOfDamage(event, facts) || this.mirroring?.copied.reported(event, facts) === true,
       clockOf: (host) => plan.clocks.get(host)!

@@ -96,6 +96,7 @@ export class LogTail {
   /** The time at which the last log update arrived. */
   private receivedAtMs = Number.NEGATIVE_INFINITY
   private rowsPerRead: number = portLimits.logRowsPerRead
+  private mayPollBeSkipped = (): boolean => false
   private readonly listeners = new Set<AppliedListener>()
   private readonly barriers = new Set<BarrierWait>()
   private readonly pollSoon = Latch.makeUnsafe()
@@ -132,6 +133,11 @@ export class LogTail {
   /** Calls the listener once, when `ended` is set. */
   onEnded(listener: (error: CommitLogError) => void): void {
     this.endListeners.push(listener)
+  }
+
+  /** While the condition holds, the agent polls the database only for rows that it knows to be missing. */
+  skipPollsWhile(condition: () => boolean): void {
+    this.mayPollBeSkipped = condition
   }
 
   /** Applies the rows that are new, and stops at a gap. */
@@ -327,11 +333,22 @@ export class LogTail {
       if (afterMs !== undefined) yield* logEvent("log.read_recovered", { shard: this.state.shard, afterMs })
       if (Result.isSuccess(read)) yield* this.discard(read.success)
       if (Result.isSuccess(read) && read.success.hasMore) continue
-      yield* Effect.raceFirst(Effect.sleep(this.pauseMs()), this.pollSoon.await)
-      // The reported rows are probably in flight to this agent, so a short wait saves a read.
-      if (this.reportedSeq > this.state.seq) yield* Effect.sleep(logLimits.logUpdatePatienceMs)
+      yield* this.awaitNextPoll
     }
     yield* this.report
+  })
+
+  private readonly awaitNextPoll: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
+    for (;;) {
+      yield* Effect.raceFirst(Effect.sleep(this.pauseMs()), this.pollSoon.await)
+      this.pollSoon.closeUnsafe()
+      const { reportedSeq } = this
+      // The reported rows are probably in flight to this agent, so a short wait saves a read.
+      if (reportedSeq > this.state.seq) yield* Effect.sleep(logLimits.logUpdatePatienceMs)
+      const isMissingRows = reportedSeq > this.state.seq || this.barriers.values().some(({ seq }) => seq !== undefined)
+      if (isMissingRows || !this.mayPollBeSkipped()) return
+      yield* this.report
+    }
   })
 
   /** Reads the end of the log for waiting barriers, until the log stops. */
@@ -473,7 +490,7 @@ export class LogTail {
     }
   }
 
-  private isReceivingUpdates(): boolean {
+  isReceivingUpdates(): boolean {
     return monotonicMsOf(this.clock) - this.receivedAtMs < logLimits.logUpdateStaleMs
   }
 

@@ -4,16 +4,16 @@
  * CockroachDB is a model (backends/emulation/latches.ts). The figures do not depend on the machine or its load.
  */
 import { limits } from "#core/model/limits.ts"
-import { startBusyLog } from "../../simulation/workload/busy-log.ts"
+import { type BusyLog, startBusyLog } from "../../simulation/workload/busy-log.ts"
 import { type BenchmarkOptions, type Figures, median, printTable, quantile, rounded } from "../benchmark.ts"
 
-const CASES = [
-  { database: "postgres", agentsPerRegion: 1, settings: { pipelineDepth: 8 } },
-  { database: "cockroachdb", agentsPerRegion: 1, settings: { pipelineDepth: 1 } },
-  { database: "cockroachdb", agentsPerRegion: 12, settings: { pipelineDepth: 1 } },
-  { database: "cockroachdb", agentsPerRegion: 1, settings: { pipelineDepth: 8 } },
-  { database: "cockroachdb", agentsPerRegion: 12, settings: { pipelineDepth: 8 } }
-] as const
+const CASES: ReadonlyArray<BusyLog> = [
+  { database: "postgres", agentsPerRegion: 1 },
+  { database: "postgres", agentsPerRegion: 12 },
+  { database: "cockroachdb", agentsPerRegion: 1 },
+  { database: "cockroachdb", agentsPerRegion: 12 },
+  { database: "cockroachdb", agentsPerRegion: 12, settings: { pipelineDepth: 1 } }
+]
 const BARRIER_PAUSE_MS = 200
 
 export const run = ({ quick }: BenchmarkOptions): Figures => {
@@ -27,7 +27,7 @@ export const run = ({ quick }: BenchmarkOptions): Figures => {
       script.run(quick ? 1_000 : 8_000)
       const [homeMs, nearMs, farMs] = writesMs.map(median) as [number, number, number]
       const measured = { homeMs, p99Ms: quantile(writesMs[0]!, 0.99), nearMs, farMs, barrierMs: median(barriersMs) }
-      const name = `${each.database}, ${3 * each.agentsPerRegion} agents, depth ${each.settings.pipelineDepth}`
+      const name = `${each.database}, ${3 * each.agentsPerRegion} agents${each.settings === undefined ? "" : ", depth 1"}`
       figures[name] = measured
       rows.push([name, ...Object.values(measured).map((ms) => String(rounded(ms, 0)))])
     }

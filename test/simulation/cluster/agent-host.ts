@@ -128,6 +128,7 @@ export class AgentHost implements Place {
           settings,
           roles: this.roles,
           primaryRegion: () => this.#options.database.primaryRegion,
+          isOnCockroachDb: database.kind === "cockroachdb",
           agentGroup: this.#options.agentGroup,
           indexFlusher,
           scrub

@@ -43,6 +43,7 @@ export interface AgentParts {
   readonly workers: Workers
   readonly store: MetadataStore["Service"]
   readonly primaryRegion: () => string | undefined
+  readonly isOnCockroachDb?: boolean
   readonly buckets: ReadonlyArray<Bucket>
   readonly topology: ReturnType<typeof topologyOf>
   readonly settings: Settings
@@ -122,6 +123,7 @@ export const partsOf = ({
   agentGroup,
   scrub,
   primaryRegion,
+  isOnCockroachDb,
   indexFlusher = INDEX_FLUSHER,
   buckets
 }: AgentParts): Composition.AgentParts => {
@@ -144,6 +146,7 @@ export const partsOf = ({
     listeners: listenersOf(region, name),
     ...surroundingsOf({ ...topology, settings: simulated }, buckets, { hasIdentities: true }),
     primaryRegion,
+    ...(isOnCockroachDb === true && { databaseDurability: () => ({ kind: "cockroachdb", survives: "region" }) }),
     log: { indexFlusher },
     startsAtOldestFormat: limits.formatUpgradeDelayMs > 0,
     scrubCheckMs: scrub.lookMs

@@ -25,6 +25,8 @@ export interface Scenario {
   readonly knobs?: Knobs
   /** Settings that override those that the seed selects. */
   readonly settings?: Partial<Settings>
+  /** The default is PostgreSQL. */
+  readonly database?: "cockroachdb"
   /** The average interval at which orphans and damaged copies are planted in buckets. */
   readonly plantMs?: number
   /** Within this time range, one bucket is recreated empty, or is temporarily replaced by another cluster's bucket. */

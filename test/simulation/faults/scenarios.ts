@@ -10,6 +10,7 @@ import { type Knobs } from "../knobs.ts"
 import { type Prng } from "../engine/prng.ts"
 import { migrationScenariosOf } from "../migration/plan.ts"
 import { EARLY_UPGRADE } from "../placements/plan.ts"
+import { ON_COCKROACHDB } from "./cockroachdb-scenario.ts"
 import { type Mix } from "./generate.ts"
 import { type Scenario } from "./scenario.ts"
 import { SCRUB_KNOBS, STORAGE_KNOBS } from "./storage-knobs.ts"
@@ -140,6 +141,7 @@ export const SCENARIOS = {
     knobs: { formatUpgradeDelayMs: 0 },
     settings: { pipelineDepth: 8, flushIntervalMs: 0, putBudgetPerSecond: 0 }
   },
+  cockroachdb: ON_COCKROACHDB,
   failing: {
     doc: "the database fails one agent, mostly the sequencer, and nothing else is wrong: the others go on without it",
     mix: { "database-fails-agent": 1 },

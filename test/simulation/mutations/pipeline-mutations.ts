@@ -6,6 +6,7 @@ import { type Mutation } from "./mutation.ts"
 
 const PIPELINE = "core/log/sequencer/pipeline.ts"
 const LOG_TAIL = "core/log/tail/log-tail.ts"
+const ENTRY_BARRIERS = "core/log/entry-barriers.ts"
 const ROW_CHAIN = "core/log/tail/row-chain.ts"
 
 const appendsAre = (fault: DatabaseFault, chance: number): Schedule[number] => ({
@@ -164,6 +165,29 @@ export const PIPELINE_MUTATIONS: ReadonlyArray<Mutation> = [
       AGENTS_LAG
     ],
     scenario: "pipeline",
+    caughtBy: ["visible-at-once", "high-watermark"]
+  },
+  {
+    name: "barrier-joins-a-sent-command",
+    doc: "a barrier relies on the entry of a command that was sent before the barrier began",
+    edits: [
+      {
+        file: ENTRY_BARRIERS,
+        find: "    next = Deferred.makeUnsafe()\n    yield* FiberSet.run(rounds, Deferred.complete(served, round))\n",
+        replace: `    const isServed = yield* round
+    next = Deferred.makeUnsafe()
+    yield* Deferred.succeed(served, isServed)
+`
+      }
+    ],
+    scenario: "cockroachdb",
+    caughtBy: ["visible-at-once", "high-watermark"]
+  },
+  {
+    name: "barrier-without-its-entry",
+    doc: "a barrier succeeds although the sequencer, which may have been deposed, has not appended its entry",
+    edits: [{ file: ENTRY_BARRIERS, find: "(isServed ? Effect.void : scan)", replace: "Effect.void" }],
+    scenario: "cockroachdb",
     caughtBy: ["visible-at-once", "high-watermark"]
   }
 ]

@@ -23,10 +23,13 @@ export interface BusyLog extends Partial<Pick<ClusterPlan, "database" | "setting
 
 export interface RunningBusyLog {
   readonly script: ScriptedCluster
+  readonly producers: ReadonlyArray<Process>
   /** The latencies of the produce requests, in the order of REGIONS. */
   readonly writesMs: ReadonlyArray<ReadonlyArray<number>>
   /** The latencies of the barriers in the home region. */
   readonly barriersMs: ReadonlyArray<number>
+  /** The latencies of a membership renewal in the home region. */
+  readonly renewalsMs: ReadonlyArray<number>
 }
 
 const produce = Effect.fnUntraced(function* (client: SimClient) {
@@ -46,26 +49,40 @@ export const startBusyLog = ({ agentsPerRegion, barrierPauseMs, ...plan }: BusyL
     ...plan,
     startSpreadMs: 1_000
   })
-  const { agents, links } = script.cluster
+  const { agents, database, links } = script.cluster
   links.resentChance = 0
   const admin = script.client(REGIONS[0])
   const topic = { name: "busy", partitions: 1, configs: { "meridian.inline": "true" } }
   script.complete(admin.process, admin.ask(CreateTopics, 7, createTopicsRequest([topic])))
 
-  const barriersMs: Array<number> = []
-  const writesMs = REGIONS.map((): Array<number> => [])
+  const [barriersMs, renewalsMs, writesMs] = [[], [], REGIONS.map(() => [])] as [number[], number[], number[][]]
+  const producers: Array<Process> = []
   for (const [index, region] of REGIONS.entries()) {
     for (let count = 0; count < 4; count++) {
       const client = script.client(region)
+      producers.push(client.process)
       repeat(client.process, produce(client), 30, writesMs[index]!)
     }
   }
   for (const { process, running, region } of barrierPauseMs === undefined ? [] : agents)
     repeat(process!, running!.log.barrier, barrierPauseMs!, region === REGIONS[0] ? barriersMs : [])
+  const renewal = database.storeOf(admin.process).renew({ ...UNKNOWN_AGENT, session: admin.process.entropy.uuid() }, 0)
+  repeat(admin.process, renewal, 500, renewalsMs)
 
   script.run(2_000)
-  for (const latenciesMs of [barriersMs, ...writesMs]) latenciesMs.length = 0
-  return { script, writesMs, barriersMs }
+  for (const latenciesMs of [barriersMs, renewalsMs, ...writesMs]) latenciesMs.length = 0
+  return { script, producers, writesMs, barriersMs, renewalsMs }
+}
+
+const UNKNOWN_AGENT = {
+  nodeId: 1_000_000,
+  name: "probe",
+  region: "",
+  zone: "",
+  host: "",
+  port: 0,
+  peerHost: "",
+  peerPort: 0
 }
 
 const repeat = (

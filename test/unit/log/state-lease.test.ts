@@ -22,8 +22,8 @@ const runWithin = Effect.fnUntraced(function* (ms: number, effect: Effect.Effect
 
 it.effect("a lease counts from the start of its barrier", () =>
   Effect.gen(function* () {
-    const tail = { ownBarrier: Effect.sleep(stateLeaseMs - 1) }
-    const { ownBarrier, lease } = makeStateLease({ tail, clock: yield* Clock.Clock })
+    const barriers = { ownBarrier: Effect.sleep(stateLeaseMs - 1) }
+    const { ownBarrier, lease } = makeStateLease({ barriers, clock: yield* Clock.Clock })
     yield* runWithin(stateLeaseMs - 1, ownBarrier)
     assert.isTrue(lease.isValid())
     yield* TestClock.adjust(1)
@@ -33,11 +33,11 @@ it.effect("a lease counts from the start of its barrier", () =>
 
 it.effect.each([true, false])("the sequencer renews a lease only if its entry is applied (%s)", (isApplied) =>
   Effect.gen(function* () {
-    const tail = { ownBarrier: Effect.fail(unavailable("definite", "the database is down")) }
+    const barriers = { ownBarrier: Effect.fail(unavailable("definite", "the database is down")) }
     const submitter = {
       submit: (_, resume) => resume(isApplied ? { result: {} } : { error: unavailable("indefinite", "") })
     }
-    const { lease } = makeStateLease({ tail, submitter, clock: yield* Clock.Clock })
+    const { lease } = makeStateLease({ barriers, submitter, clock: yield* Clock.Clock })
     yield* runWithin(stateLeaseFallbackMs, lease.renew)
     assert.strictEqual(lease.isValid(), isApplied)
   })

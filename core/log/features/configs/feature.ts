@@ -113,6 +113,8 @@ export const CONFIGS: LogFeature<{
       result,
       check: assertConfigure,
       bytesMax: configureBytesMax,
+      // The command of a barrier (entry-barriers.ts) has no effect in any state.
+      isPipelined: ({ before, after }) => before.length + after.length === 0,
       decide: configure
     },
     "configure-topics": {

@@ -6,12 +6,10 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
-import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import * as MemoryBucket from "#backends/object/memory.ts"
 import { defaultSettingsOf } from "#core/config/settings.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 import { emulationOf } from "../../../../../bin/agent/emulation.ts"
-import { pipelineDepthOf } from "../../../../../bin/agent/pipeline-depth.ts"
 import { findTopology, makeMissing } from "../../../../../bin/commands/playground/directory.ts"
 import { topologyText } from "../../../../../bin/commands/playground/plan.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
@@ -58,22 +56,6 @@ it.live("the emulated database stays until a start chooses another one, and need
     assert.include(refusal.message, "needs --realistic")
     yield* prepare(dir)
     assert.strictEqual(textIn(dir), topologyText())
-  })
-)
-
-it.live.each([
-  [8, "postgres", []],
-  [1, "cockroachdb", []],
-  [8, "cockroachdb", ["log.pipeline.depth=8"]]
-] as const)("%i entries may be in flight on %s with the settings %j", ([depth, emulatedDatabase, settings]) =>
-  Effect.gen(function* () {
-    const topology = yield* prepare(temporaryDirectory(), {
-      realistic: true,
-      emulatedDatabase,
-      settings: [...settings]
-    })
-    const { durability } = emulationOf(topology, "us-east-1").database({ store: yield* MemoryMetadata.make })
-    assert.strictEqual(pipelineDepthOf(topology, durability()), depth)
   })
 )
 
