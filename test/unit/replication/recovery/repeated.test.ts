@@ -43,11 +43,7 @@ it("a second recovery from the same backup does not reuse offsets", () => {
   w.pass(archiveLimits.claimWaitMs)
   w.lose("c")
   assert.include(w.recover(), STARTS)
-  assert.isAbove(
-    Number(w.run(w.log.read())[1]!.split(" ")[0]),
-    Number(first[1]!.split(" ")[0]),
-    `${first} / ${w.run(w.log.read())}`
-  )
+  assert.isAbove(Number(w.run(w.log.read())[1]!.split(" ")[0]), Number(first[1]!.split(" ")[0]))
 })
 
 it("an older backup, recovered after an earlier incomplete rebuild, never lowers the end", () => {
