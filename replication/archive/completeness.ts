@@ -39,7 +39,7 @@ export type Completeness =
 
 const incomplete = (why: string): Completeness => ({ kind: "incomplete", why })
 
-const NOT_STOPPED = "the last sequencer did not stop in order"
+const NOT_STOPPED = "the last sequencer is still running, or did not stop in order"
 const LATER = "a later sequencer has run, whose rows are not archived"
 
 /** `end` is the log state at the last row that the rebuild has. */

@@ -44,10 +44,19 @@ export class Ledger {
     this.#extended.getOrInsert(topicId, before)
   }
 
-  fenced(transactionalIds: ReadonlyArray<string>, openCount: number): void {
+  /** It must be called before the transactions are aborted. */
+  fenced(transactionalIds: ReadonlyArray<string>): void {
+    const openCount = this.#state.transactions.openValues().length
+    const starts = this.#state.storedTopics().flatMap((topic) =>
+      (isMirrored(topic) ? [] : topic.partitions).flatMap(({ partition, transactions }) => {
+        const offset = transactions?.firstOpenOffset
+        return offset === undefined ? [] : [`${topic.name}/${partition} from offset ${offset}`]
+      })
+    )
     const known = namesText(transactionalIds.map((id) => JSON.stringify(id)))
     this.#transactionLines = [
       ...(openCount === 0 ? [] : [`aborted: ${plural(openCount, "open transaction")}`]),
+      ...(starts.length === 0 ? [] : [`aborted: ${EARLIER_RECORDS}: ${namesText(starts)}`]),
       `restart: every application with a transactional id${known && `, including ${known}`}`
     ]
   }
@@ -104,6 +113,8 @@ const namesText = (names: ReadonlyArray<string>): string =>
 
 const RESUMED =
   "resumed: the next lines omit what the interrupted command has restored, refused, aborted and created. Look for topics named recovered-ID"
+const EARLIER_RECORDS =
+  "their records from before that time are in no export, but may have been committed. Read them with isolation.level=read_uncommitted"
 const OF_MIRRORS = "of mirrors, which copy their records again"
 const KEPT = "refused and skipped records stay in the buckets: `meridian metadata refused` lists and exports them"
 const OF_LOST_TOPICS = "restart: the consumers of any topic that was created, extended or promoted after that time"

@@ -62,7 +62,7 @@ export const skipOffsets = Effect.fnUntraced(function* ({ state, recovery, skipC
  */
 export const fenceTransactions = Effect.fnUntraced(function* ({ state, recovery, ledger }: SalvageParts): Changing {
   const transactionalIds = Array.from(state.transactions.values(), ({ transactionalId }) => transactionalId)
-  ledger.fenced(transactionalIds, state.transactions.openValues().length)
+  ledger.fenced(transactionalIds)
   for (const buildAborts of [abortsOfIds, abortsOfPartitions]) {
     for (let aborts = buildAborts(state); aborts.length > 0; aborts = buildAborts(state)) {
       const [first] = yield* recovery.submitAll(aborts.slice(0, logLimits.commandsPerEntry))

@@ -24,18 +24,23 @@ export type Verdict =
 export interface Evidence {
   /** Undefined if the log does not continue an archive. */
   readonly archive: OpenedArchive | undefined
+  readonly ignoresArchive: boolean
   /** Describes the archived rows after the log that cannot be read. */
   readonly gap: string | undefined
   readonly buckets: ReadonlyArray<Bucket>
 }
 
+const NO_ARCHIVE = "the buckets have no archive, so nothing shows that the database has the last commit"
+const IGNORED_ARCHIVE =
+  "--without-archive gives up the later commits that the archive may have. Omit that flag unless the archive is damaged"
+
 export const findVerdict = Effect.fnUntraced(function* (
-  { archive, gap, buckets }: Evidence,
+  evidence: Evidence,
   end: LogState
 ): Effect.fn.Return<Verdict, ArchiveUnavailable | ObjectStoreError> {
+  const { archive, gap, buckets } = evidence
   const incomplete = (why: string): Verdict => ({ kind: "incomplete", why, afterMs: end.timeMs })
-  if (archive === undefined)
-    return incomplete("without an archive, nothing shows that the database has the last commit")
+  if (archive === undefined) return incomplete(evidence.ignoresArchive ? IGNORED_ARCHIVE : NO_ARCHIVE)
   if (gap !== undefined) return incomplete(`the archive has a gap: ${gap}`)
   const proof = yield* findCompleteness(archive, end)
   if (proof.kind === "incomplete") return incomplete(proof.why)

@@ -173,13 +173,16 @@ const openEnd = Effect.fnUntraced(function* (run: Run, store: Store): Recovering
 
 /** A log that has the rows of an interrupted command keeps that command's verdict. Only an archive proves one complete. */
 const judge = Effect.fnUntraced(function* (
-  { source, standing }: Run,
+  { source, standing, flags }: Run,
   { store, tail, buckets }: OpenedLog,
   gap: string | undefined
 ): Recovering<Verdict> {
   const recorded = standing === "current" ? yield* readVerdict(store, SHARD) : undefined
   if (recorded !== undefined && (source !== undefined || recorded.kind === "incomplete")) return recorded
-  return yield* findVerdict({ archive: source?.archive, gap, buckets }, tail.state)
+  return yield* findVerdict(
+    { archive: source?.archive, ignoresArchive: flags.withoutArchive === true, gap, buckets },
+    tail.state
+  )
 })
 
 const reportVerdict = Effect.fnUntraced(function* (run: Run, log: OpenedLog, verdict: Verdict): Recovering {
@@ -332,7 +335,8 @@ const inspectDatabase = Effect.fnUntraced(function* (
   }
   if (flags.command === "rebuild" && !isOpen(yield* readLosses(store, SHARD))) {
     return yield* invalid(
-      "the database is not empty: put an empty database into metadata.url, or run `meridian metadata recover` to keep this one"
+      "the database is not empty: put an empty database into metadata.url, or run `meridian metadata recover` to keep this one. " +
+        "If a rebuild has just filled it, that rebuild has finished, and agents can start"
     )
   }
   const standing = yield* findStanding(archive, view, tail)

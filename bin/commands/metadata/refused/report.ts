@@ -178,7 +178,10 @@ const summaryOf = (result: RefusedResult, flags: RefusedFlags): string => {
 }
 
 /** Returns why the command fails after its report, if it does. */
-export const problemOf = (result: RefusedResult, { isDelete, accept, dryRun }: RefusedFlags): string | undefined => {
+export const problemOf = (
+  result: RefusedResult,
+  { isDelete, accept, dryRun, topics }: RefusedFlags
+): string | undefined => {
   if (result.unavailableBuckets.length > 0) {
     return `not all buckets could be listed: ${result.unavailableBuckets.map(({ bucket }) => bucket).join(", ")}`
   }
@@ -190,5 +193,6 @@ export const problemOf = (result: RefusedResult, { isDelete, accept, dryRun }: R
   }
   if (isDelete) return undefined
   if (result.unreadableCount > 0) return `${plural(result.unreadableCount, "object")} could not be read completely`
-  return result.unexportedSets.length > 0 ? "the export does not include pinned records" : undefined
+  if (result.unexportedSets.length > 0) return "the export does not include pinned records"
+  return topics.length > 0 && result.topics.length === 0 ? "--topic matches no kept record" : undefined
 }

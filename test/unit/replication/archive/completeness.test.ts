@@ -36,7 +36,7 @@ import { ArchiveWorld, BASE_MS, GRACE_MS, PAGE_RUNS } from "./archive-world.ts"
 const ALL = ["b1", "b2", "b3"]
 const COMMAND: Command = { kind: "allocate-producer-ids" }
 const DOWN: Fault = { kind: "fail-before", reason: "Unavailable", outcome: "indefinite" }
-const NOT_STOPPED = "the last sequencer did not stop in order"
+const NOT_STOPPED = "the last sequencer is still running, or did not stop in order"
 const LATER = "a later sequencer has run, whose rows are not archived"
 
 class Cluster extends ArchiveWorld {

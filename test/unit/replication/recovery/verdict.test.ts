@@ -116,7 +116,7 @@ describe("a complete rebuild", () => {
     agent.stop()
     w.assertChangesNothing(
       { acceptGaps: false, withoutArchive: true },
-      /^incomplete after .*: without an archive[^]*FAILED/m
+      /^incomplete after .*: --without-archive gives up[^]*FAILED/m
     )
   })
 })
@@ -223,10 +223,8 @@ describe("an incomplete rebuild", () => {
   it("aborts open transactions with their offsets, and names their applications", () => {
     const { w } = startBusy()
     const report = w.salvage()
-    assert.include(
-      report,
-      'aborted: 1 open transaction\nrestart: every application with a transactional id, including "payments"'
-    )
+    assert.match(report, /^aborted: 1 open transaction\naborted: .*read_uncommitted: orders\/1 from offset 0$/m)
+    assert.include(report, 'restart: every application with a transactional id, including "payments"')
     assert.deepEqual([w.run(w.log.readCommitted()), w.run(w.log.committedOffset)], [["a", ""], undefined])
   })
 

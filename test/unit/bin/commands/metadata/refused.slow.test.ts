@@ -153,6 +153,7 @@ describe.concurrent("meridian metadata refused", () => {
     )
     assert.include(await exported(), { exitCode: 0, values: "a b c d e f" })
     assert.include(await exported("--topic", "ord*"), { values: "a b c e f" })
+    assert.include(await exported("--topic", "typo"), { exitCode: 1, values: "" })
     assert.include(await exported("--topic", uuidToBase64(UNKNOWN_TOPIC)), { values: "d" })
   })
 
