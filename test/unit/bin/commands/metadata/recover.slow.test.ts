@@ -95,7 +95,7 @@ describe("meridian metadata recover", () => {
     const told = await recover()
     assert.isFalse(existsSync(temporaries))
     assert.strictEqual(told.exitCode, 1)
-    assert.match(told.stdout, /^incomplete after .*: without an archive/m)
+    assert.match(told.stdout, /^incomplete after .*: the buckets have no archive/m)
     assert.match(told.stdout, /^restored: 6 records/m)
     assert.match(told.stdout, /recover --config .*--accept/)
     assert.deepInclude(await state(), { records: 1, isOpen: true })
