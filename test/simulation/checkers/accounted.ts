@@ -3,6 +3,7 @@
  *
  * - Each batch that the lost rows had accepted is in the new log, or in a refused object of its segment's set. Only if the
  *   command could not read it or make it durable may it stay in a skipped segment, as the copies of a mirror do.
+ * - The batches of a carry-over stay in skipped segments too, because the operator repeats it and would get them twice.
  * - A batch without a producer id is refused only because of its topic.
  * - No record of a local set is restored to a topic that is not pinned there.
  * - Refused objects and skipped segments still exist at the end of the run.
@@ -97,7 +98,7 @@ export class Accounting {
     const { lost } = this.#loss
     const key = lost.objectKeyOf(batch)
     if (key === undefined) return "lost, because no pack had them"
-    if (this.#isSalvageable(key))
+    if (!batch.isCarried && this.#isSalvageable(key))
       throw new CheckFailed("accounted", "a batch is neither restored nor in a refused object", factsOf(batch))
     // A rewrite may have replaced the segment.
     const run = lost.references

@@ -46,6 +46,8 @@ export interface CommittedBatch {
   /** Whether the log checked its sequence. */
   readonly isSequenced: boolean
   readonly isTransactional: boolean
+  /** True if a carry-over has appended the batch. */
+  readonly isCarried: boolean
   readonly records: ReadonlyArray<Content>
   /** The batch without its header, which no copy changes. */
   readonly recordBytes: Buffer
@@ -160,14 +162,14 @@ export class Timeline {
         const isTransactional = !isCopy && batchHeader.isTransactional(bytes, at)
         if (isTransactional && result === "accepted")
           spans.addRecords(batchHeader.producerId(bytes, at), nextOffset, offsetCount!)
+        const isCarried = isCarriedBatch(bytes, at)
         const contents: Array<Content> = []
         for (cursor.open(bytes, at); cursor.next();) {
           const content = contentAt(cursor, hasKeys)
           contents.push(content)
           if (result !== "accepted") continue
           const offset = isCopy ? cursor.offset : nextOffset++
-          if (offset >= baseOffset)
-            records.set(offset, { ...content, seq, segmentKey: key, isCopy, isCarried: isCarriedBatch(bytes, at) })
+          if (offset >= baseOffset) records.set(offset, { ...content, seq, segmentKey: key, isCopy, isCarried })
         }
         if (isCopy) return
         const isSequenced = batches[number]!.producerId >= 0
@@ -181,6 +183,7 @@ export class Timeline {
           nextOffset,
           isSequenced,
           isTransactional,
+          isCarried,
           records: contents,
           recordBytes: batch.subarray(batchHeader.BATCH_HEADER_BYTES)
         })

@@ -204,7 +204,7 @@ describe("a skipped segment stays in its buckets, within a recorded range,", () 
     const w = ended()
     const key = w.lose(batches, options)
     w.lose("next")
-    assert.match(w.salvage(), /^skipped: 1 segment of mirrors[^]*meridian metadata refused/m)
+    assert.match(w.salvage(), /^skipped: 1 segment of mirrors.*Repeat any carry-over[^]*meridian metadata refused/m)
     assertKept(w, key)
   })
 
