@@ -109,6 +109,8 @@ export const write = Effect.fnUntraced(function* (user: SwarmUser, batch: Batch,
 const checkContinues = ({ swarm }: SwarmUser, record: SentRecord, errorCode: number): void => {
   const { model, source, rebuilds } = swarm
   if (errorCode !== errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER || record.producer !== "idempotent") return
+  // The manual states that the retry of an abandoned batch gets this error.
+  if (record.excuses.has("abandoned")) return
   if (rebuilds.length > 0 && !source.topics.has(record.topic))
     model.violateFor(record, "fenced", "an idempotent producer cannot continue after a rebuild")
 }
