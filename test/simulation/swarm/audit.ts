@@ -91,7 +91,7 @@ const judge = (model: Model, partitions: ReadonlyArray<Contents>): void => {
     const facts = { acknowledgedBy, offsets: stored.get(record)?.map(({ offset }) => offset) }
     if (transaction?.outcome === "committed" && stored.get(record)?.some(({ isCommitted }) => isCommitted) === false) {
       model.violateFor(record, "lost-write", `a committed record is aborted later${suffix}`, facts)
-    } else if (transaction?.records.some((other) => names.has(nameOf(other)))) {
+    } else if (transaction?.records.some((other) => names.has(nameOf(other)) && other.isFedBeforeAbort !== true)) {
       model.violateFor(record, "torn", "only a part of a transaction is readable", facts)
     } else if ((transaction?.outcome ?? "committed") === "committed" && (acknowledgedBy === "meridian" || isPromoted)) {
       model.violateFor(record, "acknowledged-lost", `an acknowledged record is not readable${suffix}`, facts)

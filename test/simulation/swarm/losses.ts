@@ -51,12 +51,17 @@ export class Losses {
   }
 
   /** Makes the model forget the rows after `seq`. Returns the records that only those rows had. */
-  rowsLost(seq: number, isComplete: boolean): ReadonlyArray<Stored> {
+  rowsLost(seq: number, isComplete: boolean, usesArchive: boolean): ReadonlyArray<Stored> {
     const { model } = this.#swarm
     model.excuseReplaced()
     const lost = model.stored().filter(({ written }) => written.seq > seq)
     for (const { transaction } of model.records.values()) {
       if (transaction === undefined || (transaction.endSeq ?? Infinity) <= seq) continue
+      // The feed waits for the archive, so only a rebuild that ignores it may abort what the source has.
+      if (!usesArchive && transaction.endSeq !== undefined && transaction.outcome !== "aborted") {
+        for (const record of transaction.records)
+          record.isFedBeforeAbort ||= model.namesAtSource(record).has(nameOf(record))
+      }
       transaction.endSeq = undefined
       if (!isComplete) transaction.outcome = "aborted"
     }

@@ -177,7 +177,7 @@ export class Model {
           offset,
           name
         })
-      else if (record.transaction?.outcome === "aborted")
+      else if (record.transaction?.outcome === "aborted" && record.isFedBeforeAbort !== true)
         this.violateFor(record, "aborted-read", "a consumer gets a record of a transaction that has not committed", {
           offset
         })

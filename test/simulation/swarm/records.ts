@@ -44,6 +44,8 @@ export interface SentRecord extends Place {
   readonly transaction: SentTransaction | undefined
   readonly pin: Pin | undefined
   acknowledgedBy?: Side
+  /** True if its transaction had committed and the source had the record, when a rebuild without the archive aborted it. */
+  isFedBeforeAbort?: boolean
   /** True if the record was written to the source, directly or by forwarding. */
   isFirstAtSource?: boolean
   /** The simulated time at which the acknowledged attempt was sent. */

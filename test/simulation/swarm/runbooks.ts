@@ -157,7 +157,7 @@ const recover = (swarm: Swarm, ended: Omit<Ended, "releases">, method: Replaceme
   let lost: ReadonlyArray<Stored> = []
   rebuild.run({
     rewind: (seq, isComplete) => {
-      lost = losses.rowsLost(seq, isComplete)
+      lost = losses.rowsLost(seq, isComplete, method !== "without archive")
       if (!isComplete) jobs.rewind()
       return model.timeline
     },
