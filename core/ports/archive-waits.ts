@@ -9,8 +9,10 @@ export interface ArchiveWaits {
   readonly forChanges: Effect.Effect<void>
   /** Waits until the archive has every entry that this agent has applied. Returns false if that takes too long. */
   readonly forEntries: Effect.Effect<boolean>
+  /** Returns a seq such that the archive has the end of every transaction that has ended up to that entry. */
+  readonly settledSeq: () => number
 }
 
 export const ArchiveWaits = Context.Reference<ArchiveWaits>("meridian/core/ports/ArchiveWaits", {
-  defaultValue: () => ({ forChanges: Effect.void, forEntries: Effect.succeed(true) })
+  defaultValue: () => ({ forChanges: Effect.void, forEntries: Effect.succeed(true), settledSeq: () => Infinity })
 })

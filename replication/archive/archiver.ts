@@ -154,7 +154,11 @@ const checkClaim = Effect.fnUntraced(function* (archiver: Archiver, isHolder: ()
 /** A repeated request may find its change made by another agent. The barrier ensures that this agent knows that entry. */
 const waitsOf = ({ tail, progress }: Archiver): ArchiveWaits => {
   const barrier = Effect.ignore(Effect.timeout(tail.ownBarrier, archiveLimits.changeBarrierMs))
-  return { forChanges: Effect.andThen(barrier, progress.forChanges), forEntries: progress.forEntries }
+  return {
+    forChanges: Effect.andThen(barrier, progress.forChanges),
+    forEntries: progress.forEntries,
+    settledSeq: () => progress.settledSeq
+  }
 }
 
 /** Runs the tasks of one term until it is interrupted. */

@@ -36,14 +36,26 @@ export class ArchiveProgress {
   /** The newest entry that a request may have to wait for, and the newest one that a request has given up on. */
   #awaitedSeq = 0
   #lateSeq = 0
+  /** The newest entry that was noted, and the newest one that may have ended a transaction. */
+  #notedSeq: number
+  #endSeq: number
+  /** The value of `settledSeq` before that end. */
+  #earlierSettledSeq = 0
 
   constructor(parts: ProgressParts) {
     this.#parts = parts
+    this.#notedSeq = this.#endSeq = parts.state.seq
     this.#unarchived = [{ seq: 0, atMs: this.#nowMs() }]
   }
 
   get archivedSeq(): number {
     return this.#archived.timeline === this.#parts.state.archive.timeline ? this.#archived.seq : 0
+  }
+
+  /** Returns a seq such that the archive has the end of every transaction that has ended up to that entry. */
+  get settledSeq(): number {
+    if (this.#parts.state.archive.key === undefined) return this.#parts.state.seq
+    return this.#lacks(this.#endSeq) ? Math.max(this.#earlierSettledSeq, this.archivedSeq) : this.#notedSeq
   }
 
   /** Returns the age of the oldest entry that is not known to be archived, counted from this agent's start at most. */
@@ -63,6 +75,12 @@ export class ArchiveProgress {
     if (isDistinct && this.#unarchived.length < archiveLimits.entryTimesMax) this.#unarchived.push(entry)
     if (isChange(applied)) this.#change = this.#lacks(this.#change.seq) ? { ...this.#change, seq: entry.seq } : entry
     if (isChange(applied) || isFrequentChange(applied)) this.#awaitedSeq = entry.seq
+    const hasSkipped = applied.isFromCheckpoint === true || entry.seq > this.#notedSeq + 1
+    if (hasSkipped || applied.effects.some(({ kind }) => kind === "transaction-ended")) {
+      if (!this.#lacks(this.#endSeq)) this.#earlierSettledSeq = this.#notedSeq
+      this.#endSeq = entry.seq
+    }
+    this.#notedSeq = entry.seq
   }
 
   noteArchived(timeline: number, seq: number): void {

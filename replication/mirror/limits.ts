@@ -65,6 +65,8 @@ export const mirrorLimits = {
   mirrorRollbackTransactionsMs: 5_000,
   /** Writes are held only after the other cluster has received a backlog within this time. */
   mirrorCatchUpMs: 2_500,
+  /** The time within which every agent normally knows that the archive has the end of a transaction. */
+  mirrorSettleMs: 3_000,
   /** The time that the search for direct writes may read, and the bytes of a partition in each of its requests. */
   mirrorDirectSearchMs: 5_000,
   mirrorDirectSearchBytes: 1 * MiB,

@@ -6,6 +6,7 @@ import { type GroupCoordinator } from "#core/groups/coordinator/group-coordinato
 import { type IndexPages } from "#core/fetch/index-pages.ts"
 import { type RunReader } from "#core/fetch/run-reader.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import { type ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -15,6 +16,7 @@ import { type PlacementCheck } from "#core/model/topic-placement.ts"
 
 export interface MirrorServices {
   readonly log: CommitLog["Service"]
+  readonly archive: Pick<ArchiveWaits, "settledSeq">
   readonly directory: PeerDirectory["Service"]
   readonly coordinator: GroupCoordinator["Service"]
   readonly buffer: CopyBuffer

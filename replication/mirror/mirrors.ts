@@ -14,6 +14,7 @@ import { IndexPages } from "#core/fetch/index-pages.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
+import { ArchiveWaits } from "#core/ports/archive-waits.ts"
 import { Connector } from "#core/ports/connector.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { Entropy } from "#core/ports/entropy.ts"
@@ -80,6 +81,7 @@ const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
 const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: PlacementCheck) {
   const services: MirrorServices = {
     log: yield* CommitLog,
+    archive: yield* ArchiveWaits,
     directory: yield* PeerDirectory,
     coordinator: yield* GroupCoordinator,
     // The limit allows one segment to fill while `segmentsInFlight` other segments are being written.

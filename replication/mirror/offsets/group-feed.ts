@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - The source never gets an offset beyond the records that it has. Such an offset is fed again when they have arrived.
- * - An offset is fed only after all earlier transaction markers are in the buckets (durable-markers.ts).
+ * - An offset is fed only after all earlier transaction markers are archived (durable-markers.ts).
  * - The commits have no member id, so the source itself rejects them while the group has members there.
  * - An offset is not fed to another topic of the same name, or over a commit that may be later (source-checks.ts).
  * - A command sends no provisional translation, because the controller could not recognize it (commit-order.ts).
@@ -31,7 +31,7 @@ import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { CommitOrder } from "./commit-order.ts"
-import { awaitDurableMarkers, findDurableSeq, noteRead, type ReadOffset } from "./durable-markers.ts"
+import { awaitDurableMarkers, noteRead, type ReadOffset } from "./durable-markers.ts"
 import { noteWrites, writeOf } from "./sent-offsets.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
@@ -91,7 +91,7 @@ export const localOffsetsOf = (
 
 /**
  * Tries once to feed the offsets that were committed before the call, and returns the state of each group, sorted by id.
- * A group is `waiting` if an offset cannot be fed yet, for example because an earlier marker is not in the buckets.
+ * A group is `waiting` if an offset cannot be fed yet, for example because an earlier marker is not archived.
  */
 export const feedGroups = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
@@ -101,9 +101,9 @@ export const feedGroups = Effect.fnUntraced(function* (
   yield* mirror.log.ownBarrier
   const groups = localOffsetsOf(mirror, topics)
   const due = groups.flatMap(({ offsets }) => offsets.filter(isOwnedHere))
-  // The newest offset of a busy group always has unpacked markers before it, so the controller waits for their pack.
+  // The newest offset of a busy group always has unarchived markers before it, so the controller waits for them.
   // A rollback, which has no `order`, must not wait, because it may be holding writes.
-  if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
+  if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror)
   const readAtMs = mirror.log.databaseMs()
   const checked = yield* forEachGroup(
     due.map((local) => ({ local })),
@@ -294,7 +294,7 @@ const sendOffsets = Effect.fnUntraced(function* (
   offsets: ReadonlyArray<LocalOffset>,
   { recreated, seenAtMs }: Round
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
-  const durableSeq = findDurableSeq(mirror.log.state)
+  const durableSeq = mirror.archive.settledSeq()
   const plan = (local: LocalOffset): Effect.Effect<Commit | Outcome> =>
     Effect.catch(planCommit(mirror, local, recreated, durableSeq), (failure) => Effect.succeed(failed(local, failure)))
   const planned = yield* Effect.forEach(offsets, plan, { concurrency: mirrorLimits.mirrorGroupsAtOnce })

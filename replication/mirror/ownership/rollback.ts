@@ -10,9 +10,7 @@
  */
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
-import { logLimits } from "#core/log/limits.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
-import { lastUnpackedMarkerSeqOf } from "#core/log/features/inline/inline-runs.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf, isMirrored, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
@@ -81,7 +79,7 @@ export const rollBack = Effect.fnUntraced(function* (
   const fed = selectFed()
   const checked = fed.length === 0 ? NOTHING_TO_CHECK : yield* checkRollback(mirror, fed)
   const refusals = [...withoutWayBack(state, name, patterns), ...checked.refusals]
-  const isReady = !isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(state, fed))
+  const isReady = !isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(mirror, fed))
   // A group that the source rejects is found before the hold, so that producers are not paused in vain.
   if (isReady) refusals.push(...(yield* feedCommittedOffsets(mirror, fed)).refusals)
   const shares = isReady || isDryRun ? yield* feedShareGroups(mirror, fed, isDryRun) : NO_FINDINGS
@@ -147,12 +145,12 @@ const awaitFed = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<
   )
 
 /** Returns whether the feed is so close behind that it can drain while writes are held. */
-const awaitBacklog = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<boolean> => {
-  // Even a feed without a backlog waits for the pack of the last markers (reverse/fed-partition.ts).
-  const awaitsPack = fed.some(({ topic }) =>
-    topic.partitions.some((each) => lastUnpackedMarkerSeqOf(each, state.unpacked.firstSeq) !== undefined)
-  )
-  const timeoutMs = mirrorLimits.mirrorCatchUpMs + (awaitsPack ? logLimits.packIntervalMs : 0)
+const awaitBacklog = (
+  { log: { state }, archive }: OffsetFeeder,
+  fed: ReadonlyArray<FedTopic>
+): Effect.Effect<boolean> => {
+  // Even a feed without a backlog waits until the last markers are archived (reverse/fed-partition.ts).
+  const timeoutMs = mirrorLimits.mirrorCatchUpMs + (archive.settledSeq() < state.seq ? mirrorLimits.mirrorSettleMs : 0)
   return Effect.map(Effect.timeoutOption(awaitFed(state, fed), timeoutMs), ({ _tag }) => _tag === "Some")
 }
 

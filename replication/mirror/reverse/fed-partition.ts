@@ -15,7 +15,6 @@ import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Address } from "#core/client/address-book.ts"
-import { lastUnpackedMarkerSeqOf, type UnpackedView } from "#core/log/features/inline/inline-runs.ts"
 import { mirrorLimits } from "../limits.ts"
 import { hasNewId } from "../mirrored-topic.ts"
 import { feedLimits } from "./limits.ts"
@@ -268,20 +267,16 @@ export class FedPartition {
 }
 
 /**
- * Holds back a partition's transactional batches until the buckets have their commit markers.
+ * Holds back a partition's transactional batches until their commit markers are archived. An incomplete rebuild aborts
+ * every other transaction, so the source must not have any of its records.
  *
- * A marker is normally archived by the time it is packed. If it is lost before that, an incomplete rebuild aborts the
- * transaction, so the source must not have any of its records.
- *
- * The gate samples the last stable offset together with the seq of the partition's last marker. When that entry is
- * packed, all transactions below the offset have durable markers. Later transactions never postpone the oldest sample.
+ * The gate samples the last stable offset together with the seq of the log's last entry. When the markers up to
+ * that entry are archived, all transactions below the offset are safe. Later ones never postpone the oldest sample.
  */
 export class MarkerGate {
   readonly #state: PartitionState
-  readonly #samples: Array<{ readonly offset: number; readonly markerSeq: number }> = []
-  /** The runs up to this seq have been searched for markers. */
-  #searchedSeq = 0
-  /** The buckets have the markers of all transactional batches below this offset. */
+  readonly #samples: Array<{ readonly offset: number; readonly seq: number }> = []
+  /** The archive has the markers of all transactional batches below this offset. */
   #safeOffset = 0
   /** The offset of the last batch that was held back. */
   #heldOffset = -1
@@ -290,21 +285,20 @@ export class MarkerGate {
     this.#state = state
   }
 
-  /** Takes a sample, and releases the samples whose markers are in the buckets. */
-  update(unpacked: UnpackedView): void {
+  /** Takes a sample, and releases the samples whose markers are archived. */
+  update(seq: number, settledSeq: number): void {
     const samples = this.#samples
     const offset = lastStableOffsetOf(this.#state)
-    const last = samples.at(-1)
-    if (offset > (last?.offset ?? this.#safeOffset)) {
-      const fromSeq = Math.max(unpacked.firstSeq, this.#searchedSeq + 1)
-      const markerSeq = lastUnpackedMarkerSeqOf(this.#state, fromSeq) ?? last?.markerSeq ?? 0
-      this.#searchedSeq = this.#state.lastSeq
-      if (markerSeq === last?.markerSeq || samples.length === feedLimits.markerSamplesMax) samples.pop()
-      samples.push({ offset, markerSeq })
+    if (offset > (samples.at(-1)?.offset ?? this.#safeOffset)) {
+      if (samples.length === feedLimits.markerSamplesMax) samples.pop()
+      samples.push({ offset, seq })
     }
-    // The runs of a deferred pack look packed, but no quorum of buckets has them.
-    if (unpacked.deferred.size > 0) return
-    while (samples.length > 0 && samples[0]!.markerSeq < unpacked.firstSeq) this.#safeOffset = samples.shift()!.offset
+    while (samples.length > 0 && samples[0]!.seq <= settledSeq) this.#safeOffset = samples.shift()!.offset
+  }
+
+  /** Whether a batch is held back. */
+  get isHolding(): boolean {
+    return this.#safeOffset <= this.#heldOffset
   }
 
   /** Returns the part of the read before the first batch that has to wait. */
@@ -319,6 +313,6 @@ export class MarkerGate {
 
   /** Returns whether the offset has reached a batch that is still held back, so that a read would be useless. */
   isClosedAt(offset: number): boolean {
-    return this.#safeOffset <= this.#heldOffset && this.#heldOffset <= offset
+    return this.isHolding && this.#heldOffset <= offset
   }
 }

@@ -140,13 +140,18 @@ const makeAssigner = (feeding: Feeding, byState: Map<PartitionState, FedPartitio
 const readForever = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLimit): Effect.fn.Return<never> {
   const { partitions, wake } = feeding
   for (;;) {
-    for (const { gate } of partitions) gate.update(feeding.log.state.unpacked)
+    for (const { gate } of partitions) gate.update(feeding.log.state.seq, feeding.archive.settledSeq())
     const queuedBytes = partitions.values().reduce((sum, each) => sum + each.queuedBytes, 0)
     const due = queuedBytes < feedLimits.queuedBytesMax ? [...partitions].filter(({ wantsRead }) => wantsRead) : []
     if (due.length === 0) {
       wake.read.closeUnsafe()
+      // The archive advances without an entry.
+      const isHolding = partitions.values().some(({ gate }) => gate.isHolding)
+      const woken = isHolding
+        ? Effect.asVoid(Effect.timeoutOption(wake.read.await, feedLimits.heldBatchMs))
+        : wake.read.await
       // A latch resumes its waiters synchronously, and the read must not run inside the code that has opened it.
-      yield* Effect.andThen(wake.read.await, Effect.yieldNow)
+      yield* Effect.andThen(woken, Effect.yieldNow)
       continue
     }
     const bytes = yield* read(feeding, limit, due)

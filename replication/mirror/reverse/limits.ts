@@ -32,8 +32,10 @@ export const feedLimits = {
   /** A partition is not read further while this many of its jumps have not been stored. One read adds a limited number. */
   unstoredJumpsMax: 3_072,
   jumpsPerRead: 1_024,
-  /** The samples of one partition that wait for a pack (fed-partition.ts). A further sample replaces the newest one. */
+  /** The samples of one partition that wait for the archive (fed-partition.ts). A further sample replaces the newest one. */
   markerSamplesMax: 256,
+  /** How often the feed checks whether a batch that waits for the archive may be sent. */
+  heldBatchMs: 100,
   /** A command that stores progress takes no further partition once it has this size. */
   commandBytes: 1 * MiB,
   /** How often the source's end offset of an idle or stopped partition is compared with the expected one. */

@@ -135,7 +135,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       // The wait before the hold leaves few records to feed, and the source's end offsets reveal a running feed.
       amplifier({
         file: "replication/mirror/ownership/rollback.ts",
-        find: " && (yield* awaitBacklog(state, fed))",
+        find: " && (yield* awaitBacklog(mirror, fed))",
         replace: ""
       }),
       amplifier({

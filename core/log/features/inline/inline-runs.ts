@@ -6,7 +6,7 @@ import { type DeferredPack, type InlineCommitted, type Pack, type RunsInlined } 
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type PartitionLog } from "#core/log/state/partition-log.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type BaseState, type BaseView } from "#core/log/state/base-state.ts"
+import { type BaseState } from "#core/log/state/base-state.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 
 export type InlineEffect = RunsInlined | InlineCommitted
@@ -160,17 +160,6 @@ export const inlineSegmentOf = ({ bytes, appendTimeMs, ...effect }: InlineEffect
   inlineBytes: bytes
 })
 
-/** Returns the seq of the partition's last unpacked transaction marker, if it has one from `fromSeq` on. */
-export const lastUnpackedMarkerSeqOf = (partition: PartitionState, fromSeq: number): number | undefined => {
-  if (partition.lastInlineSeq < fromSeq) return undefined
-  const start = partition.countThrough(fromSeq - 1)
-  for (let index = partition.runCount - 1; index >= start; index -= 1) {
-    const { segmentId, seq } = partition.run(index).segment
-    if (segmentId === UUID_ZERO) return seq
-  }
-  return undefined
-}
-
 interface StoredTopics<Partition = PartitionLog> {
   readonly storedTopics: () => ReadonlyArray<{ readonly partitions: ReadonlyArray<Partition> }>
 }
@@ -203,12 +192,6 @@ export const inlineRunsIn = <Partition extends PartitionState>(
   }
   return found
 }
-
-/** Returns the stand-in segment of each transaction marker that is not packed yet. */
-export const unpackedMarkersOf = (state: BaseView & InlineView): ReadonlyArray<SegmentRef> =>
-  inlineRunsIn(state, { firstSeq: state.unpacked.firstSeq, throughSeq: state.seq })
-    .flatMap(({ runs }) => runs.map(({ segment }) => segment))
-    .filter(({ segmentId }) => segmentId === UUID_ZERO)
 
 /**
  * Returns the start of each partition's runs in the pack. Throws unless the pack has room for exactly those runs. The

@@ -6,15 +6,13 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { buildPack } from "#core/log/upkeep/pack-builder.ts"
-import { packIdOf } from "#core/segment/segment-id.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { checkGroupPermissions } from "#replication/mirror/source/write-permission.ts"
 import { renewCommittedOffsets } from "#replication/mirror/sync/mirror-groups.ts"
 import { feedOffsets, findUnfedGroups, localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
-import { applyEffects, TOPIC } from "../../../log/log-builders.ts"
+import { applyEffects } from "../../../log/log-builders.ts"
 import { GROUP, offsetOf, producerOf } from "../../../log/features/transactions/transaction-driver.ts"
 import { commitThere, join, leave, offsetsOf, shifted, sync, synced } from "./group-steps.ts"
 import { World } from "./offsets-world.ts"
@@ -32,14 +30,10 @@ const endTransaction = (world: World): void => {
   producer.end("committed")
 }
 
-const buildNextPack = ({ state, nowMs }: World) => {
-  const { pack, chunks } = buildPack(state, { segmentId: packIdOf(TOPIC), createdAtMs: nowMs, bucketSet: "quorum" })
-  return { pack: { ...pack, ackedBuckets: [] }, chunks }
-}
-
-const deferPack = (world: World): void => {
-  const { pack, chunks } = buildNextPack(world)
-  world.submit({ kind: "pack-runs", pack, deferredBytes: Buffer.concat(chunks) })
+/** Stops the archive, and calls the feed as a command does, without waiting for it. */
+const stopArchive = (world: World): void => {
+  world.settledSeq = world.state.seq
+  Object.assign(world.mirror, { order: undefined })
 }
 
 describe("a group that runs in this cluster", () => {
@@ -50,33 +44,28 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
   })
 
-  it("waits for a deferred pack only with offsets that the feed first saw after the first marker", async () => {
+  it("waits for the archive only with offsets that the feed first saw after the first marker", async () => {
     const world = shifted()
     world.commit(3)
     world.source.isDenied = true
     assert.equal(await world.feedOffsets(), "failed")
     world.source.isDenied = false
+    stopArchive(world)
     endTransaction(world)
-    deferPack(world)
-    assert.deepEqual(await sync(world), [3, 3])
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 3, 3])
     world.commit(5)
-    assert.deepEqual(await sync(world), [5, 3])
-    world.state.unpacked.deferred.clear()
-    assert.deepEqual(await sync(world), [5, 5])
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["waiting", 5, 3])
   })
 
-  it.for(["unpacked", "deferred"])("waits for an earlier %s marker after the clock is set back", async (kind) => {
+  it("waits for an earlier marker after the clock is set back", async () => {
     const world = shifted()
-    // Call the feed as a command does, without waiting for the packer.
-    Object.assign(world.mirror, { order: undefined })
+    stopArchive(world)
     endTransaction(world)
-    if (kind === "deferred") deferPack(world)
     const { state } = world
     const commit = { kind: "commit-offsets", epoch: state.epoch, groupId: GROUP, offsets: [offsetOf(5)] } as const
     applyEffects(state, decide(state, [commit], { nowMs: world.nowMs, databaseMs: world.nowMs - 60_000 }).effects)
     assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["waiting", 5, undefined])
-    if (kind === "deferred") state.unpacked.deferred.clear()
-    else world.submit({ kind: "pack-runs", pack: buildNextPack(world).pack })
+    world.settledSeq = state.seq
     // A later marker does not delay the offset.
     endTransaction(world)
     assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 5, 5])
@@ -84,8 +73,8 @@ describe("a group that runs in this cluster", () => {
 
   it("does not send an offset that waits for a marker, even if the source becomes its owner meanwhile", async () => {
     const world = shifted()
+    world.settledSeq = world.state.seq
     endTransaction(world)
-    deferPack(world)
     world.commit(20)
     const [{ offsets }] = localOffsetsOf(world.mirror, [world.partition.topic])
     Object.assign(world.mirror.log, { ownBarrier: passToSource(world.mirror, offsets) })
@@ -95,10 +84,11 @@ describe("a group that runs in this cluster", () => {
 
   it("does not send an offset that is reset while it waits for a marker", async () => {
     const world = shifted()
+    world.settledSeq = world.state.seq
     endTransaction(world)
     world.commit(9)
     const feeding = world.feedOffsets()
-    world.submit({ kind: "pack-runs", pack: buildNextPack(world).pack })
+    world.settledSeq = world.state.seq
     endTransaction(world)
     world.commit(2)
     assert.deepEqual([await feeding, ...offsetsOf(world)], ["waiting", 2, undefined])

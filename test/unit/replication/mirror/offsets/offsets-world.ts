@@ -150,7 +150,10 @@ export class World {
     return results[0]
   }
 
+  /** The archive has the markers up to this entry. */
+  settledSeq = Infinity
   readonly mirror = {
+    archive: { settledSeq: () => this.settledSeq },
     document: { name: "old", reverse: true },
     source: this.source.cluster,
     order: new CommitOrder(),
