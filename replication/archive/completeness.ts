@@ -15,7 +15,7 @@ import { type OrProblem } from "#core/model/problem.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
-import { bucketMembersOf } from "#regions/bucket-members.ts"
+import { type BucketMembers, bucketMembersIn, bucketMembersOf } from "#regions/bucket-members.ts"
 import { REGIONS_RESOURCE } from "#regions/drained-regions.ts"
 import { CLUSTER_KEY, decodeIdentity } from "../buckets/bucket-identity.ts"
 import { type ArchiveUnavailable, getFrom, listKeys } from "./archive-buckets.ts"
@@ -102,17 +102,20 @@ const rowsAfter = (end: LogState, statement: FinalStatement): OrProblem<Readonly
       : `row ${end.seq} is not one of the last sequencer's rows`
   }
   const rows = statement.rows.slice(index)
-  return rows.some(({ entry }) => decodeEntry(entry).some(redirectsMarkers))
-    ? "the last sequencer stopped during a change of the regions or of the archive's key"
+  return rows.some(({ entry }) => decodeEntry(entry).some((effect) => redirectsMarkers(effect, end)))
+    ? "the last sequencer stopped during a change of the write quorum or of the archive's key"
     : rows
 }
 
 /** After such an effect, a successor may write its marker to another bucket, or write none. */
-const redirectsMarkers = (effect: LogEffect): boolean =>
+const redirectsMarkers = (effect: LogEffect, end: LogState): boolean =>
   effect.kind === "archive-set" ||
   (effect.kind === "configured" &&
     effect.resource.type === REGIONS_RESOURCE.type &&
-    effect.resource.name === REGIONS_RESOURCE.name)
+    effect.resource.name === REGIONS_RESOURCE.name &&
+    membersText(bucketMembersIn(effect.configs)) !== membersText(bucketMembersOf(end)))
+
+const membersText = (members: BucketMembers): string => JSON.stringify([...members])
 
 /** The topology file of a rebuild may omit a member. It counts only until the log lists members. */
 const memberNamesOf = ({ buckets }: OpenedArchive, end: LogState): ReadonlyArray<string> => {

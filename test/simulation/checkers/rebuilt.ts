@@ -144,7 +144,9 @@ export class Rebuild {
     if (withoutArchive === true) return
     if (keptSeq < dueSeq) throw new CheckFailed("archived", "the archive is too far behind", facts)
     const hasAllBuckets = away === undefined && !hasRecreatedBucket
-    if (proof === "close mark" || (proof === "final statement" && hasAllBuckets))
+    // A close mark is in a quorum of the log's members, and only such a quorum shows that it was not revoked.
+    const lacksMembers = away !== undefined && this.#printed.includes("joins the write quorum")
+    if ((proof === "close mark" && !lacksMembers) || (proof === "final statement" && hasAllBuckets))
       throw new CheckFailed("verdict", "the verdict is incomplete, although the agents have stopped in order", facts)
   }
 

@@ -229,7 +229,16 @@ describe("a sequencer that stops after the database", () => {
     Object.assign(agent.database, { all: DOWN, append: { kind: "hang-after" } })
     agent.send(listMembers(w))
     agent.stop()
-    assert.match(w.verdict() as string, /during a change of the regions/)
+    assert.match(w.verdict() as string, /during a change of the write quorum/)
+  })
+
+  it("includes a change of the regions that leaves the members as they are", () => {
+    const w = new Cluster()
+    const agent = w.lead()
+    Object.assign(agent.database, { all: DOWN, append: { kind: "hang-after" } })
+    agent.send({ kind: "configure", resource: REGIONS_RESOURCE, before: [], after: [["drained", "b2"]] })
+    agent.stop()
+    assert.isAbove(w.verdict() as number, agent.state.seq)
   })
 })
 
