@@ -84,7 +84,10 @@ export class KeyedLog {
       if (batchHeader.computeCrc(records, at) !== batchHeader.crc(records, at)) {
         throw new CheckFailed("content", "a compacted batch has a wrong CRC", facts)
       }
-      if (batchHeader.isControl(records, at) && markerOf(records, at) !== undefined) {
+      // A control batch without a producer takes the place of an empty batch that ends the response. Its offset must be gone.
+      const isEndMarker =
+        batchHeader.producerId(records, at) === -1 && at + batchHeader.batchBytes(records, at) === records.length
+      if (!isEndMarker && batchHeader.isControl(records, at) && markerOf(records, at) !== undefined) {
         skipTo(batchHeader.baseOffset(records, at))
         checkMarker(this.#spans, records, at, facts)
         nextOffset++
