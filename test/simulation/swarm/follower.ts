@@ -32,9 +32,13 @@ export const followTopic = Effect.fnUntraced(function* (user: SwarmUser, topic: 
 })
 
 const checkSeen = ({ swarm: { model } }: SwarmUser, topicId: string, { offset: end, seen }: Position): void => {
-  const passed = model
-    .stored({ topicId, partition: 0 })
-    .filter(({ offset, isCommitted, record }) => offset < end && isCommitted && seen.get(offset) !== nameOf(record))
+  const committed = model.stored({ topicId, partition: 0 }).filter(({ isCommitted }) => isCommitted)
+  // A retry without idempotence can store a record twice, and compaction then removes the first copy.
+  const isCompacted = model.state.topicById(topicId)!.configs.get("cleanup.policy")?.includes("compact") === true
+  const lastOffsets = new Map(committed.map(({ record, offset }) => [record, offset]))
+  const passed = committed
+    .filter(({ offset, record }) => offset < end && seen.get(offset) !== nameOf(record))
+    .filter(({ offset, record }) => !isCompacted || seen.has(offset) || lastOffsets.get(record) === offset)
   if (passed.some(({ record }) => record.excuses.size === 0)) model.excuseReplaced()
   for (const { record, offset } of passed) {
     if (record.excuses.size === 0 || seen.has(offset))
