@@ -154,6 +154,8 @@ export class Rebuild {
     const isInternal = (effect: LogEffect): boolean => {
       // Without offsets, this effect only notes the time.
       if (effect.kind === "offsets-committed") return effect.offsets.length === 0
+      // Any entry takes a requested snapshot as soon as its topics have no open transaction.
+      if (effect.kind === "snapshot-taken") return true
       if (effect.kind !== "configured") return false
       if (effect.resource.name === REGIONS_RESOURCE.name) return this.#printed.includes("joins the write quorum")
       return effect.resource.name === PRODUCER_IDS_RESOURCE.name
