@@ -148,6 +148,15 @@ export const countFailureDomains = (
   failureDomain: FailureDomain
 ): number => new Set(buckets.map((bucket) => failureDomainOf(bucket, failureDomain))).size
 
+/** Returns whether these buckets include a write quorum of the set. */
+export const hasQuorum = (
+  set: TopologyBucketSet,
+  buckets: ReadonlyArray<Pick<TopologyBucket, "name" | "region" | "zone">>
+): boolean => {
+  const members = buckets.filter(({ name }) => set.buckets.includes(name))
+  return countFailureDomains(members, set.failureDomain) >= set.writes
+}
+
 interface AgentPlace {
   readonly region: string
   readonly zone: string

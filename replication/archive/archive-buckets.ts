@@ -11,7 +11,7 @@ import { Effect, Fiber, Latch, Result, Schema, type Scope } from "effect"
 import { Tally } from "#core/model/collections/tally.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, definiteError, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { hasQuorum, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
 import { withRetries } from "#replication/copies/present.ts"
 import { archiveLimits } from "./limits.ts"
@@ -20,6 +20,10 @@ import { archiveLimits } from "./limits.ts"
 export class ArchiveUnavailable extends Schema.TaggedError<ArchiveUnavailable>()("ArchiveUnavailable", {
   message: Schema.String
 }) {}
+
+/** Explains why work on the buckets has failed within its time limit, or has exceeded it. */
+export const failureTextOf = (error: { readonly _tag: string; readonly message: string }): string =>
+  error._tag === "TimeoutError" ? "the buckets did not respond in time" : error.message
 
 /** No available bucket has a valid copy of an object that the archive needs. */
 export class ArchiveGap extends Schema.TaggedError<ArchiveGap>()("ArchiveGap", { message: Schema.String }) {}
@@ -95,10 +99,9 @@ export class ArchiveBuckets {
   }
 
   isQuorum(buckets: Iterable<Bucket>): boolean {
-    const { failureDomain, writes } = this.#options.bucketSet()
     const members = this.members()
     const counted = Array.from(buckets).filter((bucket) => members.includes(bucket))
-    return countFailureDomains(counted, failureDomain) >= writes
+    return hasQuorum(this.#options.bucketSet(), counted)
   }
 
   /** Returns whether these are all holders, including those that this process could not open. */

@@ -11,6 +11,7 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess, writerPartsOf } from "./agent-access.ts"
+import { failureTextOf } from "./archive-buckets.ts"
 import { writableTimelineOf } from "./archiver.ts"
 import { BaseWriter } from "./base-writer.ts"
 import { markClosed } from "./close-marks.ts"
@@ -38,10 +39,7 @@ export const closeIfLast = Effect.fnUntraced(function* (access: AgentAccess): Ef
   if (timeline === undefined) return false
   return yield* Effect.matchEffect(withinStopTime(close(access, timeline), archiveLimits.stopCloseMs), {
     onSuccess: (seq) => Effect.as(logEvent("archive.closed", { timeline: timeline.number, seq }), true),
-    onFailure: (error) => {
-      const why = error._tag === "TimeoutError" ? "the buckets did not respond in time" : error.message
-      return Effect.as(logEvent("archive.close_failed", { why }), false)
-    }
+    onFailure: (error) => Effect.as(logEvent("archive.close_failed", { why: failureTextOf(error) }), false)
   })
 })
 

@@ -10,6 +10,7 @@ import { Effect, Result } from "effect"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { isResource } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -111,8 +112,7 @@ const rowsAfter = (end: LogState, statement: FinalStatement): OrProblem<Readonly
 const redirectsMarkers = (effect: LogEffect, end: LogState): boolean =>
   effect.kind === "archive-set" ||
   (effect.kind === "configured" &&
-    effect.resource.type === REGIONS_RESOURCE.type &&
-    effect.resource.name === REGIONS_RESOURCE.name &&
+    isResource(effect.resource, REGIONS_RESOURCE) &&
     membersText(bucketMembersIn(effect.configs)) !== membersText(bucketMembersOf(end)))
 
 const membersText = (members: BucketMembers): string => JSON.stringify([...members])

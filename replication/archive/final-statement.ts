@@ -16,7 +16,7 @@ import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Membership } from "#regions/membership.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess } from "./agent-access.ts"
-import { type ArchiveUnavailable } from "./archive-buckets.ts"
+import { type ArchiveUnavailable, failureTextOf } from "./archive-buckets.ts"
 import { writableTimelineOf } from "./archiver.ts"
 import { epochNameOf } from "./epoch-markers.ts"
 import { type EpochName, statementKeyOf } from "./layout.ts"
@@ -68,10 +68,7 @@ const writeFinalStatement = Effect.fnUntraced(function* (
   const object = seal(timeline.key, key, encode(STATEMENT, { seq, nonce, rows }), entropy.uuid())
   yield* Effect.matchEffect(withinStopTime(buckets.put(key, object), archiveLimits.stopStatementMs), {
     onSuccess: () => logEvent("archive.statement_written", { ...facts(name), lastSeq: seq + rows.length }),
-    onFailure: (error) => {
-      const why = error._tag === "TimeoutError" ? "the buckets did not respond in time" : error.message
-      return logEvent("archive.statement_failed", { ...facts(name), why })
-    }
+    onFailure: (error) => logEvent("archive.statement_failed", { ...facts(name), why: failureTextOf(error) })
   })
 })
 

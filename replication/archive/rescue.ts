@@ -14,7 +14,7 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentAccess } from "./agent-access.ts"
-import { type ArchiveUnavailable } from "./archive-buckets.ts"
+import { type ArchiveUnavailable, failureTextOf } from "./archive-buckets.ts"
 import { type Timeline } from "./key-shares.ts"
 import { archiveLimits } from "./limits.ts"
 import { writeLogObject } from "./log-objects.ts"
@@ -46,10 +46,9 @@ export const startRescue = Effect.fnUntraced(function* (
   })
   // This repeats an earlier rescue, because another agent may have filled a gap since.
   yield* Effect.addFinalizer(() =>
-    Effect.catch(withinStopTime(rescue(parts), archiveLimits.stopRescueMs), (error) => {
-      const why = error._tag === "TimeoutError" ? "the buckets did not respond in time" : error.message
-      return logEvent("archive.rows_not_rescued", { appliedSeq: state.seq, why })
-    })
+    Effect.catch(withinStopTime(rescue(parts), archiveLimits.stopRescueMs), (error) =>
+      logEvent("archive.rows_not_rescued", { appliedSeq: state.seq, why: failureTextOf(error) })
+    )
   )
   const poll = Effect.catch(Effect.timeout(progress.refresh, rescueAfterMs), () => isUnreachable.open)
   yield* startBackgroundTask({ work: Effect.asVoid(poll), pauseMs })

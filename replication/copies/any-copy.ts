@@ -3,14 +3,9 @@ import { Effect, Result } from "effect"
 import { acceptedBatches, isRunValid, readInlineRun } from "#core/fetch/run-bytes.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { type Bucket, type ByteRange, type ObjectBytes, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { decodeFooter, SEGMENT_TAIL_BYTES, SegmentFormatError } from "#core/segment/segment-format.ts"
-import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
+import { decodeFooter, SegmentFormatError } from "#core/segment/segment-format.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
 import { withRetries } from "./present.ts"
-
-/** The fields that are needed to read a run. */
-export type StoredRun = Omit<RunRef, "segment"> & {
-  readonly segment: SegmentAddress & Pick<RunRef["segment"], "appendTimeMs">
-}
 
 const DEFINITE: ReadonlyArray<ObjectStoreError["reason"]> = ["NotFound", "RangeNotSatisfiable"]
 
@@ -37,7 +32,7 @@ export const readFirstValid = Effect.fnUntraced(function* <A>(
 export const readFooter = Effect.fnUntraced(function* (
   buckets: ReadonlyArray<Bucket>,
   key: string,
-  firstBytes: number = SEGMENT_TAIL_BYTES
+  firstBytes: number
 ) {
   for (let last = firstBytes; ;) {
     const found = yield* readFirstValid(buckets, { key, range: { last } }, (tail) => runsOrLength(tail, last))
@@ -67,9 +62,8 @@ const runsOrLength = ({ bytes, objectBytes }: ObjectBytes, requestedBytes: numbe
  */
 export const readRunBatches = (
   buckets: ReadonlyArray<Bucket>,
-  stored: StoredRun
+  run: RunRef
 ): Effect.Effect<Buffer | undefined, ObjectStoreError> => {
-  const run = stored as RunRef
   if (run.segment.inlineBytes !== undefined) return Effect.succeed(readInlineRun(run.segment.inlineBytes, run))
   const range = { offset: run.byteOffset, length: run.byteLength }
   return readFirstValid(buckets, { key: segmentKey(run.segment), range }, ({ bytes }) =>

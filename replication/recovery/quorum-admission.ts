@@ -10,7 +10,7 @@ import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { deriveAllSets } from "#regions/active-bucket-sets.ts"
 import { type BucketMembers, bucketMembersOf, declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
-import { hasQuorum } from "./segment-loader.ts"
+import { hasQuorum } from "#regions/topology/topology.ts"
 import { type SuccessionParts } from "./succession.ts"
 
 type Parts = Pick<SuccessionParts, "declared" | "buckets">

@@ -9,7 +9,7 @@ import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentSummary, summarizeSegment } from "#core/segment/segment-summary.ts"
-import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { hasQuorum, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { putOrReplace } from "../copies/any-copy.ts"
 import { withRetries } from "../copies/present.ts"
 import { isMemberOf } from "../quorum/expected-buckets.ts"
@@ -86,12 +86,6 @@ const readSegment = Effect.fnUntraced(function* (
   const details = Array.from(problems, ([{ name }, problem]) => `${name}: ${problem}`)
   return { stored, copy: `no available bucket has a valid copy (${details.join("; ")})` }
 })
-
-/** Returns whether these buckets include a write quorum of the set. */
-export const hasQuorum = (set: TopologyBucketSet, buckets: ReadonlyArray<Bucket>): boolean => {
-  const members = buckets.filter(({ name }) => set.buckets.includes(name))
-  return countFailureDomains(members, set.failureDomain) >= set.writes
-}
 
 interface StoredObject {
   readonly key: string

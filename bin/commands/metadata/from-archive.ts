@@ -45,6 +45,7 @@ import {
   continueLog,
   discardAfterEnd,
   explain,
+  type Incomplete,
   type OpenedCluster,
   type OpenedLog,
   type Recovering,
@@ -217,10 +218,7 @@ const SUPERSEDED =
   "agents cannot start with this database. If the cluster has a newer one, correct metadata.url. Only otherwise, add --accept"
 
 /** Rehearses the salvage, and returns its report. Fails if it would not use every `--topic-name`. */
-const requireNamesUsed = Effect.fnUntraced(function* (
-  log: OpenedLog,
-  verdict: Parameters<typeof rehearseSalvage>[1]
-): Recovering<string> {
+const requireNamesUsed = Effect.fnUntraced(function* (log: OpenedLog, verdict: Incomplete): Recovering<string> {
   const lines = yield* rehearseSalvage(log, verdict)
   const unused = [...log.topicNames].filter(([topicId]) => log.tail.state.topicById(topicId) === undefined)
   if (unused.length === 0) return lines

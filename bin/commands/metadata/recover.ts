@@ -15,7 +15,7 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { deriveAllSets } from "#regions/active-bucket-sets.ts"
-import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { hasQuorum, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type ArchiveError } from "#replication/archive/archive-buckets.ts"
 import { replayRows } from "#replication/archive/replay.ts"
 import { WALK_REQUESTED } from "#replication/copies/scrub/background-scrub.ts"
@@ -28,7 +28,7 @@ import { admitBuckets, findAdmitted, membersAfterAdmission } from "#replication/
 import { endFeeds, holdSealedTopics } from "#replication/recovery/recovered-owners.ts"
 import { salvage } from "#replication/recovery/salvage.ts"
 import { type SalvageError, type SalvageParts } from "#replication/recovery/salvage-parts.ts"
-import { hasQuorum, makeDurable } from "#replication/recovery/segment-loader.ts"
+import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { type Succession, type SuccessionParts } from "#replication/recovery/succession.ts"
 import { readVerdict, recordVerdict, type Verdict } from "#replication/recovery/verdict.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -55,7 +55,7 @@ export type RecoveryError = CommandFailed | SalvageError | ArchiveError | Commit
 
 export type Recovering<A = void> = Effect.fn.Return<A, RecoveryError>
 
-type Incomplete = Extract<Verdict, { readonly kind: "incomplete" }>
+export type Incomplete = Extract<Verdict, { readonly kind: "incomplete" }>
 
 /** Returns the lines that the salvage would report. It changes the log state in memory, which must not be used afterwards. */
 export const rehearseSalvage = Effect.fnUntraced(function* (log: OpenedLog, verdict: Incomplete): Recovering<string> {

@@ -10,6 +10,9 @@ export interface ConfigResource {
 /** The resource that holds the dynamic configs of the whole cluster. */
 export const ALL_BROKERS: ConfigResource = { type: "broker", name: "" }
 
+export const isResource = (resource: ConfigResource, { type, name }: ConfigResource): boolean =>
+  resource.type === type && resource.name === name
+
 /** Configs sorted by key, without duplicate keys. */
 export type Configs = ReadonlyArray<readonly [key: string, value: string]>
 

@@ -19,7 +19,7 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
-import { type BucketSets, countFailureDomains } from "#regions/topology/topology.ts"
+import { type BucketSets, hasQuorum } from "#regions/topology/topology.ts"
 import { putCopy } from "#replication/quorum/copy-put.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { within } from "#replication/quorum/timeouts.ts"
@@ -119,6 +119,6 @@ const quorumOf = (server: Server, segment: PartlyWrittenSegment): ReadonlyArray<
   const copy = server.stored.get(segmentKey(segment))
   if (copy?.segmentBytes !== segment.segmentBytes) return undefined
   const acked = new Set([...segment.ackedBuckets, copy.bucket])
-  const members = server.buckets.filter(({ name }) => acked.has(name) && set.buckets.includes(name))
-  return countFailureDomains(members, set.failureDomain) >= set.writes ? [...acked] : undefined
+  const holders = server.buckets.filter(({ name }) => acked.has(name))
+  return hasQuorum(set, holders) ? [...acked] : undefined
 }

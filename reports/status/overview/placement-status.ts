@@ -2,7 +2,7 @@
 import { logLimits } from "#core/log/limits.ts"
 import { localSetOf, parsePlacement } from "#core/model/topic-placement.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
-import { countFailureDomains, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { hasQuorum, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type Reporter } from "#regions/agent-report.ts"
 import { sumOfTraffic } from "./overview.ts"
 import { type MoveStatus, type PlacementStatus, type RegionLoss } from "./overview.ts"
@@ -87,10 +87,7 @@ const asyncWritesOf = (known: PlacedCluster): Writes => {
 const pinnedWritesOf = (known: PlacedCluster, region: string): Writes => {
   const own = known.reports.filter((each) => each.region === region)
   const set = known.localSets.get(localSetOf(region))
-  const canWrite = (reporter: Reporter): boolean => {
-    const members = writableBy(known, reporter).filter(({ name }) => set?.buckets.includes(name))
-    return set !== undefined && countFailureDomains(members, set.failureDomain) >= set.writes
-  }
+  const canWrite = (reporter: Reporter): boolean => set !== undefined && hasQuorum(set, writableBy(known, reporter))
   // An agent with a pinned lease may send no report, but it renews the lease only while it can write these topics.
   if (!known.leasedRegions.includes(region) && !own.some(canWrite)) {
     return stoppedBy(own.length === 0 ? `no agent of ${region} responds` : `too few buckets of ${region} accept writes`)

@@ -2,6 +2,7 @@
 import { open } from "node:fs/promises"
 import { Effect, Result, type Scope } from "effect"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
+import { SEQUENCES } from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type BatchReport, inspectSegment } from "#core/segment/segment-inspect.ts"
 import { type KeptObject } from "#replication/recovery/kept-objects.ts"
@@ -74,9 +75,6 @@ const contentsOf = (bytes: Buffer): Contents => {
   const batches = [...placed, ...batchesWithoutIndex].filter(({ isCrcOk }) => isCrcOk)
   return { bytes, batches, problem: problems[0] && `it is damaged: ${problems[0]}` }
 }
-
-/** Kafka's sequence numbers wrap around to 0 here. */
-const SEQUENCES = 2 ** 31
 
 const linesOf = (tally: Tally, { reason }: KeptObject, bytes: Buffer, batch: PlacedBatch): ReadonlyArray<string> => {
   const { topicId, partition, producerId, producerEpoch, baseSequence, isTransactional } = batch

@@ -11,7 +11,7 @@ import { type DecideContext } from "../feature.ts"
 import { type Configure } from "../configs/format.ts"
 import { isWrittenOff } from "../risks/sole-copies.ts"
 import { type SharedEffect, type SharedState } from "../shared.ts"
-import { ALL_BROKERS, type ConfigResource, type Configs } from "#core/log/format/resource.ts"
+import { ALL_BROKERS, type ConfigResource, type Configs, isResource } from "#core/log/format/resource.ts"
 
 export const isEvacuated = ({ overlay }: DecideContext, region: string | undefined): boolean =>
   region !== undefined && evacuatedIn(overlay.configsOf(REGIONS_RESOURCE)).includes(region)
@@ -27,9 +27,6 @@ export const conflictsWithEvacuation = (context: DecideContext, { resource, befo
 }
 
 const evacuatedIn = (configs: Configs): ReadonlyArray<string> => evacuatedRegionsOf(bucketMembersIn(configs))
-
-const isResource = (resource: ConfigResource, { type, name }: ConfigResource): boolean =>
-  resource.type === type && resource.name === name
 
 /** Returns the region to which these configs pin their topic, or all new topics. */
 const regionPinnedBy = (resource: ConfigResource, configs: Configs): string | undefined => {
