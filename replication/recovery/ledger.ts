@@ -9,8 +9,6 @@ import { type Refusal, REFUSAL_TEXTS } from "./refused-keys.ts"
 
 export class Ledger {
   mirroredSegments = 0
-  /** Whether idempotent producers whose last batches are lost get an error. */
-  mayFailProducers = false
   /** The creation time of the last segment that was submitted. */
   reachedMs: number
   readonly #state: LogState
@@ -90,7 +88,7 @@ export class Ledger {
       ...(mirrored.length === 0
         ? []
         : [`restart: the consumers of the mirror topics ${namesText(mirrored)}, ${CAUGHT_UP}`]),
-      ...(this.mayFailProducers ? [FAILING_PRODUCERS] : [])
+      FAILING_PRODUCERS
     ]
   }
 
@@ -120,4 +118,4 @@ const KEPT = "refused and skipped records stay in the buckets: `meridian metadat
 const OF_LOST_TOPICS = "restart: the consumers of any topic that was created, extended or promoted after that time"
 const CAUGHT_UP = "when their mirror has caught up"
 const FAILING_PRODUCERS =
-  "restart: idempotent producers that use librdkafka, because the log's format level does not let them skip lost batches"
+  "restart: idempotent producers that use librdkafka, sarama, kafkajs, kafka-python or aiokafka, if they get OUT_OF_ORDER_SEQUENCE_NUMBER"

@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { LOST_BATCHES_FORMAT, type SkipOffsets } from "#core/log/features/lost-rows/feature.ts"
+import { type SkipOffsets } from "#core/log/features/lost-rows/feature.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { SHARE_FLOORS_FORMAT } from "#core/log/features/share-floors/feature.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
@@ -122,10 +122,4 @@ export const protectShareStarts = Effect.fnUntraced(function* (
   }
   const note = buildLostStartsNote(state, nowMs)
   if (note !== undefined) yield* recovery.submit(note)
-})
-
-/** It must follow the salvage, which would otherwise accept a batch before an earlier one of its producer. */
-export const letProducersSkip = Effect.fnUntraced(function* ({ state, recovery, ledger }: SalvageParts): Changing {
-  if (hasFeature(state, LOST_BATCHES_FORMAT)) yield* recovery.submit({ kind: "note-lost-batches" })
-  else ledger.mayFailProducers = true
 })

@@ -71,9 +71,8 @@ const addPartition = (hash: Hash, partition: PartitionLog): void => {
   if (partition.trailingMarkers > 0) add(hash, [partition.trailingMarkers])
   for (let index = 0; index < partition.runCount; index += 1) add(hash, partition.run(index))
   for (const [producerId, state] of partition.producers?.entries() ?? []) {
-    const { firstSequence, resumesBy, ...others } = copyOfProducerState(state)
+    const { firstSequence, ...others } = copyOfProducerState(state)
     add(hash, firstSequence > 0 ? [producerId, others, firstSequence] : [producerId, others])
-    if (resumesBy !== undefined) add(hash, resumesBy)
   }
   if (partition.rewrittenRanges.length > 0) hash.update(bytesOf(rewrittenRangesField, partition.rewrittenRanges))
   const { transactions } = partition

@@ -126,7 +126,6 @@ const makeUpForLoss = Effect.fnUntraced(function* (log: OpenedLog, attempt: Atte
   yield* step(report, { label: "aborting transactions and skipping offsets" }, prepare)
   yield* step(report, { label: "salvaging segments", detail: () => ledger.progressText() }, salvage(parts))
   yield* step(report, { label: "ending reverse feeds" }, endFeeds(parts))
-  yield* Precautions.letProducersSkip(parts)
   return ledger.lines(skipCount).join("\n") + "\n"
 })
 

@@ -27,9 +27,7 @@
  *       flag 8    version 6+: [open transaction: producer id, first offset],
  *                 [aborted transaction: producer id, first offset, last offset - first offset],
  *                 version 8+: cleaned offset, paged offset, sealed count, sealed stable offset (transaction-log.ts)
- *     producer    id, epoch (version 6+: with its owner, as in entry.ts),
- *                 if 2^16 is added to the epoch (format level 7): the epoch and the sequence by which it resumes,
- *                 producer time ms - last seen ms,
+ *     producer    id, epoch (version 6+: with its owner, as in entry.ts), producer time ms - last seen ms,
  *                 [batch: base sequence, last sequence, high watermark - base offset,
  *                 time ms - append time ms + 1 (0: none)],
  *                 version 2+: accepted count (version 1 derives it from the sequences of the batches)

@@ -4,7 +4,6 @@ import { readEpochAndOwner, writeEpochAndOwner } from "../format/batch-bytes.ts"
 import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
 import {
   ACCEPTED_COUNT_MAX,
-  type BatchPosition,
   countAccepted,
   newProducerState,
   nextSequenceOf,
@@ -19,25 +18,15 @@ import { type StateScalars } from "../state/base-state.ts"
 import { list, number, pair, record } from "../format/field.ts"
 import { type AbortedTransaction, type AbortIndex, AbortList, TransactionLog } from "../state/transaction-log.ts"
 
-/** A flag that is added to a producer's epoch if `resumesBy` follows its owner. Requires format level 7. */
-const HAS_RESUMES_BY = 0x10000
-
-const positionField = record<BatchPosition>({
-  producerEpoch: number("epoch by which a producer resumes"),
-  baseSequence: number("sequence by which a producer resumes")
-})
-
 export const writeProducers = (
   writer: EntryWriter,
   { highWatermark, producers }: { readonly highWatermark: number; readonly producers: ProducerTable | undefined },
   { timeMs, producerTimeMs }: Pick<StateScalars, "timeMs" | "producerTimeMs">
 ): void => {
   writer.varint(producers!.size)
-  for (const [producerId, state] of producers!.entries()) {
-    const { epoch, owner, seenMs, batches, acceptedCount, firstSequence, resumesBy } = state
+  for (const [producerId, { epoch, owner, seenMs, batches, acceptedCount, firstSequence }] of producers!.entries()) {
     writer.varint(producerId)
-    writeEpochAndOwner(writer, resumesBy === undefined ? epoch : epoch + HAS_RESUMES_BY, owner)
-    if (resumesBy !== undefined) positionField.write(writer, resumesBy, new Map())
+    writeEpochAndOwner(writer, epoch, owner)
     writer.varint(producerTimeMs - seenMs)
     writer.varint(batches.length / NUMBERS_PER_BATCH)
     for (let at = 0; at < batches.length; at += NUMBERS_PER_BATCH) {
@@ -72,8 +61,7 @@ export const readProducers = (reader: EntryReader, highWatermark: number, bounds
 const readProducer = (reader: EntryReader, highWatermark: number, bounds: ProducerBounds): ProducerState => {
   const { version, timeMs, producerTimeMs } = bounds
   const { epoch, owner } = readEpochAndOwner(reader)
-  const state = newProducerState(epoch % HAS_RESUMES_BY, owner)
-  if (epoch >= HAS_RESUMES_BY) state.resumesBy = positionField.read(reader, [])
+  const state = newProducerState(epoch, owner)
   state.seenMs = producerTimeMs - reader.varint("producer's idle time")
   const count = reader.count("producer's batches", NUMBERS_PER_BATCH)
   if (count > logLimits.producerBatchesRemembered) reader.fail(`too many batches for one producer: ${count}`)

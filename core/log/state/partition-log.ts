@@ -213,12 +213,6 @@ export class PartitionLog implements PartitionState {
     this.producersToChange().acceptForwarded({ ...tracked, appendTimeMs }, producerTimeMs, totals)
   }
 
-  noteLostBatches(): void {
-    if (this.known === undefined) return
-    this.beforeChange()
-    this.known.noteLostBatches()
-  }
-
   retireProducer(producerId: number, totals: Tally<ProducerOwner>): void {
     if (this.known?.get(producerId) === undefined) return
     this.beforeChange()

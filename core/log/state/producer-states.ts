@@ -40,17 +40,7 @@ export interface ProducerState {
   batches: Array<number>
   /** The sequence that must come next while there are no batches. It is 0 unless `awaitBatch` has set it. */
   firstSequence: number
-  /**
-   * Set from a rebuild that may have lost the producer's last batches (features/lost-rows) until its next accepted batch.
-   * That batch may skip sequences, but must not start after this position. `awaitBatch` lowers it.
-   */
-  resumesBy: BatchPosition | undefined
 }
-
-export type BatchPosition = Pick<BatchSummary, "producerEpoch" | "baseSequence">
-
-/** This position is after every batch, because an epoch has 15 bits. Checkpoints store it. */
-export const ANY_POSITION: BatchPosition = { producerEpoch: 0x8000, baseSequence: 0 }
 
 export interface AcceptedBatch {
   readonly owner?: ProducerOwner
@@ -157,12 +147,11 @@ const isAcceptedBefore = (state: ProducerState, lastSequence: number, batch: Bat
  * such a batch as a duplicate would silently lose records.
  *
  * A producer that comes from a mirror's source may skip sequences, because it may have written there after the promotion.
- * The log may have seen only some of its earlier sequences. So may a producer whose last batches a rebuild has lost.
+ * The log may have seen only some of its earlier sequences.
  */
 export const sequenceResult = (state: ProducerState, batch: BatchSummary): BatchResult => {
   if (batch.producerEpoch < state.epoch) return "invalidProducerEpoch"
   if (state.owner === SOURCE_OWNER && isAhead(state, batch)) return "accepted"
-  if (mayResume(state, batch)) return "accepted"
   if (batch.producerEpoch > state.epoch) return batch.baseSequence === 0 ? "accepted" : "outOfOrderSequence"
   const lastSequence = lastAcceptedSequence(state)
   if (batch.baseSequence === nextSequenceOf(lastSequence)) return "accepted"
@@ -172,18 +161,10 @@ export const sequenceResult = (state: ProducerState, batch: BatchSummary): Batch
 }
 
 /** Returns whether the batch starts after all batches that were accepted from its producer. */
-export const isAhead = (state: ProducerState, batch: BatchPosition): boolean =>
+export const isAhead = (state: ProducerState, batch: Pick<BatchSummary, "producerEpoch" | "baseSequence">): boolean =>
   batch.producerEpoch === state.epoch
     ? state.batches.length === 0 || isSequenceAfter(batch.baseSequence, lastAcceptedSequence(state))
     : batch.producerEpoch > state.epoch
-
-const mayResume = (state: ProducerState, batch: BatchPosition): boolean => {
-  const { resumesBy } = state
-  if (resumesBy === undefined || !isAhead(state, batch)) return false
-  return batch.producerEpoch === resumesBy.producerEpoch
-    ? !isSequenceAfter(batch.baseSequence, resumesBy.baseSequence)
-    : batch.producerEpoch < resumesBy.producerEpoch
-}
 
 /** Returns the next expected sequence, or undefined if the epoch differs or no batch has been accepted. */
 export const expectedSequence = (state: ProducerState, producerEpoch: number): number | undefined =>
@@ -209,14 +190,9 @@ export const transactionRangeOf = (state: ProducerState | undefined): SequenceRa
 export const mustAwait = (log: { readonly formatLevel: number }, batch: BatchSummary, result: BatchResult): boolean =>
   isDeferred(result) && (batch.baseSequence === 0 || (batch.baseSequence > 0 && hasFeature(log, "awaitedBatches")))
 
-/**
- * Sets the first sequence of a state that was just created, or that awaits a later batch. A producer that may skip
- * sequences must not skip this batch.
- */
+/** Sets the first sequence of a state that was just created, or that awaits a later batch. */
 export const awaitBatch = (state: ProducerState, batch: BatchSummary, isNew: boolean): void => {
   if (isNew || precedesAwaited(state, batch)) state.firstSequence = batch.baseSequence
-  if (mayResume(state, batch))
-    state.resumesBy = { producerEpoch: batch.producerEpoch, baseSequence: batch.baseSequence }
 }
 
 /** Omits a state that only awaits a forgotten producer's batch, because it says nothing about what the log has. */
@@ -245,12 +221,9 @@ export const startEpoch = (state: ProducerState, epoch: number): void => {
 
 export const rememberBatch = (state: ProducerState, batch: AcceptedBatch, seenMs: number): void => {
   if (batch.producerEpoch !== state.epoch || batch.beginsTransaction === true) startEpoch(state, batch.producerEpoch)
-  const isOfSource = state.owner === SOURCE_OWNER || batch.owner === SOURCE_OWNER
-  if (isOfSource || state.resumesBy !== undefined) {
-    // The accepted sequences must be contiguous, so that a skipped one is never taken for a duplicate.
+  if (state.owner === SOURCE_OWNER || batch.owner === SOURCE_OWNER) {
     if (expectedSequence(state, batch.producerEpoch) !== batch.baseSequence) startEpoch(state, batch.producerEpoch)
-    if (isOfSource) state.owner = batch.owner
-    state.resumesBy = undefined
+    state.owner = batch.owner
   }
   const { batches } = state
   const { baseSequence, baseOffset, appendTimeMs } = batch
@@ -278,8 +251,7 @@ export const newProducerState = (epoch: number, owner?: ProducerOwner): Producer
   seenMs: 0,
   acceptedCount: 0,
   batches: [],
-  firstSequence: 0,
-  resumesBy: undefined
+  firstSequence: 0
 })
 
 export const copyOfProducerState = (state: ProducerState): ProducerState => ({
@@ -288,6 +260,5 @@ export const copyOfProducerState = (state: ProducerState): ProducerState => ({
   seenMs: state.seenMs,
   acceptedCount: state.acceptedCount,
   batches: state.batches.slice(),
-  firstSequence: state.firstSequence,
-  resumesBy: state.resumesBy
+  firstSequence: state.firstSequence
 })

@@ -12,7 +12,6 @@ import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { logLimits } from "../limits.ts"
 import {
-  ANY_POSITION,
   awaitBatch,
   type AcceptedBatch,
   copyOfProducerState,
@@ -115,11 +114,6 @@ export class ProducerTable {
     awaitBatch(state, batch, known === undefined)
   }
 
-  /** Lets each producer skip sequences once. */
-  noteLostBatches(): void {
-    for (let each = this.oldest; each !== undefined; each = each.newer) each.resumesBy = ANY_POSITION
-  }
-
   /** Forgets a producer id that will never be used again. */
   retire(producerId: number, totals: Tally<ProducerOwner>): void {
     const known = this.find(producerId)
@@ -216,7 +210,7 @@ export class ProducerTable {
   }
 
   private insert(producerId: number, state: ProducerState): Producer {
-    const { owner, epoch, seenMs, acceptedCount, batches, firstSequence, resumesBy } = state
+    const { owner, epoch, seenMs, acceptedCount, batches, firstSequence } = state
     const producer = {
       owner,
       epoch,
@@ -224,7 +218,6 @@ export class ProducerTable {
       acceptedCount,
       batches,
       firstSequence,
-      resumesBy,
       producerId,
       older: undefined,
       newer: undefined

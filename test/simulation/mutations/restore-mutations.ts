@@ -87,13 +87,6 @@ const PRECAUTIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["torn", "aborted-read"]
   },
   {
-    name: "producers-cannot-skip",
-    doc: "an idempotent producer whose last batches are lost gets a fatal error",
-    edits: [{ file: RECOVER, find: "  yield* Precautions.letProducersSkip(parts)\n", replace: "" }],
-    ...after(CRASH, "inline"),
-    caughtBy: ["fenced"]
-  },
-  {
     name: "rows-after-hole-stay",
     doc: "a recovery does not delete the rows and index pages after the end of its log",
     edits: [{ file: RECOVER, find: "cutAfter(store, tail, onProgress)", replace: "Effect.succeed(0)" }],

@@ -214,7 +214,6 @@ export const EFFECTS: Readonly<Record<LogEffect["kind"], Use>> = {
   "share-member-changed": "share-groups",
   "shares-reset": "share-groups",
   "share-floors-set": "database-loss",
-  "lost-batches-noted": "database-loss",
   "share-updated": "share-groups"
 }
 

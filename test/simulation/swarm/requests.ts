@@ -111,8 +111,9 @@ const checkContinues = ({ swarm }: SwarmUser, record: SentRecord, errorCode: num
   if (errorCode !== errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER || record.producer !== "idempotent") return
   // The manual states that the retry of an abandoned batch gets this error.
   if (record.excuses.has("abandoned")) return
-  if (rebuilds.length > 0 && !source.topics.has(record.topic))
-    model.violateFor(record, "fenced", "an idempotent producer cannot continue after a rebuild")
+  // An incomplete rebuild may have lost the producer's last batches.
+  if (rebuilds.length > 0 && rebuilds.every(({ isComplete }) => isComplete) && !source.topics.has(record.topic))
+    model.violateFor(record, "fenced", "an idempotent producer cannot continue after a complete rebuild")
 }
 
 const noteRetry = (record: SentRecord): void => {

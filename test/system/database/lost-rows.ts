@@ -10,7 +10,7 @@
  *     the partition then              gets records             stays idle at first
  *
  * - Consumers and share consumers get every later record, and no offset has two values.
- * - Idempotent producers continue without an error, although the log lacks their last batches.
+ * - If the log lacks its last batch, an idempotent producer recovers by itself, or gets an error and continues after a restart.
  * - A group that starts later continues from a committed offset before, inside and at the end of the gap.
  * - A mirror of the cluster keeps the lost records, and copies the later ones. A snapshot spans the gap.
  * - A transactional producer commits nothing under its forgotten id, and a new one with that id does.
@@ -36,7 +36,7 @@ import { type Job } from "../shares/job-ledger.ts"
 import { WorkerPool } from "../shares/worker-pool.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { metadata } from "./metadata-command.ts"
-import { batchOf, configOf, untilArchived, withClient } from "./rebuild-steps.ts"
+import { batchOf, configOf, skippedOffsetsOf, untilArchived, withClient } from "./rebuild-steps.ts"
 import { deleteSqlite } from "./sqlite-backup.ts"
 
 const deadlineMs = 120_000
@@ -52,6 +52,9 @@ const [WITH_LOST_RECORDS, BUSY, IDLE] = [
 ] as const
 /** The values of the records, in the order in which they are written. */
 const [KEPT, LOST, FIRST_NEW, SECOND_NEW] = [1, 2, 3, 4] as const
+
+/** The Java client and franz-go begin a new epoch after a gap in their sequences. kafka-go has no sequences. */
+const NEVER_RESTARTED = ["Java", "franz-go", "kafka-go"]
 
 /** The newest version of each library. */
 const LIBRARIES = [...new Map(CLIENT_LIBRARIES.map((library) => [library.name.split(" ")[0], library])).values()]
@@ -86,13 +89,13 @@ export const clientsAfterLostRows: SystemTest = {
     deleteSqlite(cluster.dir)
     rmSync(buckets, { recursive: true })
     renameSync(copy, buckets)
-    await metadata(["rebuild", "--config", configOf(cluster), "--accept", "--accept-gaps"])
+    const { text } = await metadata(["rebuild", "--config", configOf(cluster), "--accept", "--accept-gaps"])
     await cluster.startAgain()
 
     await inAll(({ deliver }) => deliver(FIRST_NEW, BUSY))
     await inAll(({ checkIdle }) => checkIdle())
     await inAll(({ deliver }) => deliver(SECOND_NEW, PARTITIONS))
-    await inAll(({ finish }) => finish())
+    await inAll(({ finish }) => finish(skippedOffsetsOf(text)))
     const request = { action: "create", name: "nightly", topics: [MIRRORED] }
     await withClient(cluster, async (client) => {
       const { offset } = await client.listOffset(MIRRORED, LATEST)
@@ -107,7 +110,8 @@ interface Application {
   readonly deliver: (value: number, partitions: readonly number[]) => Promise<void>
   /** Looks at the group's lag while some partitions end with the gap. */
   readonly checkIdle: () => Promise<void>
-  readonly finish: () => Promise<void>
+  /** `skipped` is the number of offsets that the rebuild has skipped. */
+  readonly finish: (skipped: number) => Promise<void>
 }
 
 const topicOf = ({ name }: { readonly name: string }): string => name.split(" ")[0]!
@@ -144,6 +148,19 @@ async function startApplication(context: Context, cluster: Cluster, library: Cli
     await process.call("transactor", "flush")
     await process.call("transactor", "commit")
   }
+  const errors: string[] = []
+  const write = async (value: number, partition: number): Promise<void> => {
+    const attempt = async (): Promise<void> => {
+      await process.call("producer", "write", topic, value, partition)
+      await process.call("producer", "flush")
+    }
+    await attempt().catch(async (error: Error) => {
+      if (value <= LOST || !WITH_LOST_RECORDS.some((each) => each === partition)) throw error
+      errors.push(error.message)
+      await process.call("producer", "open", bootstrap)
+      await attempt()
+    })
+  }
   await process.call("producer", "open", bootstrap)
   if (library.isExactlyOnce) {
     await process.call("transactor", "open", bootstrap, topic)
@@ -153,8 +170,7 @@ async function startApplication(context: Context, cluster: Cluster, library: Cli
 
   return {
     deliver: async (value, partitions) => {
-      await process.call("producer", "write", topic, value, partitions.join())
-      await process.call("producer", "flush")
+      for (const partition of partitions) await write(value, partition)
       await untilRead(read, value, partitions)
     },
     checkIdle: async () => {
@@ -164,7 +180,9 @@ async function startApplication(context: Context, cluster: Cluster, library: Cli
       )
       context.say(`${library.name}: the lag in idle partitions is ${lags.join(" and ")}`)
     },
-    finish: async () => {
+    finish: async (skipped) => {
+      assert.equal(errors.length, NEVER_RESTARTED.includes(topic) ? 0 : 1, `${library.name}: ${errors.join("; ")}`)
+      for (const error of errors) assert.match(error, /out.?of.?order/i)
       if (library.isExactlyOnce) {
         const outcome = await transact(FIRST_NEW).then(() => "no error", String)
         context.say(`${library.name}: a forgotten transactional id gets: ${outcome}`)
@@ -181,7 +199,7 @@ async function startApplication(context: Context, cluster: Cluster, library: Cli
 
       const firstOffsetOf = (partition: number): number =>
         read.find((each) => each.partition === partition && each.number > LOST)!.offset
-      assert(firstOffsetOf(0) > 10 ** 9, "the rebuild must skip offsets")
+      assert.equal(firstOffsetOf(0), 1 + skipped, "the first offset after the skipped ones")
       await commitOffsets(cluster, `${topic}-later`, topic, [0, 2, firstOffsetOf(2) - 1, firstOffsetOf(3)])
       const later: typeof read = []
       consume(startProcess(`${topic}-later`, later), `${topic}-later`, topic)

@@ -183,18 +183,21 @@ export const startProducer = (
   return NumberedProducer.start({ kind, bootstrap, topic, dir, ...load })
 }
 
-export async function startLoad(context: Context, cluster: Cluster): Promise<Load> {
+/** If rows will be lost, the producers that can lose batches use Java, because librdkafka would have to be restarted. */
+export async function startLoad(context: Context, cluster: Cluster, losesRows: boolean): Promise<Load> {
   const configs = new Map(STREAMS.map((plan) => [plan.topic, plan.configs]))
   for (const topic of LOADED.filter((name) => name !== PROMOTED))
     await createTopic(cluster.bootstrapOfAll, topic, PARTITIONS, 1, configs.get(topic))
   await configureShareGroup(cluster.bootstrapOfAll, JOBS)
   const streams: Stream[] = []
-  for (const plan of STREAMS)
+  for (const usual of STREAMS) {
+    const plan: StreamPlan = losesRows && usual.reliesOn !== undefined ? { ...usual, kind: "java" } : usual
     streams.push({ ...plan, producer: await startProducer(context, cluster.bootstrap[plan.region]!, plan) })
+  }
   const applications: Application[] = []
   for (const [region, name] of LIBRARIES.entries())
     applications.push(new Application(context, cluster, region, await installNewest(name, CLIENT_LIBRARIES)))
-  applications[2]!.writeJobs()
+  applications[losesRows ? LIBRARIES.indexOf("Java") : 2]!.writeJobs()
   const workers = new WorkerPool({
     command: await installNewest("confluent-kafka", SHARE_LIBRARIES),
     topic: JOBS,

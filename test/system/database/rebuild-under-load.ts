@@ -117,7 +117,7 @@ const testOf = (loss: Loss): SystemTest => ({
     await cluster.createTopic(pipeline.output, PARTITIONS)
     const input = await startInput(context, cluster.bootstrapOfAll)
     await pipeline.start()
-    const load = await startLoad(context, cluster)
+    const load = await startLoad(context, cluster, loss !== "alone")
     const atSource = await startProducer(context, source.bootstrapOfAll, { topic: MIRRORED, kind: "confluent-kafka" })
     await Promise.all([untilFlowing(load), untilProgress(input, [pipeline])])
     const expected = await readSteadyState(cluster)

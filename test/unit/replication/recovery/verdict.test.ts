@@ -283,14 +283,18 @@ describe("an incomplete rebuild", () => {
     assert.isAbove(state.nextProducerId, producerId)
   })
 
-  it("lets an idempotent producer continue after its lost batches", () => {
+  // After a change of leader, batch 2 can arrive before batch 1. librdkafka would take its acknowledgement for both.
+  it("accepts no batch behind a gap in a producer's sequences, and names the producers that must restart", () => {
     const w = new SalvageWorld()
     w.endArchive().lose([sequenced("a", 0)])
-    assert.notInclude(w.salvage(), "librdkafka")
+    assert.include(w.salvage(), "restart: idempotent producers that use librdkafka")
     const state = w.stateOf()
-    const run = runOf([batchOf({ producerId: 1, producerEpoch: 0, baseSequence: 5 })])
-    const commit = { ...commitOf(9, [run]), createdAtMs: state.timeMs }
-    assert.equal(decide(state, [commit], { nowMs: state.timeMs }).results[0]!.runs[0][0].result, "accepted")
+    const batches = [0, 2, 1, 2].map((baseSequence) => batchOf({ producerId: 1, producerEpoch: 0, baseSequence }))
+    const commit = { ...commitOf(9, [runOf(batches)]), createdAtMs: state.timeMs }
+    assert.deepEqual(
+      decide(state, [commit], { nowMs: state.timeMs }).results[0]!.runs[0].map(({ result }) => result),
+      ["duplicate", "outOfOrderSequence", "accepted", "accepted"]
+    )
   })
 
   it("names the producers that cannot continue at an older format level", () => {
