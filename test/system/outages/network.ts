@@ -1,24 +1,36 @@
 /**
- * The network of the outage test. Each region is a network namespace, and the clients have another one, so they outlive
- * every region. The test's own namespace is the router between them. The kernel forwards the packets, and nftables
- * drops them.
+ * The network of the outage test. Each region is a network namespace. Its clients have another one nearby, so they
+ * outlive the region. The test's own namespace is the router between them. The kernel forwards the packets, and
+ * nftables drops them. With distances, the packets between regions take a detour through delay_line.py.
  *
  * This code must run in a network of its own (test/peers/own-network.ts).
  */
 import { strict as assert } from "node:assert"
-import { networkInterfaces } from "node:os"
-import { type Host, run } from "../../peers/child-process.ts"
+import { constants, networkInterfaces, setPriority } from "node:os"
+import { join } from "node:path"
+import { type Host, run, setNiceness, start } from "../../peers/child-process.ts"
 
 export const REGIONS = ["home", "west", "eu"] as const
 export type Region = (typeof REGIONS)[number]
 
-export const CLIENTS = "clients"
+export const CLIENTS_NEAR = { home: "clients-home", west: "clients-west", eu: "clients-eu" } as const
+/** Without distances, all clients run in this namespace. */
+export const CLIENTS = CLIENTS_NEAR.home
 export const AGENT_NUMBERS = [1, 2] as const
 
 /** What happens to packets. With `reject`, the sender learns that the host is unreachable. */
 type Verdict = "accept" | "drop" | "reject"
 
-const NAMESPACES = [...REGIONS, CLIENTS] as const
+const NAMESPACES = [...REGIONS, ...Object.values(CLIENTS_NEAR)] as const
+const ROUND_TRIPS_MS = [
+  ["home", "west", 65],
+  ["home", "eu", 80],
+  ["west", "eu", 140]
+] as const
+/** The MTU of a peering between AWS regions. Large packets also save the delay line's CPU time. */
+const MTU = 8_500
+const DELAY_DEVICE = "distance"
+const DELAY_TABLE = 100
 const OPTIONS = { deadlineMs: 30_000 }
 
 const prefixOf = (namespace: (typeof NAMESPACES)[number]): string => `198.18.${NAMESPACES.indexOf(namespace) + 1}`
@@ -36,11 +48,12 @@ export const agentHostsOf = (region: Region): Host[] => AGENT_NUMBERS.map((numbe
 
 export const allHostsOf = (region: Region): Host[] => [hostOf(region), ...agentHostsOf(region)]
 
-export async function createNetwork(): Promise<void> {
+/** The test's own packets never have a delay. */
+export async function createNetwork({ hasDistances = false } = {}): Promise<void> {
   assert.deepEqual(Object.keys(networkInterfaces()), ["lo"], "the test must run in a network of its own")
   const commands = NAMESPACES.flatMap((name) => [
     `ip netns add ${name}`,
-    `ip link add name to-${name} up type veth peer name uplink netns ${name}`,
+    `ip link add name to-${name} up mtu ${MTU} type veth peer name uplink mtu ${MTU} netns ${name}`,
     `ip address add ${prefixOf(name)}.1/24 dev to-${name}`,
     ...[0, ...AGENT_NUMBERS].map((number) => `ip -n ${name} address add ${prefixOf(name)}.1${number}/24 dev uplink`),
     `ip -n ${name} link set lo up`,
@@ -48,6 +61,36 @@ export async function createNetwork(): Promise<void> {
     `ip -n ${name} route add default via ${prefixOf(name)}.1`
   ])
   await run("sh", ["-ec", [...commands, "echo 1 > /proc/sys/net/ipv4/ip_forward"].join("\n")], OPTIONS)
+  if (hasDistances) await addDistances()
+}
+
+/** The rules select a packet by the device on which it arrives, so it takes its usual route after the delay. */
+async function addDistances(): Promise<void> {
+  const near = (region: Region) => [region, CLIENTS_NEAR[region]] as const
+  const paths = ROUND_TRIPS_MS.flatMap(([one, other, roundTripMs]) =>
+    near(one)
+      .flatMap((from) => near(other).flatMap((to) => [[from, to] as const, [to, from] as const]))
+      .map(([from, to]) => ({ from, to, delayMs: roundTripMs / 2 }))
+  )
+  const commands = [
+    `ip tuntap add ${DELAY_DEVICE} mode tun`,
+    `ip link set ${DELAY_DEVICE} up mtu ${MTU} txqueuelen 10000`,
+    ...["all", DELAY_DEVICE].map((device) => `echo 0 > /proc/sys/net/ipv4/conf/${device}/rp_filter`),
+    `ip route add default dev ${DELAY_DEVICE} table ${DELAY_TABLE}`,
+    ...paths.map(({ from, to }) => `ip rule add iif to-${from} to ${prefixOf(to)}.0/24 table ${DELAY_TABLE}`)
+  ]
+  await run("sh", ["-ec", commands.join("\n")], OPTIONS)
+  const delays = JSON.stringify(paths.map(({ from, to, delayMs }) => [prefixOf(from), prefixOf(to), delayMs]))
+  const ready = Promise.withResolvers<void>()
+  const line = start("python3", [join(import.meta.dirname, "delay_line.py"), DELAY_DEVICE, delays], {
+    logFile: "/dev/null",
+    onStdout: () => ready.resolve()
+  })
+  line.child.stderr?.pipe(process.stderr)
+  // A busy machine must not lengthen the distances.
+  setPriority(line.pid, constants.priority.PRIORITY_HIGHEST)
+  setNiceness(line.child, constants.priority.PRIORITY_HIGHEST)
+  await Promise.race([ready.promise, line.exited.then((how) => assert.fail(`the delay line has exited with ${how}`))])
 }
 
 /** Replaces the router's rules. They also apply to the test's own probes. */
