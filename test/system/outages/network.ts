@@ -13,7 +13,7 @@ import { type Host, run, setNiceness, start } from "../../peers/child-process.ts
 export const REGIONS = ["home", "west", "eu"] as const
 export type Region = (typeof REGIONS)[number]
 
-export const CLIENTS_NEAR = { home: "clients-home", west: "clients-west", eu: "clients-eu" } as const
+export const CLIENTS_NEAR = { home: "clients", west: "clients-west", eu: "clients-eu" } as const
 /** Without distances, all clients run in this namespace. */
 export const CLIENTS = CLIENTS_NEAR.home
 export const AGENT_NUMBERS = [1, 2] as const
