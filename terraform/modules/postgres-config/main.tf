@@ -7,11 +7,10 @@ locals {
 
   settings = {
     for region, node in var.nodes : region => yamldecode(templatefile("${path.module}/settings/node.yaml", merge(local.layout, {
-      cluster   = var.name
-      region    = region
-      address   = node.address
-      addresses = values(var.nodes)[*].address
-      wal_mib   = var.disk_gib * 1024 / 4
+      cluster = var.name
+      region  = region
+      address = node.address
+      wal_mib = var.disk_gib * 1024 / 4
     })))
   }
 
@@ -26,6 +25,7 @@ locals {
       {
         "/etc/meridian/patroni/10-cluster.yml" = yamlencode(local.patroni[region])
         "/etc/meridian/node.json" = jsonencode(merge(node, {
+          scope      = var.name
           region     = region
           founder    = var.founder
           addresses  = { for other, each in var.nodes : other => each.address }
@@ -33,7 +33,8 @@ locals {
           paths      = local.layout.paths
           etcd_flags = local.settings[region].etcd
 
-          cluster_settings = { maximum_lag_on_failover = local.settings[region].bootstrap.dcs.maximum_lag_on_failover }
+          early_failover_seconds = local.settings[region].bootstrap.dcs.postgresql.parameters["meridian.failover_seconds"]
+          cluster_settings       = { maximum_lag_on_failover = local.settings[region].bootstrap.dcs.maximum_lag_on_failover }
         }))
       },
     )

@@ -9,7 +9,6 @@ export interface NodeValues {
   readonly cluster: string
   readonly region: string
   readonly address: string
-  readonly addresses: readonly [string, string, string]
   readonly wal_mib: number
 }
 

@@ -83,15 +83,15 @@ async function checkFailoverSetting(): Promise<void> {
       await cluster.report(west)
       return (await readServers()).every(({ seconds }) => (seconds ?? "") === expected)
     })
-  await untilSeconds("20")
+  await untilSeconds("5")
   await cluster.changeSettings({ pause: true })
   await untilSeconds("")
-  await cluster.changeSettings({ pause: null, ttl: 25 })
+  await cluster.changeSettings({ pause: null, ttl: 25, failsafe_mode: true })
   await untilSeconds("25")
-  await cluster.changeSettings({ ttl: 20 })
-  await untilSeconds("20")
+  await cluster.changeSettings({ ttl: 20, failsafe_mode: null })
+  await untilSeconds("5")
   assert.deepEqual(await readServers(), before, "no server has restarted")
-  say("the failover setting follows Patroni's lease, and is absent while Patroni is paused")
+  say("the failover setting is Patroni's lease without early failover, and is absent while Patroni is paused")
 }
 
 async function checkAuthentication(): Promise<void> {

@@ -113,6 +113,15 @@ export const outages: readonly SystemTest[] = [
       await runInOwnNetwork(context, "database-nodes.ts", context.dir, join(context.dir, "nodes.log"))
     }
   },
+  {
+    name: "outages: the traps of early failover",
+    needs: ["network-namespaces", "nftables", "patroni"],
+    deadlineMs: 15 * 60_000,
+    run: async (context) => {
+      await installPatroni()
+      await runInOwnNetwork(context, "early-failover.ts", context.dir, join(context.dir, "nodes.log"))
+    }
+  },
   outageTest("Patroni's default timing", 15, {
     clients: COMMON_CLIENTS,
     faults: ["kill"],

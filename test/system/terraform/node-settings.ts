@@ -27,7 +27,7 @@ export const terraformNodeSettings: SystemTest = {
     for (const [index, region] of REGIONS.entries()) {
       const written = (path: string) =>
         parse(scripts[region].split(`write ${path} << 'END_OF_FILE'`)[1].split("END_OF_FILE")[0])
-      const values = { cluster: "orders", region, address: addresses[index]!, addresses, wal_mib: 5120 }
+      const values = { cluster: "orders", region, address: addresses[index]!, wal_mib: 5120 }
       const { etcd, bootstrap, patroni } = renderNodeSettings(values)
       assert.deepEqual(written("/etc/meridian/node.json").etcd_flags, etcd)
       assert.deepEqual(written("/etc/meridian/patroni/10-cluster.yml"), {

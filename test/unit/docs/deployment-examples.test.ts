@@ -36,9 +36,10 @@ it("image tags and package files have the current version", () => {
 })
 
 it("the guide's Patroni settings are those of the database nodes", () => {
-  const addresses = ["10.1.0.9", "10.2.0.9", "10.3.0.9"] as const
-  const node = { cluster: "orders", region: "us-east-1", address: addresses[0], addresses, wal_mib: 19_200 }
+  const node = { cluster: "orders", region: "us-east-1", address: "10.1.0.9", wal_mib: 19_200 }
   const { patroni, bootstrap } = renderNodeSettings(node)
+  // The example has no early failover.
+  bootstrap["dcs"].postgresql.parameters["meridian.failover_seconds"] = bootstrap["dcs"].ttl
   const example = stringify({
     name: patroni["name"],
     bootstrap: { dcs: bootstrap["dcs"], initdb: bootstrap["initdb"] },

@@ -9,6 +9,7 @@ paths:
   secrets: /etc/meridian/secrets
   etcd: /var/lib/meridian/etcd
   postgres: /var/lib/meridian/postgres
+  sockets: /var/lib/meridian
   reporter: /var/lib/meridian/journal.cursor
 
 common_name: meridian-database

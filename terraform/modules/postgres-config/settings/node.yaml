@@ -6,7 +6,6 @@
 #     cluster      the name of the cluster
 #     region       the node's region
 #     address      the node's IPv4 address
-#     addresses    the addresses of all three nodes
 #     wal_mib      how much WAL the primary may keep for an unavailable node
 
 # The flags of the etcd member. node/start_etcd.py adds those that depend on the state of the cluster.
@@ -28,8 +27,8 @@ etcd:
   peer-key-file: "${paths.key}"
 
   # etcd recommends a heartbeat interval near the round-trip time, and an election timeout of ten round trips.
-  heartbeat-interval: "200"
-  election-timeout: "2000"
+  heartbeat-interval: "150"
+  election-timeout: "1500"
   # Without pre-vote, a member that returns from a partition forces an election.
   pre-vote: "true"
   # Patroni writes every few seconds. Without compaction, the history would fill etcd's quota, and etcd would refuse all writes.
@@ -41,9 +40,10 @@ bootstrap:
   dcs:
     synchronous_mode: quorum
     synchronous_mode_strict: true
-    ttl: &ttl 20
+    ttl: 20
     loop_wait: 2
-    retry_timeout: 5
+    # The primary steps down if etcd does not respond for this long. This is the most that the ttl allows, and outlasts an election.
+    retry_timeout: 9
 
     # The quorum already protects every acknowledged commit. The default of 1 MiB would prevent any promotion after a burst of WAL.
     maximum_lag_on_failover: 1099511627776
@@ -55,8 +55,8 @@ bootstrap:
       use_pg_rewind: true
       remove_data_directory_on_rewind_failure: true
       parameters:
-        # Agents read this setting for their forecast. node/update_settings.py keeps it equal to the ttl.
-        meridian.failover_seconds: *ttl
+        # Agents read this setting for their forecast. node/update_settings.py changes it to the ttl while early failover cannot act.
+        meridian.failover_seconds: 5
         max_slot_wal_keep_size: "${wal_mib}MB"
         # This is enough for 60 agents (docs/reference/databases.md#connections).
         max_connections: 1000
@@ -70,7 +70,9 @@ patroni:
 
   etcd3:
     protocol: https
-    hosts: ["${addresses.0}:${ports.etcd}", "${addresses.1}:${ports.etcd}", "${addresses.2}:${ports.etcd}"]
+    # Patroni uses only its own node's member. Its watch on a member in a failed region would hang, and miss the release of the leader key.
+    hosts: ["${address}:${ports.etcd}"]
+    use_proxies: true
     cacert: "${paths.ca}"
     cert: "${paths.cert}"
     key: "${paths.key}"
@@ -91,6 +93,8 @@ patroni:
     data_dir: "${paths.postgres}"
     bin_dir: /opt/meridian/postgresql
     pgpass: /var/lib/meridian/pgpass
+    # Early failover is unsafe without this script. If it hangs, Patroni gives up the leader key after the time limit.
+    pre_promote: timeout --signal=KILL 15 python3 /opt/meridian/pre_promote.py
     basebackup: { checkpoint: fast }
 
     authentication:
@@ -117,7 +121,7 @@ patroni:
 
     parameters:
       meridian.region: "${region}"
-      unix_socket_directories: /var/lib/meridian
+      unix_socket_directories: "${paths.sockets}"
       ssl: "on"
       ssl_ca_file: "${paths.ca}"
       ssl_cert_file: "${paths.cert}"

@@ -74,10 +74,15 @@ export class Machine {
 
   /** Runs a one-shot service, as its timer would. */
   async runService(unit: string): Promise<void> {
+    await this.run(["systemctl", "start", unit])
+  }
+
+  /** Runs a command on the machine as root, and returns its output. */
+  async run(command: readonly string[]): Promise<string> {
     const namespaces = `/proc/${this.#process!.pid}/ns`
     const entered = [`--mount=${namespaces}/mnt`, `--pid=${namespaces}/pid_for_children`]
     const options = { network: this.#options.host.network, deadlineMs: DEADLINE_MS }
-    await run("nsenter", [...entered, ...this.#withEnvironment(["systemctl", "start", unit])], options)
+    return (await run("nsenter", [...entered, ...this.#withEnvironment(command)], options)).stdout.toString()
   }
 
   /** Reads a file as the running machine sees it. */

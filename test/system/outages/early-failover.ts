@@ -1,0 +1,287 @@
+/**
+ * Takes three database nodes, with distances and without agents, through the traps of early failover. outages.ts runs
+ * this program in a network of its own, with a folder as its argument. MERIDIAN_TEST_TRAPS selects traps by name.
+ *
+ * A writer keeps committing through every server. After each trap, the primary must have every acknowledged row, and a
+ * new primary's first commit must respect the quiet period on which agents rely.
+ */
+import { strict as assert } from "node:assert"
+import { readFileSync } from "node:fs"
+import { setTimeout as sleep } from "node:timers/promises"
+import pg from "pg"
+import { run } from "../../peers/child-process.ts"
+import { PatroniCluster } from "../../peers/postgres/patroni.ts"
+import { sql } from "../../peers/postgres/postgres.ts"
+import { until } from "../../support/until.ts"
+import { createNetwork, healNetwork, hostOf, type Region, REGIONS, ROUTER_ADDRESS, signalRegion } from "./network.ts"
+
+interface Commit {
+  readonly id: number
+  readonly region: Region
+  readonly startedAtMs: number
+  readonly acknowledgedAtMs: number
+}
+
+type Trap = (primary: Region, near: Region, far: Region) => Promise<void>
+
+const QUIET_MS = 1_500
+/** Patroni's lease of 20 s cannot have expired after this time. */
+const EARLY_MS = 14_000
+/** A watcher would have released the key after this time. */
+const SILENCE_MS = 5_000
+const PROGRAMS = {
+  etcd: /^etcd\0/,
+  patroni: /\0patroni\0/,
+  postgres: /postgres(:|\0-D)/,
+  watcher: /early_failover\.py/
+}
+const OPTIONS = { deadlineMs: 30_000 }
+const say = (line: string): void => console.log(`${new Date().toISOString().slice(11, 23)} ${line}`)
+
+const TRAPS: Record<string, Trap> = {
+  "a frozen primary is replaced early": async (primary) => {
+    await signalRegion(primary, "SIGSTOP")
+    await untilReplacedEarly(primary)
+    await signalRegion(primary, "SIGCONT")
+  },
+
+  "a primary that hears nothing is replaced early": async (primary, near, far) => {
+    await dropPackets([near, far], [primary])
+    await untilReplacedEarly(primary)
+    await healNetwork()
+  },
+
+  "a primary that is not heard is replaced early": async (primary, near, far) => {
+    await dropPackets([primary], [near, far])
+    await untilReplacedEarly(primary)
+    await healNetwork()
+  },
+
+  "a primary that only one standby has lost stays": async (primary, near) => {
+    await withoutRelease(async () => {
+      await dropPackets([primary], [near])
+      await sleep(SILENCE_MS)
+      await untilCommit((region) => region === primary)
+      await healNetwork()
+    })
+  },
+
+  "a primary that pauses for a second stays": async (primary, near, far) => {
+    await withoutRelease(async () => {
+      for (let round = 0; round < 4; round++) {
+        await signalRegion(primary, "SIGSTOP")
+        await sleep(1_000)
+        await signalRegion(primary, "SIGCONT")
+        await sleep(1_500)
+        await dropPackets([primary, near, far], [primary, near, far])
+        await sleep(1_000)
+        await healNetwork()
+        await sleep(1_500)
+      }
+    })
+  },
+
+  "a second failure in a row waits for the lease": async (primary) => {
+    await signal(primary, "SIGSTOP", "postgres", "patroni")
+    const successor = await untilReplacedEarly(primary)
+    await signal(primary, "SIGCONT", "postgres", "patroni")
+    await untilQuorum()
+    await withoutRelease(async () => {
+      await signal(successor, "SIGSTOP", "postgres", "patroni")
+      await untilLogged("its lease must expire: the last early failover is too recent")
+      await signal(successor, "SIGCONT", "postgres", "patroni")
+    })
+    await until("the cool-down ends", async () => (await onNode(successor, "print(RELEASE in keys.texts)")) === "False")
+  },
+
+  "without one watcher, the lease expires": async (primary, near) => {
+    await signal(near, "SIGSTOP", "watcher")
+    await withoutRelease(async () => {
+      await signalRegion(primary, "SIGSTOP")
+      await untilCommit((region) => region !== primary)
+      await signalRegion(primary, "SIGCONT")
+      await signal(near, "SIGCONT", "watcher")
+    })
+  },
+
+  // Its Patroni still votes, but sees no change of the leader key, and so keeps it pointed at the old primary.
+  "a standby confirms commits of the old primary after the election": async (primary, near, far) => {
+    await signal(far, "SIGSTOP", "etcd")
+    await until("etcd has a leader", async () => (await onNode(near, "print(keys is not None)")) === "True")
+    const elected = untilLogged("may still run")
+    await signal(primary, "SIGSTOP", "postgres", "patroni")
+    await elected
+    await sleep(2_000)
+    await signal(primary, "SIGCONT", "postgres")
+    await untilCommit((region) => region === primary)
+    await sleep(1_000)
+    await signal(far, "SIGCONT", "etcd")
+    await untilCommit((region) => region !== primary)
+    await signal(primary, "SIGCONT", "patroni")
+  },
+
+  // This is the worst that a watcher can do if it freezes between its verdict and its transaction.
+  "the key of a working primary is released": async (primary, near) => {
+    await signal(primary, "SIGSTOP", "patroni")
+    await sleep(1_000)
+    assert.equal(await onNode(near, "print(release_leader_key(keys, 0))"), "True")
+    await untilReplacedEarly(primary)
+    await signal(primary, "SIGCONT", "patroni")
+  },
+
+  "a watcher that wakes late releases nothing if Patroni has run since": async (_, near) => {
+    assert.equal(await onNode(near, "time.sleep(5); print(release_leader_key(keys, 0))"), "False")
+  },
+
+  "the script that fences freezes": async (primary, near, far) => {
+    const elected = untilLogged("may still run")
+    await signal(primary, "SIGSTOP", "postgres", "patroni")
+    await elected
+    const failed = untilLogged("the pre-promote script failed")
+    for (const region of [near, far]) await signalMatching(region, "SIGSTOP", /^[^\0]*python3\0[^\0]*pre_promote\.py/)
+    await signal(primary, "SIGCONT", "postgres")
+    await failed
+    await untilCommit((region) => region !== primary)
+    await signal(primary, "SIGCONT", "patroni")
+  }
+}
+
+await createNetwork({ hasDistances: true })
+const cluster = new PatroniCluster(
+  REGIONS.map((region) => hostOf(region)),
+  process.argv[2]!
+)
+await cluster.start(ROUTER_ADDRESS)
+await sql(urlOf("home"), "CREATE TABLE commits (id int)")
+const commits: Commit[] = []
+let lastId = 0
+for (const region of REGIONS) void keepWriting(region)
+
+const selected = Object.entries(TRAPS).filter(([name]) => name.match(process.env["MERIDIAN_TEST_TRAPS"] ?? ""))
+assert(selected.length > 0, "MERIDIAN_TEST_TRAPS matches no trap")
+let primary = await untilQuorum()
+for (const [name, trap] of selected) {
+  await onNode(primary, "keys.change([], [delete(RELEASE)])")
+  await until("etcd's leader is in another region", async () => {
+    const isLeader =
+      "status = call_etcd('maintenance/status', {}); print(status['leader'] == status['header']['member_id'])"
+    return (await onNode(primary, isLeader)) === "False"
+  })
+  await untilCommit((region) => region === primary)
+  const [near, far] = REGIONS.filter((region) => region !== primary) as [Region, Region]
+  const first = commits.length - 1
+  say(`${name}: the primary is in ${primary}`)
+  await trap(primary, near, far)
+  primary = await untilQuorum()
+  await untilCommit((region) => region === primary)
+  say(`${name}: the longest pause was ${(await checkCommits(first)) / 1000} s`)
+}
+process.exit(0)
+
+function urlOf(region: Region): string {
+  return cluster.urlOf(hostOf(region))
+}
+
+/** A commit has no deadline, because an acknowledgment counts however late it arrives. */
+async function keepWriting(region: Region): Promise<never> {
+  for (; ; await sleep(50)) {
+    const client = new pg.Client({ connectionString: urlOf(region), connectionTimeoutMillis: 1_000 })
+    client.on("error", () => undefined)
+    try {
+      for (await client.connect(); ; await sleep(50)) {
+        if ((await client.query("SELECT WHERE pg_is_in_recovery()")).rowCount === 1) continue
+        const [id, startedAtMs] = [++lastId, Date.now()]
+        await client.query(`INSERT INTO commits VALUES (${id})`)
+        commits.push({ id, region, startedAtMs, acknowledgedAtMs: Date.now() })
+      }
+    } catch {
+      client.connection.stream.destroy()
+    }
+  }
+}
+
+/** Returns the longest pause since the commit with this index. */
+async function checkCommits(first: number): Promise<number> {
+  const all = commits.toSorted((one, other) => one.startedAtMs - other.startedAtMs)
+  const present = new Set((await sql(urlOf(primary), "SELECT id FROM commits")).map(({ id }) => id))
+  assert.deepEqual(
+    all.filter(({ id }) => !present.has(id)),
+    [],
+    "acknowledged rows are lost"
+  )
+  const pairs = all.slice(first + 1).map((commit, index) => [all[first + index]!, commit] as const)
+  for (const [before, after] of pairs.filter(([one, other]) => one.region !== other.region)) {
+    const quietMs = after.acknowledgedAtMs - before.startedAtMs
+    assert(quietMs >= QUIET_MS, `${after.region} has committed ${quietMs} ms after ${before.region}`)
+  }
+  return Math.max(...pairs.map(([before, after]) => after.acknowledgedAtMs - before.startedAtMs))
+}
+
+/** Waits for a commit that starts from now on. */
+async function untilCommit(accepts: (region: Region) => boolean): Promise<Region> {
+  const nowMs = Date.now()
+  const find = () => commits.find(({ region, startedAtMs }) => startedAtMs > nowMs && accepts(region))
+  return (await until("a server commits", find)).region
+}
+
+async function untilReplacedEarly(old: Region): Promise<Region> {
+  const startMs = Date.now()
+  const successor = await untilCommit((region) => region !== old)
+  assert(Date.now() - startMs < EARLY_MS, `the failover took ${Date.now() - startMs} ms`)
+  return successor
+}
+
+/** Waits until both standbys are in Patroni's quorum, and returns the primary. */
+async function untilQuorum(): Promise<Region> {
+  return await until("both standbys are in the quorum", async () => {
+    const leader = (await cluster.untilReplicating()) as Region
+    return (await onNode(leader, "keys.texts.pop(RELEASE, None); print(keys.find_obstacle())")) === "None" && leader
+  })
+}
+
+function countLogged(text: string): number {
+  const logs = REGIONS.map((region) => readFileSync(cluster.machineOf(hostOf(region)).logFile, "utf8"))
+  return logs.join().split(text).length - 1
+}
+
+async function untilLogged(text: string): Promise<void> {
+  const before = countLogged(text)
+  await until(`a node logs "${text}"`, () => countLogged(text) > before)
+}
+
+async function withoutRelease(during: () => Promise<void>): Promise<void> {
+  const before = countLogged("released the leader key")
+  await during()
+  assert.equal(countLogged("released the leader key"), before, "a watcher has released the leader key")
+}
+
+/** Runs Python statements with the watcher's names, and with the current `keys`. Returns the last line of the output. */
+async function onNode(region: Region, statements: string): Promise<string> {
+  const program = `import sys; sys.path.insert(0, '/opt/meridian'); from early_failover import *; keys = read_keys(); ${statements}`
+  return (await cluster.machineOf(hostOf(region)).run(["python3", "-c", program])).trim().split("\n").at(-1)!
+}
+
+/** Drops packets in one direction. The writers still reach every server. */
+async function dropPackets(from: readonly Region[], to: readonly Region[]): Promise<void> {
+  const addresses = (regions: readonly Region[]): string => regions.map((region) => hostOf(region).address).join()
+  const rule = `ip saddr { ${addresses(from)} } ip daddr { ${addresses(to)} } drop`
+  await run("nft", [`table ip outage { chain on_forward { type filter hook forward priority 0; ${rule}; }; }`], OPTIONS)
+}
+
+async function signal(region: Region, name: NodeJS.Signals, ...programs: Array<keyof typeof PROGRAMS>): Promise<void> {
+  for (const program of programs)
+    assert((await signalMatching(region, name, PROGRAMS[program])) > 0, `${program} does not run in ${region}`)
+}
+
+/** Returns the number of processes whose command line matches. */
+async function signalMatching(region: Region, name: NodeJS.Signals, pattern: RegExp): Promise<number> {
+  const pids = (await run("ip", ["netns", "pids", region], OPTIONS)).stdout.toString().match(/\d+/g) ?? []
+  return pids.filter((pid) => {
+    try {
+      return pattern.test(readFileSync(`/proc/${pid}/cmdline`, "utf8")) && process.kill(Number(pid), name)
+    } catch {
+      // The process has exited since it was listed.
+      return false
+    }
+  }).length
+}
