@@ -411,7 +411,7 @@ const refreshAsked = (
  * The first list of agents after a database outage is almost empty, because the other agents renew a moment later.
  * Missing agents therefore stay listed for one TTL. Further outages do not extend that time.
  *
- * A database may also serve reads while it commits nothing, for example without its synchronous standby. All memberships
+ * A database may also serve reads while it commits nothing, for example while its disk is full. All memberships
  * then expire. The wait does not end while this agent's renewals are overdue and no other agent has renewed either.
  */
 const awaitMissing = (

@@ -38,6 +38,13 @@ export const metadataStoreLimits = {
   postgresConnectionsReadMs: 30_000,
   /** How often an agent reads whether the server has a synchronous standby. */
   postgresStandbyReadMs: 5_000,
+  /**
+   * A failover must let this much time pass between the start of the old primary's last confirmed write and the new
+   * primary's first commit. A write vouches for reads for a shorter time, because the agent's clock may be slow
+   * (postgres/primary-lease.ts).
+   */
+  postgresPromotionGapMs: 1_500,
+  postgresLeaseMs: 1_300,
   /** An idle connection is closed after this time. */
   postgresIdleMs: 60_000,
   /** If closing a connection cleanly takes longer than this, its socket is destroyed. */
@@ -114,6 +121,10 @@ assert(
 assert(
   metadataStoreLimits.postgresConnectMs < limits.metadataTimeoutMs,
   "a call can try another server when one does not respond"
+)
+assert(
+  metadataStoreLimits.postgresLeaseMs * 1.1 < metadataStoreLimits.postgresPromotionGapMs,
+  "a lease ends before another primary commits, even by a clock that is 10 % slow"
 )
 assert(portLimits.checkpointChunkBytesMax <= metadataStoreLimits.postgresStatementBytesMax, "a statement holds a chunk")
 assert(limits.indexPageBytesMax <= metadataStoreLimits.postgresStatementBytesMax, "a statement holds an index page")

@@ -12,7 +12,8 @@
  *   finds the end of the log (core/log/tail/row-chain.ts).
  * - An error's `outcome` tells whether the call may have taken effect. After an indefinite append, the caller reads the
  *   slot's nonce back.
- * - Reads are linearizable: once a row is acknowledged, every later `read` and `tail` from any agent sees it.
+ * - Reads are linearizable: once a row is acknowledged, every later read from any agent sees it, even if a replaced
+ *   primary still runs. Only a `request` for the index page of an offset may miss a new page.
  * - A database may show commits that a failover can still lose. A successful write never depends on such a commit, and
  *   neither do the checkpoints, segment lists and progress that reads return. `read` marks a log row that may be one.
  * - Memberships and `now` use the database's clock.
@@ -342,8 +343,8 @@ export interface MetadataCalls {
   /** Deletes those of the listed rows that exist, provided that all rows of the anchor exist. It is idempotent. */
   readonly discard: (strays: StrayRows) => Effect.Effect<void, MetadataError>
   /**
-   * Makes sure that later calls do not reach a primary that has already been replaced. Such a server may respond to
-   * reads until the adapter notices, and its log looks as if it had lost rows. The call can take seconds. If a
+   * Makes sure that later calls do not reach a primary that has already been replaced. After a promotion without a
+   * safe gap, such a server may respond to reads, and its log looks as if it had lost rows. The call can take seconds. If a
    * replaced primary is known to be running, the call returns a message for the operator.
    */
   readonly verifyPrimary: Effect.Effect<string | undefined, MetadataError>

@@ -9,45 +9,15 @@ import { Effect, Fiber, Schedule } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { rowOf, seqsOf, spanOf } from "../contract/metadata-store/rows.ts"
-import { makeDatabase, type PostgresOptions, sql } from "../peers/postgres/postgres.ts"
+import { sql } from "../peers/postgres/postgres.ts"
 import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { untilEffect } from "../support/until.ts"
-import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
+import { openStore, startEmptyPair, startServer, untilStates } from "./replicated-pair.ts"
 
 const RESUME_MS = 2_000
 
-const startServer = (region: string, options: Partial<PostgresOptions> = {}) =>
-  startOwnServer({ settings: { "meridian.region": region }, ...options })
-
-const openStore = (...urls: ReadonlyArray<string>) =>
-  Effect.tap(postgres.open(optionsOf(...urls.map((url) => serverOf(url)))), ({ prepare }) =>
-    prepare({ migrate: "auto" })
-  )
-
-const untilStates = ({ servers }: postgres.Postgres, expected: string) =>
-  untilEffect(
-    expected,
-    () =>
-      servers()
-        .map(({ state }) => state)
-        .join() === expected
-  )
-
-const startPair = Effect.gen(function* () {
-  const east = yield* startServer("east")
-  const url = yield* Effect.promise(() => makeDatabase(east.url()))
-  const west = yield* startServer("west", { primary: east })
-  yield* Effect.promise(() => sql(url, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()"))
-  const isSynchronous = async () =>
-    (await sql(url, "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'")).length > 0
-  yield* untilEffect("a synchronous standby", Effect.promise(isSynchronous))
-  const urls = [url, west.url(new URL(url).pathname.slice(1))] as const
-  const opened = yield* openStore(...urls)
-  yield* opened.store.append(rowOf(1))
-  yield* untilStates(opened, "primary,standby")
-  return { east, west, urls, opened }
-})
+const startPair = Effect.tap(startEmptyPair, ({ opened }) => opened.store.append(rowOf(1)))
 
 it.live("a standby is not a problem, and its failure and return are noticed", () =>
   Effect.gen(function* () {
@@ -115,7 +85,7 @@ it.live("a store for a recovery notices a failover although the server hides its
 it.live("a failover in mid-flight leaves a hole, which no confirmation hides and a resent row fills", () =>
   Effect.gen(function* () {
     const { east, west, urls, opened } = yield* startPair
-    const { store } = opened
+    const { store, reportStore } = opened
     const ask = (statement: string) => Effect.promise(() => sql(urls[0], statement))
     const appendAhead = (seq: number) => store.append(rowOf(seq, { anchor: spanOf(1) }))
     assert.equal(yield* appendAhead(3), "appended")
@@ -128,10 +98,10 @@ it.live("a failover in mid-flight leaves a hole, which no confirmation hides and
       "two waiting commits",
       Effect.map(ask(`SELECT 1 ${waiting}`), ({ length }) => length === 2)
     )
-    assert.deepEqual(yield* seqsOf(store), [1, 3])
+    assert.deepEqual(yield* seqsOf(reportStore), [1, 3])
     yield* ask(`SELECT pg_cancel_backend(pid) ${waiting}`)
     for (const append of inFlight) assert.equal((yield* Fiber.join(append)).outcome, "indefinite")
-    assert.deepEqual(yield* seqsOf(store), [1, 2, 3, 4])
+    assert.deepEqual(yield* seqsOf(reportStore), [1, 2, 3, 4])
 
     yield* Effect.promise(() => east.kill("SIGQUIT"))
     yield* Effect.promise(() => west.startAgain())
@@ -157,7 +127,7 @@ it.live("a new or a verified store uses the highest timeline, until that server 
     yield* Effect.promise(() => west.kill("SIGINT"))
     yield* Effect.flip(opened.store.tail(0))
     assert.match(opened.outOfUse().join(), /If you have restored it on purpose/)
-    assert.equal((yield* (yield* openStore(...urls)).store.tail(0)).seq, 1)
+    assert.equal((yield* (yield* openStore(...urls)).reportStore.tail(0)).seq, 1)
   })
 )
 

@@ -9,7 +9,7 @@ import { Effect, Schedule } from "effect"
 import { inspect } from "#backends/metadata/postgres/inspection.ts"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
-import { fill, rowOf, writeCheckpoint } from "../contract/metadata-store/rows.ts"
+import { agentOf, fill, rowOf, writeCheckpoint } from "../contract/metadata-store/rows.ts"
 import { isPgBouncerInstalled, startPgBouncer } from "../peers/postgres/pgbouncer.ts"
 import { makeDatabase, sql } from "../peers/postgres/postgres.ts"
 import { scopedServer } from "../support/local-server.ts"
@@ -41,6 +41,26 @@ describe.skipIf(!isPgBouncerInstalled())("a server behind PgBouncer in transacti
       yield* untilEffect("the restart", Effect.promise(hasRestarted))
       assert.include((yield* Effect.flip(store.append(rowOf(4)))).message, "run the command again")
       assert.lengthOf(yield* Effect.promise(() => sql(database, "SELECT seq FROM commit_log")), 3)
+    })
+  )
+
+  it.live("makes a renewal wait for the standby, because later reads rely on it", () =>
+    Effect.gen(function* () {
+      const { database, url } = yield* pooled
+      const ask = (...statements: ReadonlyArray<string>) => Effect.promise(() => sql(database, ...statements))
+      yield* ask("ALTER ROLE postgres SET synchronous_commit = off")
+      const store = yield* postgres.make(optionsOf(serverOf(url)))
+      const agent = agentOf("renewing", 1)
+      const nodeId = Number(yield* store.register(agent, 1_000))
+      yield* ask("ALTER SYSTEM SET synchronous_standby_names = 'nobody'", "SELECT pg_reload_conf()")
+      yield* Effect.forkChild(Effect.forever(store.renew({ ...agent, nodeId }, 1_000)))
+      const waiting = ask("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+      yield* untilEffect(
+        "a renewal waits",
+        20_000,
+        Effect.map(waiting, ({ length }) => length > 0)
+      )
+      yield* ask("ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
     })
   )
 

@@ -72,8 +72,8 @@ describe("a commit that no standby confirmed", () => {
         assert.match(error.message, /standby/)
 
         // The row is there for all to see, and still no standby has it.
-        const reader = yield* postgres.make(optionsOf(serverOf(database)))
-        const rows = yield* reader.read({ shard: 0, after: 0, limit: 10 })
+        const { store: reader, reportStore } = yield* postgres.open(optionsOf(serverOf(database)))
+        const rows = yield* reportStore.read({ shard: 0, after: 0, limit: 10 })
         assert.deepEqual(
           rows.map(({ isUnconfirmed }) => isUnconfirmed),
           [undefined, true]

@@ -16,7 +16,7 @@ import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { type RowSpan } from "#core/ports/metadata-store.ts"
 import { type AfterStatement, type Run } from "./database.ts"
-import { refusal } from "./failure.ts"
+import { type PostgresFailure, refusal } from "./failure.ts"
 import {
   confirmStatements,
   guardedAppend,
@@ -28,7 +28,7 @@ import {
 } from "./statements.ts"
 
 /** See `confirmStatements`. Two processes with the same key only wait for each other. */
-const LOCK_KEY = randomInt(2 ** 31)
+export const LOCK_KEY = randomInt(2 ** 31)
 
 const CONFIRMED_READS: ReadonlySet<Statement> = new Set([
   historyStatements.checkpoints,
@@ -59,6 +59,9 @@ export const confirmCommits = async (run: Run): Promise<void> => {
   if (setting?.["has_standby"] === true) await run(confirmStatements.commits, LOCK_KEY)
 }
 
+export const confirmationOverdue = (): PostgresFailure =>
+  refusal("Unavailable", "the database's synchronous standby is not confirming commits", "statement")
+
 const isInDoubt = (statement: Statement, count: number): boolean =>
   statement.kind === "write"
     ? count === 0 && !CONDITIONAL_WRITES.has(statement)
@@ -73,9 +76,7 @@ export const makeResultConfirmer = (): AfterStatement => {
   return async (run, { statement, result, dialect }) => {
     if (dialect !== "postgres" || !isInDoubt(statement, result.count)) return
     const [oldest] = pending
-    if (oldest !== undefined && oldest.dueAtMs < performance.now()) {
-      throw refusal("Unavailable", "the database's synchronous standby is not confirming commits", "statement")
-    }
+    if (oldest !== undefined && oldest.dueAtMs < performance.now()) throw confirmationOverdue()
     const wait = { dueAtMs: performance.now() + metadataStoreLimits.postgresSuspectMs }
     pending.add(wait)
     await confirmCommits(run).finally(() => pending.delete(wait))

@@ -6,6 +6,7 @@
  * - Every statement has a timeout. A timeout destroys the connection, because the connection's state is then unknown.
  */
 import { type Socket } from "node:net"
+import { omit } from "effect/Struct"
 import type pg from "pg"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type Dialect, dialectOf, sqlOf } from "./dialect.ts"
@@ -22,7 +23,7 @@ import {
   UNDEFINED_TABLE
 } from "./failure.ts"
 import { logIn, type Opening, type PostgresServer, type RawConnection } from "./login.ts"
-import { sessionStatements, type Statement } from "./statements.ts"
+import { sessionStatements, type Statement, withServerKey } from "./statements.ts"
 
 export interface StatementResult {
   readonly rows: ReadonlyArray<Record<string, unknown>>
@@ -30,6 +31,11 @@ export interface StatementResult {
   readonly count: number
   /** The time from sending the statement to its response. It excludes the wait for a connection. */
   readonly durationMs: number
+  /**
+   * Identifies the PostgreSQL server that ran the statement, if its commits wait for a standby. All prepared reads report
+   * it. A write may report it only if it has changed or locked a row, with `synchronous_commit` on (primary-lease.ts).
+   */
+  readonly serverKey: string | undefined
 }
 
 /** See Dialect.timeline. */
@@ -295,12 +301,18 @@ const query = async (
   statement: Statement,
   values: ReadonlyArray<unknown>
 ): Promise<StatementResult> => {
-  const text = sqlOf(statement, dialect.name)
+  const isKeyedRead = dialect.name === "postgres" && statement.kind === "read" && statement.isPrepared
+  const sql = sqlOf(statement, dialect.name)
+  const text = isKeyedRead ? withServerKey(sql) : sql
   const sentAtMs = performance.now()
   const { rows, rowCount } = await client.query<Record<string, unknown>>(
     statement.isPrepared ? { ...(isPooled ? {} : { name: statement.name }), text, values: [...values] } : text
   )
-  return { rows, count: rowCount ?? 0, durationMs: performance.now() - sentAtMs }
+  const durationMs = performance.now() - sentAtMs
+  const serverKey = (rows[0]?.["serverKey"] as string | null | undefined) ?? undefined
+  if (!isKeyedRead) return { rows, count: rowCount ?? 0, durationMs, serverKey }
+  const found = rows.filter((row) => row["isFound"] === true).map((row) => omit(row, ["serverKey", "isFound"]))
+  return { rows: found, count: found.length, durationMs, serverKey }
 }
 
 const withinMs = async <A>(durationMs: number, work: Promise<A>, late: () => Error): Promise<A> => {

@@ -27,6 +27,7 @@ import { type Operations, type PostgresDatabase, rowsOf, type Run } from "./data
 import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { asBuffer, historyOperations, splitBySize } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
+import { mayBeOutdated, type PrimaryLease } from "./primary-lease.ts"
 import {
   clearings,
   copyStatements,
@@ -41,16 +42,16 @@ import { READ_OPERATIONS, makeStoreFromCalls } from "#backends/metadata/store-ca
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
 
-/** A store for a `report` confirms nothing, so it needs neither a standby nor the permission to write. */
+/** A store without a lease is for reports. It confirms nothing, so it needs neither a standby nor the permission to write. */
 export const makeStore = (
   database: PostgresDatabase,
   guard: AppendGuard,
-  use: "action" | "report"
+  lease: PrimaryLease | undefined
 ): MetadataStore["Service"] => {
-  const confirming = use === "action" ? { afterStatement: makeResultConfirmer() } : {}
+  const confirming = lease === undefined ? {} : { afterStatement: makeResultConfirmer() }
   const operations: Operations = {
     ...logOperations(database, guard),
-    ...(use === "report" ? { confirm: () => Promise.resolve() } : {}),
+    ...(lease === undefined ? { confirm: () => Promise.resolve() } : {}),
     ...historyOperations,
     ...makeBulkPageOperations(),
     ...transferOperations,
@@ -63,7 +64,7 @@ export const makeStore = (
       makeStoreFromCalls((operation, args) => {
         const kind = READ_OPERATIONS.has(operation) ? "read" : "write"
         return database.call({ operation, kind, callClass: callClassOf(operation, args), ...confirming }, (run) =>
-          operations[operation](run, ...args)
+          operations[operation](lease === undefined || mayBeOutdated(operation, args) ? run : lease.guard(run), ...args)
         )
       })
     )

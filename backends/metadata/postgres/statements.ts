@@ -85,6 +85,19 @@ const DURABLY = durably("transaction")
 
 const HAS_STANDBY = "current_setting('synchronous_standby_names') <> ''"
 
+/** Identifies a server, and changes with its promotion. It is NULL if commits wait for no standby (primary-lease.ts). */
+const SERVER_KEY = `CASE WHEN ${HAS_STANDBY}
+  THEN concat(extract(epoch FROM pg_postmaster_start_time()), ' ', pg_is_in_recovery()) END AS "serverKey"`
+
+const SERVER = onOneLine(`(SELECT ${SERVER_KEY}) AS server`)
+
+/**
+ * Adds the server's key to the rows of a read on PostgreSQL. An empty result becomes one row without `isFound`. A left
+ * join without a condition is always a nested loop, so the rows keep their order.
+ */
+export const withServerKey = (sql: string): string =>
+  `SELECT * FROM ${SERVER} LEFT JOIN (SELECT true AS "isFound", * FROM (${sql}) AS result) AS found ON true`
+
 /** Changes with the server and with its synchronous standbys (append-guard.ts). */
 const SETUP =
   "concat(extract(epoch FROM pg_postmaster_start_time()), ' ', current_setting('synchronous_standby_names'))"
@@ -166,7 +179,7 @@ export const confirmStatements = {
   ),
   commits: write(
     "confirm-commits-on-standby",
-    `SELECT cluster FROM database_identity CROSS JOIN ${DURABLY} CROSS JOIN ${inTurn(2)}
+    `SELECT ${SERVER_KEY} FROM database_identity CROSS JOIN ${DURABLY} CROSS JOIN ${inTurn(2)}
      FOR KEY SHARE OF database_identity`
   )
 }
@@ -352,6 +365,8 @@ export const historyStatements = {
 const AGENT_COLUMNS =
   'node_id AS "nodeId", name, session, region, zone, host, port, peer_host AS "peerHost", peer_port AS "peerPort"'
 
+const RENEW = `UPDATE agents SET expires_at = ${endAfter("$3")} WHERE node_id = $1::INT4 AND session = $2::UUID`
+
 export const memberStatements = {
   // Registers an agent name that already exists, and keeps its node id. The statement does nothing if the name belongs
   // to another session that has not expired.
@@ -374,10 +389,7 @@ export const memberStatements = {
   // This update finds the row by its primary key. A lookup by the index on `name` would cost CockroachDB another round
   // trip to the leaseholder. The row would stay locked for that much longer, and the lock blocks every listing of the
   // agents.
-  renew: write(
-    "renew",
-    `UPDATE agents SET expires_at = ${endAfter("$3")} WHERE node_id = $1::INT4 AND session = $2::UUID`
-  ),
+  renew: { ...write("renew", RENEW), postgresSql: onOneLine(`${RENEW} RETURNING ${SERVER_KEY}, ${DURABLY}`) },
   leave: write(
     "leave",
     `UPDATE agents SET expires_at = ${ENDED}, session = '${UUID_ZERO}'::UUID

@@ -10,7 +10,7 @@
  * chooses the server.
  */
 import { randomBytes } from "node:crypto"
-import { Effect, type Scope } from "effect"
+import { Clock, Effect, type Scope } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { uuidFromRandom } from "#core/model/uuid.ts"
 import { type DatabaseServer } from "#core/ports/database-servers.ts"
@@ -27,6 +27,7 @@ import { refusal } from "./failure.ts"
 import { SchemaChanger, type SchemaSession } from "./migration-guard.ts"
 import { migrate, type Migrated, type SchemaState, readSchemaState } from "./migrator.ts"
 import { makeStore } from "./operations.ts"
+import { PrimaryLease } from "./primary-lease.ts"
 import { type RegionConfig } from "./region-config.ts"
 import { RegionConfigWatch } from "./region-config-watch.ts"
 import { configure, type Configured, readDatabaseRegions } from "./configure-regions.ts"
@@ -61,7 +62,7 @@ export interface DurabilityWatch {
 
 export interface Postgres {
   readonly store: MetadataStore["Service"]
-  /** The store for commands that change nothing. It may return rows that no standby has. */
+  /** The store for commands that change nothing. It may return rows that no standby has, or outdated ones. */
   readonly reportStore: MetadataStore["Service"]
   /** Makes all calls after a failover fail. See server-pin.ts. */
   readonly stopAtFailover: Effect.Effect<void>
@@ -105,8 +106,8 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
     yield* watch(servers)
     const schema = database.call({ operation: "schema", kind: "read" }, readSchemaState)
     return {
-      store: makeStore(database, guard, "action"),
-      reportStore: makeStore(database, guard, "report"),
+      store: makeStore(database, guard, new PrimaryLease(database, yield* Clock.Clock)),
+      reportStore: makeStore(database, guard, undefined),
       stopAtFailover: Effect.sync(() => void (database.pin = makeServerPin())),
       schema,
       prepare: (how) => prepare(database, schema, options, how),

@@ -67,11 +67,11 @@ const writeProblems = ({ now: { writes }, database }: Known): ReadonlyArray<Stat
 
 const databaseProblems = ({ database }: Known): ReadonlyArray<StatusProblem> => {
   const { isAnswering, fullWhy, since } = database
-  if (!isAnswering)
-    return [problem("database", "", "the metadata database does not respond, so writes have stopped", { since })]
-  if (fullWhy !== null) return [problem("database", "", "the metadata database is out of disk space", { why: fullWhy })]
   const why =
     database.standby === "synchronous" ? "its synchronous standbys may be down: run `meridian metadata check`" : null
+  if (!isAnswering)
+    return [problem("database", "", "the metadata database does not respond, so writes have stopped", { since, why })]
+  if (fullWhy !== null) return [problem("database", "", "the metadata database is out of disk space", { why: fullWhy })]
   return database.isCommitting === false
     ? [problem("database", "", "the metadata database responds, but completes no commit", { why })]
     : []

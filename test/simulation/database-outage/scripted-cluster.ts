@@ -17,7 +17,7 @@ import { createTopicsRequest } from "../workload/topics.ts"
 export const TOPIC = "orders"
 export const SESSION_MS = 10_000
 
-/** PostgreSQL without its synchronous standby serves reads, but completes no commit. */
+/** The database serves reads, but completes no commit. */
 export const NO_COMMITS: Fault = {
   kind: "database-fault",
   fault: "lost",

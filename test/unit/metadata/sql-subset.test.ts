@@ -24,6 +24,7 @@ describe("the statements of the PostgreSQL adapter", () => {
         "confirm-commits-on-standby",
         "confirm-rows-on-standby",
         "connections",
+        "renew",
         "create-tables-unlocked",
         "database-regions",
         "global-database_identity",
