@@ -25,6 +25,13 @@ export interface MeridianOptions {
   readonly patroni: PatroniSettings
   /** The bundle with which the agents start, and the bundle to which `upgrade` changes them. */
   readonly bundles: { readonly first: string; readonly present: string }
+  readonly probeIntervalMs?: number
+}
+
+export interface MeridianDeployment extends Deployment {
+  readonly database: PatroniCluster
+  /** The address of each agent for the clients of its own region. */
+  readonly agents: ReadonlyArray<{ readonly region: Region; readonly address: string }>
 }
 
 const PORTS = { kafka: 9092, guests: 9192, http: 8080, bucket: 9000 }
@@ -65,7 +72,10 @@ function bootstrapOf(region: Region): string {
   return `${hostOf(region, 1).address}:${PORTS.kafka},${hostOf(other, 1).address}:${guestPortOf(region)}`
 }
 
-export async function startMeridian(dir: string, { patroni, bundles }: MeridianOptions): Promise<Deployment> {
+export async function startMeridian(
+  dir: string,
+  { patroni, bundles, probeIntervalMs }: MeridianOptions
+): Promise<MeridianDeployment> {
   const database = new PatroniCluster(
     REGIONS.map((region) => hostOf(region)),
     dir
@@ -88,9 +98,17 @@ export async function startMeridian(dir: string, { patroni, bundles }: MeridianO
   // An agent of the previous release does not know the database's failover.
   if (patroni === "fastest" && bundles.first === bundles.present) await agents[0]!.untilWritesWouldContinue()
   return {
+    database,
+    agents: agents.map(({ region, number }) => ({
+      region,
+      address: `${hostOf(region, number).address}:${PORTS.kafka}`
+    })),
     bootstrapOf,
     createTopic: (topic, partitions) => createTopic(bootstrapOf("home"), topic, partitions, 1),
-    probeTimesMs: await startCommitProbe(endpoints.map(({ url }) => url)),
+    probeTimesMs: await startCommitProbe(
+      endpoints.map(({ url }) => url),
+      probeIntervalMs
+    ),
     untilHealthy: async () => {
       await database.untilReplicating()
       for (const agent of agents) await agent.untilHealthy()

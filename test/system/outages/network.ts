@@ -93,12 +93,17 @@ async function addDistances(): Promise<void> {
   await Promise.race([ready.promise, line.exited.then((how) => assert.fail(`the delay line has exited with ${how}`))])
 }
 
-/** Replaces the router's rules. They also apply to the test's own probes. */
-export async function filterPackets(hosts: readonly Host[], inbound: Verdict, outbound: Verdict): Promise<void> {
+/** Replaces the router's rules. By default, they also apply to the test's own probes. */
+export async function filterPackets(
+  hosts: readonly Host[],
+  inbound: Verdict,
+  outbound: Verdict,
+  { exemptsProbes = false } = {}
+): Promise<void> {
   const rule = (field: string, verdict: Verdict): string =>
     `ip ${field} { ${hosts.map(({ address }) => address).join()} } ${verdict === "reject" ? "reject with icmp type host-unreachable" : verdict}`
   const rules = ["ip protocol icmp accept", rule("daddr", inbound), rule("saddr", outbound)].join("; ")
-  const chains = ["forward", "input", "output"].map(
+  const chains = (exemptsProbes ? ["forward"] : ["forward", "input", "output"]).map(
     (hook) => `chain on_${hook} { type filter hook ${hook} priority 0; ${rules}; };`
   )
   await run("nft", [`add table ip outage; delete table ip outage; table ip outage { ${chains.join(" ")} }`], OPTIONS)
@@ -126,14 +131,21 @@ export async function countAbandonedRequests(): Promise<number> {
 
 /** Signals every process of a region. The second pass reaches the processes that were forked during the first. */
 export async function signalRegion(region: Region, signal: "SIGSTOP" | "SIGCONT" | "SIGKILL"): Promise<void> {
-  for (const each of [signal === "SIGKILL" ? "SIGSTOP" : signal, signal]) {
-    const { stdout } = await run("ip", ["netns", "pids", region], OPTIONS)
-    for (const pid of stdout.toString().match(/\d+/g) ?? []) {
-      try {
-        process.kill(Number(pid), each)
-      } catch {
-        // The process has exited since it was listed.
-      }
+  for (const each of [signal === "SIGKILL" ? "SIGSTOP" : signal, signal])
+    signalProcesses(await listProcesses(region), each)
+}
+
+export async function listProcesses(region: Region): Promise<number[]> {
+  const { stdout } = await run("ip", ["netns", "pids", region], OPTIONS)
+  return (stdout.toString().match(/\d+/g) ?? []).map(Number)
+}
+
+export function signalProcesses(pids: readonly number[], signal: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, signal)
+    } catch {
+      // The process has exited since it was listed.
     }
   }
 }

@@ -14,7 +14,9 @@ import { FORMAT_6_COMMIT, presentMeridian, releasedMeridian } from "../../peers/
 import { SHARE_LIBRARIES } from "../../peers/share-workers/share-workers.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import type { Batch, BatchResult } from "./batch.ts"
+import type { Plan } from "./failovers/loaded-cluster.ts"
 import { type FaultName, FAULTS } from "./faults.ts"
+import { REGIONS } from "./network.ts"
 import { formatTable, judge } from "./report.ts"
 import { type PlannedWorkers } from "./share-workload.ts"
 import { type PlannedClient } from "./workload.ts"
@@ -38,6 +40,7 @@ interface Selection {
 const BATCH_CLIENTS_MAX = 5
 const PATIENCE_MS = { timed: 20_000, untimed: 180_000 }
 const COMMON_CLIENTS = /confluent-kafka 2\.16|Java 4/
+const FAILOVER_CLIENTS = /confluent-kafka 2\.16|Java 4|franz-go/
 /** kafka-python 2 needs timeouts that exceed the limit on pauses, so it has a test of its own. */
 const TIMED_CLIENTS = /^(?!kafka-python 2)/
 
@@ -52,6 +55,27 @@ export const briefOutages = outageTest("the selection for CI", 12, {
   clients: /confluent-kafka 2\.(6|16)\.|Java 4/,
   faults: ["hang", "kill"],
   isTimed: false
+})
+
+/** Runs a program of the folder `failovers`. `count` is the number of its rounds or minutes. */
+const failoverTest = (title: string, program: string, variable: string, count: number): SystemTest => ({
+  name: `outages: ${title}`,
+  needs: ["network-namespaces", "nftables", "patroni", "kcat", "kafka", "franz-go"],
+  deadlineMs: 60 * 60_000,
+  run: async (context) => {
+    const chosen = Number(process.env[variable] ?? count)
+    assert(Number.isInteger(chosen) && chosen > 0, `${variable} must be a positive integer`)
+    const [, present, libraries] = await Promise.all([
+      installPatroni(),
+      presentMeridian({}, context.onEnd),
+      installClients({ clients: new RegExp(process.env["MERIDIAN_TEST_CLIENTS"] ?? FAILOVER_CLIENTS) })
+    ])
+    const clients = REGIONS.flatMap((region) =>
+      libraries.map((library) => ({ ...library, name: `${library.name} in ${region}`, region }))
+    )
+    const plan: Plan = { bundle: present, clients, count: chosen, dir: context.dir }
+    await runInOwnNetwork(context, join("failovers", program), JSON.stringify(plan), join(context.dir, "test.log"))
+  }
 })
 
 export const nodeStart: SystemTest = {
@@ -122,6 +146,8 @@ export const outages: readonly SystemTest[] = [
       await runInOwnNetwork(context, "early-failover.ts", context.dir, join(context.dir, "nodes.log"))
     }
   },
+  failoverTest("ten failovers of each kind", "series.ts", "MERIDIAN_TEST_ROUNDS", 10),
+  failoverTest("half an hour of brief pauses causes no failover", "brief-pauses.ts", "MERIDIAN_TEST_MINUTES", 30),
   outageTest("Patroni's default timing", 15, {
     clients: COMMON_CLIENTS,
     faults: ["kill"],
@@ -182,7 +208,10 @@ async function installSystem(
   }
 }
 
-async function installClients({ clients, isAlsoInEu }: Selection): Promise<PlannedClient[]> {
+async function installClients({
+  clients,
+  isAlsoInEu
+}: Pick<Selection, "clients" | "isAlsoInEu">): Promise<PlannedClient[]> {
   const planned: PlannedClient[] = []
   for (const { name, isExactlyOnce, install } of CLIENT_LIBRARIES.filter((library) => clients.test(library.name))) {
     const command = await install()

@@ -12,7 +12,10 @@ const ATTEMPT_DEADLINE_MS = 1_000
 const COMMIT_DEADLINE_MS = 5_000
 
 /** Keeps inserting rows through every server. Returns the growing list of the times at which a commit succeeded. */
-export async function startCommitProbe(urls: readonly string[]): Promise<readonly number[]> {
+export async function startCommitProbe(
+  urls: readonly string[],
+  intervalMs = PROBE_INTERVAL_MS
+): Promise<readonly number[]> {
   const timesMs: number[] = []
   const probe = async (connectionString: string): Promise<never> => {
     for (;;) {
@@ -23,7 +26,7 @@ export async function startCommitProbe(urls: readonly string[]): Promise<readonl
       })
       client.on("error", () => undefined)
       try {
-        for (await client.connect(); ; await sleep(PROBE_INTERVAL_MS)) {
+        for (await client.connect(); ; await sleep(intervalMs)) {
           if ((await client.query("SELECT WHERE pg_is_in_recovery()")).rowCount === 1) continue
           await client.query("INSERT INTO outage_probe DEFAULT VALUES")
           timesMs.push(Date.now())

@@ -10,7 +10,7 @@ import { type Command } from "../../peers/numbered-clients/numbered-clients.ts"
 import { ClientProcess } from "./client-process.ts"
 import { type Deployment } from "./deployment.ts"
 import { checkReads, checkTopic, type Ledger, type NumberRecord, PARTITIONS } from "./ledger.ts"
-import { type Region, REGIONS } from "./network.ts"
+import { CLIENTS, type Region, REGIONS } from "./network.ts"
 import { fetchStableOffset } from "./probes.ts"
 
 export interface PlannedClient {
@@ -18,6 +18,17 @@ export interface PlannedClient {
   readonly region: Region
   readonly isExactlyOnce: boolean
   readonly command: Command
+}
+
+/** How the application differs from the usual one. */
+export interface Shape {
+  /** The namespace in which the application runs. */
+  readonly network?: string
+  /** The regions of the group's members. */
+  readonly members?: readonly Region[]
+  readonly hasTransactions?: boolean
+  /** Returns the pause of a producer after a round. */
+  readonly pauseMs?: () => number
 }
 
 export type Activity = "producer" | "transactions" | "group" | "share group"
@@ -53,10 +64,18 @@ export class Workload {
   readonly #producing = new Set<Activity>()
   readonly #deployment: Deployment
   readonly #region: Region
+  readonly #members: readonly Region[]
+  readonly #pauseMs: () => number
   readonly #process: ClientProcess
   readonly #topics: readonly [plain: Topic, transactional?: Topic] & readonly Topic[]
 
-  constructor({ name, region, isExactlyOnce, command }: PlannedClient, deployment: Deployment, dir: string) {
+  constructor(
+    { name, region, isExactlyOnce, command }: PlannedClient,
+    deployment: Deployment,
+    dir: string,
+    shape: Shape = {}
+  ) {
+    const { network = CLIENTS, members = [region, "west"], hasTransactions = isExactlyOnce } = shape
     const id = name.replaceAll(/\W+/g, "-")
     const topic = (suffix: string, guarantee: Ledger["guarantee"]): Topic => ({
       name: `${id}-${suffix}`,
@@ -66,17 +85,19 @@ export class Workload {
     this.name = name
     this.#deployment = deployment
     this.#region = region
-    this.#topics = isExactlyOnce
-      ? [topic("plain", "idempotent"), topic("txn", "transactional")]
-      : [topic("plain", "at least once")]
+    this.#members = members
+    this.#pauseMs = shape.pauseMs ?? msUntilNextRound
+    const plain = topic("plain", isExactlyOnce ? "idempotent" : "at least once")
+    this.#topics = hasTransactions ? [plain, topic("txn", "transactional")] : [plain]
     const positions = PARTITIONS.map(() => ({ offset: -1, timesMs: this.#track("group") }))
-    this.#process = new ClientProcess(command, join(dir, `client-${id}.log`), (topicName, record) => {
+    const onRead = (topicName: string, record: NumberRecord): void => {
       this.#topics.find((each) => each.name === topicName)!.reads.push(record)
       const position = positions[record.partition]!
       if (topicName !== this.#topics[0].name || record.offset <= position.offset) return
       position.offset = record.offset
       position.timesMs.push(Date.now())
-    })
+    }
+    this.#process = new ClientProcess(command, join(dir, `client-${id}.log`), onRead, { network })
   }
 
   async start(): Promise<void> {
@@ -84,7 +105,7 @@ export class Workload {
     const [plain, transactional] = this.#topics
     void this.#produce(plain)
     if (transactional !== undefined) void this.#transact(transactional)
-    for (const region of [this.#region, "west"] as const) void this.#consume(region)
+    for (const region of this.#members) void this.#consume(region)
   }
 
   get isAtHoldPoint(): boolean {
@@ -193,7 +214,7 @@ export class Workload {
         await round(timesMs)
         timesMs.push(Date.now())
         // The wait for the next round is not part of a pause.
-        await sleep(msUntilNextRound())
+        await sleep(this.#pauseMs())
         timesMs.push(Date.now())
       } catch (error) {
         this.errors.push((error as Error).message)

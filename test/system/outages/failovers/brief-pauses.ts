@@ -1,0 +1,85 @@
+/**
+ * Pauses the database's primary for up to a second, every few seconds and under full load, and checks that it stays the
+ * primary. outages.ts runs this program in a network of its own, with a `Plan` as its argument.
+ */
+import { strict as assert } from "node:assert"
+import { randomInt } from "node:crypto"
+import { readFile } from "node:fs/promises"
+import { setTimeout as sleep } from "node:timers/promises"
+import { allHostsOf, filterPackets, healNetwork, hostOf, listProcesses, REGIONS, signalProcesses } from "../network.ts"
+import { LoadedCluster, type Plan, say } from "./loaded-cluster.ts"
+
+const PAUSE_MS = { min: 200, max: 1_000 }
+const INTERVAL_MS = { min: 2_000, max: 5_000 }
+/** In addition to the clients' load, the primary writes one MiB of WAL in this interval. */
+const WAL_INTERVAL_MS = 1_000
+const RELEASE = "released the leader key"
+
+const plan = JSON.parse(process.argv[2]!) as Plan
+const cluster = await LoadedCluster.start(plan)
+const primary = await cluster.untilReady()
+
+/** Each function starts a pause, and returns the function that ends it. */
+const PAUSES: Readonly<Record<string, () => Promise<() => unknown>>> = {
+  "the primary's processes": async () => {
+    const pids = await listProcesses(primary)
+    const names = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/comm`, "utf8").catch(() => "")))
+    return freeze(pids.filter((_, index) => names[index] === "postgres\n"))
+  },
+  "its region": async () => freeze(await listProcesses(primary)),
+  "its region's packets": async () => {
+    await filterPackets(allHostsOf(primary), "drop", "drop", { exemptsProbes: true })
+    return healNetwork
+  }
+}
+
+const timeline = await readTimeline()
+const endMs = Date.now() + plan.count * 60_000
+const pauses: Array<{ readonly kind: string; readonly tookMs: number }> = []
+cluster.isBusy = true
+const walLoad = writeWal()
+while (Date.now() < endMs) {
+  for (const [kind, pause] of Object.entries(PAUSES)) {
+    await sleep(randomInt(INTERVAL_MS.min, INTERVAL_MS.max))
+    // Every other pause has the full length.
+    const lengthMs = pauses.length % 2 === 0 ? PAUSE_MS.max : randomInt(PAUSE_MS.min, PAUSE_MS.max)
+    const resume = await pause()
+    const startMs = Date.now()
+    await sleep(lengthMs)
+    await resume()
+    pauses.push({ kind, tookMs: Date.now() - startMs })
+    await assertNoRelease()
+  }
+}
+await walLoad
+await cluster.untilProgress(Date.now())
+for (const [kind, some] of Map.groupBy(pauses, (each) => each.kind))
+  say(`paused ${kind} ${some.length} times, for up to ${Math.max(...some.map(({ tookMs }) => tookMs))} ms`)
+await assertNoRelease()
+assert.equal(await readTimeline(), timeline, "the database has failed over")
+const problems = await cluster.finish()
+assert(problems.length === 0, problems.join("; "))
+process.exit(0)
+
+function freeze(pids: readonly number[]): () => void {
+  assert(pids.length > 0, "there is no process to pause")
+  signalProcesses(pids, "SIGSTOP")
+  return () => signalProcesses(pids, "SIGCONT")
+}
+
+async function writeWal(): Promise<void> {
+  while (Date.now() < endMs) await Promise.all([cluster.writeWal(primary, 1), sleep(WAL_INTERVAL_MS)])
+}
+
+/** The query fails on a standby. */
+async function readTimeline(): Promise<unknown> {
+  const [row] = await cluster.query(primary, "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) AS timeline")
+  return row!["timeline"]
+}
+
+async function assertNoRelease(): Promise<void> {
+  for (const region of REGIONS) {
+    const log = await readFile(cluster.deployment.database.machineOf(hostOf(region)).logFile, "utf8")
+    assert(!log.includes(RELEASE), `${region} has ${RELEASE}. The last pauses were ${JSON.stringify(pauses.slice(-2))}`)
+  }
+}
