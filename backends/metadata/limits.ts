@@ -53,6 +53,11 @@ export const metadataStoreLimits = {
   postgresProbeMs: 1_000,
   /** The interval between the probes of a standby while no primary works. */
   postgresPromotionProbeMs: 250,
+  /**
+   * While no primary works, a probe's connection lasts at least this many times as long as it took to open. A probe that
+   * is connecting to a distant standby would notice its promotion a second late.
+   */
+  postgresSpareAgeFactor: 10,
   /** If a statement gets no response for this long, the server is probed on a new connection. */
   postgresSuspectMs: 1_500,
   /**

@@ -183,8 +183,14 @@ export const logLimits = {
    * than the random delay, and shorter than the delay of the next region.
    */
   takeoverOtherRoleDelayMs: 200,
-  /** The backoff after a failed takeover. */
+  /**
+   * The backoff after a failed takeover. The shorter one applies in the region of a primary that has just been promoted,
+   * whose first commit is imminent.
+   */
   takeoverRetryMs: 250,
+  takeoverRetrySoonMs: 40,
+  /** A takeover does not wait for the ping of an agent that has missed one less than this long ago. */
+  takeoverPingSkippedMs: 2_000,
   /**
    * This wait applies to an agent that has already been the sequencer and could not append. The agent waits this long
    * before it replaces a later sequencer that cannot append either. The wait doubles each time that the agent loses the
@@ -214,6 +220,9 @@ export const logLimits = {
   handOverQuietMs: 2_000,
   /** The steps of a stopping sequencer that need the database leave this much time for its last writes to the buckets. */
   stopReserveMs: 2_000,
+  /** After a promotion, an agent keeps spare streams for this long, to at most this many agents (spare-streams.ts). */
+  spareStreamMs: 5_000,
+  spareStreamAgentsMax: 8,
   /** The initial and the maximum backoff before commands are resent. */
   submitRetryMs: 20,
   submitRetryMaxMs: 500,

@@ -67,6 +67,7 @@ import { HeldCommands } from "./sequencer/held-commands.ts"
 import { receiveCommand } from "./sequencer/incoming-commands.ts"
 import { type LogTail } from "./tail/log-tail.ts"
 import { Sequencer } from "./sequencer/sequencer.ts"
+import { withSpareStreams } from "./sequencer/spare-streams.ts"
 import { backoff, untilSuccess } from "./retry.ts"
 import { effectOf, type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"
 import { makeFailoverWatch, type FailoverWatch, logEndOf } from "./sequencer/failover-watch.ts"
@@ -144,6 +145,8 @@ export const layer = (
 ): Layer.Layer<CommitLog | SegmentCommits | LogServer | SequencerView, never, FollowedLog | LogPeers> =>
   Layer.effectContext(make(options))
 
+const SUBMITTER_COUNT = 3
+
 interface Parts {
   readonly tail: LogTail
   readonly sequencer: Sequencer
@@ -168,7 +171,7 @@ const make = Effect.fnUntraced(function* (
   FollowedLog | LogPeers | Scope.Scope
 > {
   const { store, tail, writer, logClock } = yield* FollowedLog
-  const peers = yield* LogPeers
+  const peers = yield* withSpareStreams(yield* LogPeers, SUBMITTER_COUNT)
   const clock = yield* Clock.Clock
   const { name, session, region } = peers.self
   const residentLimits = yield* followResidentLimits({ tail, peers }, options)
@@ -197,7 +200,7 @@ const make = Effect.fnUntraced(function* (
   const held = new HeldCommands(yield* RelayedPuts)
   const run = yield* FiberSet.makeRuntime<never, void>()
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
-  const failover = makeFailoverWatch({ ...common, submitter, broadcaster })
+  const failover = makeFailoverWatch({ ...common, submitter, broadcaster, fork: (effect) => void run(effect) })
   const parts = { ...common, submitter, inlineSubmitter, segmentSubmitter, held, broadcaster, failover, residentLimits }
   const log = makeCommitLog(parts, options.avoidsScans === true ? yield* avoidScans(parts) : tail, logClock)
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })

@@ -106,6 +106,8 @@ export const peerLimits = {
   outageSuspectedMs: 750,
   outageConfirmedMs: 2_000,
   outageCheckMs: 250,
+  /** During an outage, clients are not sent to an agent whose ping has had no response for this long. */
+  outageSilentMs: 1_000,
   /** How long the response to such a ping is valid, from the time at which the ping was sent. */
   outageReportMs: 2_000,
 

@@ -38,7 +38,8 @@ interface Parts extends OutageOptions {
 
 /** The pings to one agent. */
 interface Contact {
-  isPinging: boolean
+  /** The time at which the ping in flight was sent. */
+  pingingSinceMs: number | undefined
   hasFailed: boolean
   last: (OutageReport & { readonly requestedAtMs: number }) | undefined
 }
@@ -70,6 +71,7 @@ class OutageWatch implements DatabaseOutage {
   #groupsFrozenUntilMs = -Infinity
   /** The last known value, because the database's configuration cannot be read during an outage. */
   #isMajorityEnough = false
+  #isLogged = false
   #silent: ReadonlySet<string> = new Set()
 
   constructor(parts: Parts) {
@@ -85,6 +87,8 @@ class OutageWatch implements DatabaseOutage {
 
   readonly applied = ({ effects }: AppliedEntry): void => {
     this.#appliedAtMs = this.#nowMs
+    // The entry may start an epoch, whose coordinator must not wait for the next check.
+    this.#endOutage()
     if (effects.some(({ kind }) => kind === "group-changed" || kind === "security-changed"))
       this.#groupsSeq = this.#parts.log.state.seq
   }
@@ -113,9 +117,13 @@ class OutageWatch implements DatabaseOutage {
     const sessions = new Set(agents.map(({ session }) => session))
     for (const session of this.#contacts.keys()) if (!sessions.has(session)) this.#contacts.delete(session)
     for (const agent of agents) {
-      const contact = this.#contacts.getOrInsert(agent.session, { isPinging: false, hasFailed: false, last: undefined })
-      if (contact.isPinging) continue
-      contact.isPinging = true
+      const contact = this.#contacts.getOrInsert(agent.session, {
+        pingingSinceMs: undefined,
+        hasFailed: false,
+        last: undefined
+      })
+      if (contact.pingingSinceMs !== undefined) continue
+      contact.pingingSinceMs = this.#nowMs
       yield* Effect.forkChild(this.#ping(agent, contact))
     }
   })
@@ -125,7 +133,7 @@ class OutageWatch implements DatabaseOutage {
     const requestedAtMs = this.#nowMs
     const ping = links.link(agent, "groups").request(PeerPing, { shard }, { timeoutMs: peerLimits.groupPingTimeoutMs })
     const response = yield* Effect.result(ping)
-    contact.isPinging = false
+    contact.pingingSinceMs = undefined
     contact.hasFailed = response._tag === "Failure"
     if (response._tag === "Success") contact.last = { ...response.success, requestedAtMs }
   })
@@ -142,21 +150,35 @@ class OutageWatch implements DatabaseOutage {
     const reports = agents.map((agent) => this.#recentReportOf(agent))
     const witnesses = agents.map(({ region }, index) => ({ region, state: stateOf(reports[index]) }))
     if (!isOutage(witnesses, { regions, isMajorityEnough: this.#isMajorityEnough })) {
-      this.#confirmedUntilMs = -Infinity
-      return this.#latch.closeUnsafe() ? logEvent("database.outage_ended") : Effect.void
+      this.#endOutage()
+      return this.#logChange(false)
     }
     this.#confirmedUntilMs = this.#nowMs + peerLimits.outageReportMs
     // This agent may have been cut off before the outage, while a group rebalanced or a permission was revoked.
     const isBehind = reports.some((report) => report !== undefined && report.groupsSeq > log.state.seq)
     this.#groupsFrozenUntilMs = isBehind ? -Infinity : this.#nowMs + coordinatorLimits.groupCoordinatorDoubtMs
-    return this.#latch.openUnsafe() ? logEvent("database.outage_confirmed") : Effect.void
+    this.#latch.openUnsafe()
+    return this.#logChange(true)
+  }
+
+  #endOutage(): void {
+    this.#confirmedUntilMs = -Infinity
+    this.#latch.closeUnsafe()
+  }
+
+  #logChange(isOutageNow: boolean): Effect.Effect<void> {
+    if (this.#isLogged === isOutageNow) return Effect.void
+    this.#isLogged = isOutageNow
+    return logEvent(isOutageNow ? "database.outage_confirmed" : "database.outage_ended")
   }
 
   /** An agent becomes silent only during a confirmed outage. At other times, the fault may be this agent's own. */
   #noteSilent(): void {
     const before = this.#silent
+    const isSilent = ({ hasFailed, pingingSinceMs = Infinity }: Contact): boolean =>
+      hasFailed || this.#nowMs - pingingSinceMs >= peerLimits.outageSilentMs
     const silent = [...this.#contacts]
-      .filter(([session, { hasFailed }]) => hasFailed && (before.has(session) || this.isConfirmed()))
+      .filter(([session, contact]) => isSilent(contact) && (before.has(session) || this.isConfirmed()))
       .map(([session]) => session)
     if (silent.length !== before.size || silent.some((session) => !before.has(session))) this.#silent = new Set(silent)
   }

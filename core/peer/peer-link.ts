@@ -38,7 +38,7 @@ export interface PeerLink {
     body: RequestInput<A>,
     options: PeerRequestOptions
   ) => Effect.Effect<ResponseOf<A>, PeerError>
-  /** Closes the current connection. Outstanding requests fail, and the next request reconnects. */
+  /** Closes the current connection. All requests fail, also those that wait for a connection. The next one reconnects. */
   readonly reset: (why: string) => void
   /** A link that is not in use is also `down`. */
   readonly state: "connected" | "connecting" | "down"
@@ -123,6 +123,7 @@ export class ManagedLink implements PeerLink {
   }
 
   reset(why: string): void {
+    this.#failWaiters(this.#errorOf("Closed", why))
     this.#open?.close(why)
   }
 

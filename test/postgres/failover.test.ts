@@ -166,3 +166,16 @@ it.live("metadata check describes each server of a multi-host URL", () =>
     yield* expectCheck(0, /cannot be used: .* was replaced[^]*wait for no synchronous standby/)
   })
 )
+
+it.live("a promoted standby has connections for a takeover before any call needs them", () =>
+  Effect.gen(function* () {
+    const { west, urls, opened } = yield* startPair
+    yield* Effect.promise(() => west.promote())
+    yield* untilStates(opened, "replaced,primary")
+    const others = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+    yield* untilEffect(
+      "the probe's connection and three others",
+      Effect.promise(async () => (await sql(urls[1], others)).length === 4)
+    )
+  })
+)

@@ -93,6 +93,11 @@ export class ConnectionPool {
     this.give(connection)
   }
 
+  /** Opens a connection for the first call, if the pool has none. */
+  warmUp(): void {
+    if (!this.isClosed && this.openCount + this.opening === 0) void this.open()
+  }
+
   get openCount(): number {
     this.prune()
     return this.all.size

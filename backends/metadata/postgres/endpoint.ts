@@ -3,7 +3,7 @@
  * endpoints.
  *
  * An endpoint that is not in use keeps one spare connection for its probes. When the endpoint comes into use, the first
- * call takes that connection.
+ * call takes that connection. A promoted standby also gets connections for the calls that a takeover needs.
  */
 import { setMaxListeners } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -51,6 +51,7 @@ export interface EndpointGroup {
 interface Spare {
   readonly connection: PostgresConnection
   readonly openedAtMs: number
+  readonly openingMs: number
   /** The id that the database was checked for when the connection was opened. */
   readonly databaseId: string | undefined
 }
@@ -219,7 +220,9 @@ export class Endpoint {
       this.probeSuccesses += 1
       const isOnTrial = this.state === "unreachable" && this.group.hasPrimary()
       if (isOnTrial && this.probeSuccesses < metadataStoreLimits.postgresProbeSuccessesMin) return
+      const isPromoted = this.state === "standby"
       this.enter("primary", undefined)
+      if (isPromoted) for (const name of ["append", "member", "request"] as const) this.pools[name].warmUp()
     } catch (error) {
       this.enter("unreachable", error as PostgresFailure)
     }
@@ -227,11 +230,15 @@ export class Endpoint {
 
   /** Returns a connection with current facts. It is replaced regularly, because its address may lead elsewhere by now. */
   private async refreshSpare(): Promise<Spare> {
-    const { postgresIdleMs, postgresProbeMs, postgresProbeTimeoutMs } = metadataStoreLimits
-    const kept = this.takeSpare(this.group.hasPrimary() ? postgresIdleMs : postgresProbeMs)
+    const { postgresIdleMs, postgresProbeMs, postgresProbeTimeoutMs, postgresSpareAgeFactor } = metadataStoreLimits
+    const urgentAgeMs = Math.max(postgresProbeMs, postgresSpareAgeFactor * (this.spare?.openingMs ?? 0))
+    const kept = this.takeSpare(this.group.hasPrimary() ? postgresIdleMs : urgentAgeMs)
     if (kept !== undefined && (await kept.connection.refreshFacts(postgresProbeTimeoutMs))) return kept
     const databaseId = this.group.databaseId()
-    return { connection: await this.connect({ databaseId }), openedAtMs: performance.now(), databaseId }
+    const startedAtMs = performance.now()
+    const connection = await this.connect({ databaseId })
+    const openedAtMs = performance.now()
+    return { connection, openedAtMs, openingMs: openedAtMs - startedAtMs, databaseId }
   }
 
   /**

@@ -8,7 +8,8 @@
  * responses that it is not acting, so that it is replaced. If the database rejects its membership renewals, its
  * membership expires, and it is replaced even if it still sends heartbeats.
  */
-import { type Clock, Effect, Random } from "effect"
+import { type Clock, Effect, Exit, Random } from "effect"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -16,7 +17,7 @@ import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Broadcaster } from "./broadcaster.ts"
 import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
-import { type LogMember, type LogPeers, type Pong } from "#core/log/log-peers.ts"
+import { type LogMember, LogPeerError, type LogPeers, type Pong } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import {
@@ -40,6 +41,8 @@ import { type Sequencer } from "./sequencer.ts"
 import { type Submitter } from "./submitter.ts"
 import { type EpochHolder } from "#core/log/state/base-state.ts"
 
+const MISSED_PINGS_MAX = 1_024
+
 interface Parts {
   readonly tail: LogTail
   readonly sequencer: Sequencer
@@ -47,6 +50,8 @@ interface Parts {
   readonly broadcaster: Broadcaster
   readonly peers: LogPeers["Service"]
   readonly clock: Clock.Clock
+  /** Starts the effect in the background. */
+  readonly fork: (effect: Effect.Effect<void>) => void
 }
 
 interface State extends Parts {
@@ -60,6 +65,10 @@ interface State extends Parts {
   readonly quiet: QuietMoment
   /** The time of the last message from this epoch's sequencer. */
   heardAtMs: number
+  /** The region of PostgreSQL's primary at that time. */
+  heardPrimary: string | undefined
+  /** The time at which each agent has missed the ping of a takeover, by session, unless it has responded since. */
+  readonly missedPings: BoundedMap<string, number>
   /** The time at which the entry that started the epoch was applied. */
   epochSinceMs: number
   /** The latest sequencer that the agent list has shown. It is still pinged after it has left the list. */
@@ -104,6 +113,8 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
     takeovers: new RecentTakeovers(peers),
     quiet: new QuietMoment(),
     heardAtMs: Number.NEGATIVE_INFINITY,
+    heardPrimary: peers.primaryRegion?.(),
+    missedPings: new BoundedMap(MISSED_PINGS_MAX),
     epochSinceMs: nowMs,
     holderMember: undefined,
     stuckEpoch: undefined,
@@ -115,7 +126,7 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
   tail.onEpoch(() => {
     state.epochSinceMs = monotonicMsOf(clock)
     const isMember = state.epochSinceMs < peers.memberUntilMs()
-    state.heardAtMs = state.epochSinceMs
+    noteHeard(state, state.epochSinceMs)
     state.watchingSinceMs = state.epochSinceMs + (isMember ? 0 : logLimits.sequencerRejoinMs)
     state.lost.epochBegan(tail.state.holder, state.epochSinceMs)
     state.takeovers.epochBegan(tail.state.holder, state.epochSinceMs, exitedSessionOf(state))
@@ -123,7 +134,7 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
   return {
     heard: (epoch) => {
       if (epoch < tail.state.epoch) return
-      state.heardAtMs = monotonicMsOf(clock)
+      noteHeard(state, monotonicMsOf(clock))
       state.watchingSinceMs = Math.min(state.watchingSinceMs, state.heardAtMs)
       state.stuckEpoch = undefined
     },
@@ -147,6 +158,14 @@ export const makeFailoverWatch = (parts: Parts): FailoverWatch => {
     leaveWhenQuiet: Effect.andThen(Effect.timeoutOption(quiet(state), logLimits.handOverQuietMs), leave(state))
   }
 }
+
+const noteHeard = (state: State, nowMs: number): void => {
+  state.heardAtMs = nowMs
+  state.heardPrimary = state.peers.primaryRegion?.()
+}
+
+/** Returns whether the primary has moved since the sequencer was last heard. Its silence is then no sign of overload. */
+const hasPrimaryMoved = ({ peers, heardPrimary }: State): boolean => peers.primaryRegion?.() !== heardPrimary
 
 export const logEndOf = ({ state: logState }: LogTail): { readonly epoch: number; readonly tailSeq: number } => ({
   epoch: logState.epoch,
@@ -191,11 +210,12 @@ const watch = Effect.fnUntraced(function* (state: State) {
       // A ping during a long wait reveals a sequencer that has exited in the meantime.
       else if (isDistant(suspicion, nowMs)) yield* pingIfSilent(state, observation, limits.sequencerPingTimeoutMs)
       else if (nowMs >= suspicion.takeOverAtMs) {
-        if (!(yield* takeOver(state, suspicion))) suspicion = retryLater(suspicion, nowMs, yield* Random.next)
+        const isSoon = hasPrimaryMoved(state) && observation.rank === 0
+        if (!(yield* takeOver(state, suspicion))) suspicion = retryLater(suspicion, nowMs, yield* Random.next, isSoon)
       }
     }
-    const isSoon = suspicion !== undefined && !isDistant(suspicion, nowMs)
-    yield* Effect.sleep(isSoon ? logLimits.failoverCheckSoonMs : logLimits.failoverCheckMs)
+    const isDue = suspicion !== undefined && !isDistant(suspicion, nowMs)
+    yield* Effect.sleep(isDue ? logLimits.failoverCheckSoonMs : logLimits.failoverCheckMs)
   }
 })
 
@@ -239,6 +259,7 @@ const observe = (state: State): Observation => {
   const isStuck = holder === "unlisted" || (holder === "there" && state.stuckEpoch === epoch)
   // The earlier failures of a sequencer that cannot use the database are no sign of overload.
   const failingSession = isStuck || holder === "gone" ? tail.state.holder?.session : undefined
+  const overloadMs = hasExited(state) || hasPrimaryMoved(state) ? 0 : patienceOf(state, failingSession)
   return {
     nowMs,
     epoch,
@@ -248,7 +269,7 @@ const observe = (state: State): Observation => {
     silentMs: nowMs - Math.max(heardAtMs, state.watchingSinceMs),
     patienceMs:
       (holder === "unlisted" ? logLimits.sequencerUnlistedMs : 0) +
-      Math.max(isStuck ? lost.takeOverAfterMs(session) : 0, hasExited(state) ? 0 : patienceOf(state, failingSession))
+      Math.max(isStuck ? lost.takeOverAfterMs(session) : 0, overloadMs)
   }
 }
 
@@ -287,14 +308,32 @@ const pingIfSilent = Effect.fnUntraced(function* (state: State, { silentMs }: Ob
   )
   if (pong._tag === "None" || pong.value.epoch < epoch) return
   tail.noteTailSeq(pong.value.tailSeq)
-  if (pong.value.isActing) state.heardAtMs = monotonicMsOf(clock)
+  if (pong.value.isActing) noteHeard(state, monotonicMsOf(clock))
   state.stuckEpoch = pong.value.isActing ? undefined : epoch
+})
+
+/**
+ * Pings an agent before a takeover. The sequencer's neighbours often fail with it, and each attempt would wait for them
+ * again. An agent that has just missed a ping therefore gets the next one in the background.
+ */
+const pingBeforeTakeover = Effect.fnUntraced(function* ({ peers, missedPings, clock, fork }: State, member: LogMember) {
+  const ping = Effect.onExit(peers.ping(member), (exit) =>
+    Effect.sync(() => {
+      if (Exit.isSuccess(exit)) missedPings.delete(member.session)
+      else missedPings.set(member.session, monotonicMsOf(clock))
+    })
+  )
+  const sinceMs = monotonicMsOf(clock) - (missedPings.get(member.session) ?? Number.NEGATIVE_INFINITY)
+  if (sinceMs >= logLimits.takeoverPingSkippedMs) return yield* ping
+  fork(Effect.ignore(ping))
+  return yield* new LogPeerError({ reason: "Unreachable", member: member.name, cause: "it has just missed a ping" })
 })
 
 const takeOver = Effect.fnUntraced(function* (state: State, { epoch }: Suspicion) {
   const { tail, sequencer, peers } = state
   // Read the log to its end first, because another agent may already have taken over.
-  const isWhole = yield* Effect.orElseSucceed(isHistoryIntact(tail, peers), () => false)
+  const ping = (member: LogMember) => pingBeforeTakeover(state, member)
+  const isWhole = yield* Effect.orElseSucceed(isHistoryIntact(tail, { ...peers, ping }), () => false)
   if (!isWhole || tail.state.epoch !== epoch) return false
   // The sequencer may have been heard during the read, if it was this agent that was slow.
   if (suspect(undefined, observe(state), 0) === undefined) return false

@@ -76,9 +76,9 @@ export const suspect = (before: Suspicion | undefined, seen: Observation, chance
 }
 
 /** Reschedules the takeover after a failed attempt. */
-export const retryLater = (suspicion: Suspicion, nowMs: number, chance: number): Suspicion => ({
+export const retryLater = (suspicion: Suspicion, nowMs: number, chance: number, isSoon = false): Suspicion => ({
   epoch: suspicion.epoch,
-  takeOverAtMs: nowMs + logLimits.takeoverRetryMs * (1 + chance),
+  takeOverAtMs: nowMs + (isSoon ? logLimits.takeoverRetrySoonMs : logLimits.takeoverRetryMs) * (1 + chance),
   patienceMs: 0
 })
 

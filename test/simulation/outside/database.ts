@@ -139,6 +139,9 @@ export class SimDatabase {
   #home: Place
   #isLeaseMoving = false
   #server = 0
+  readonly #openCalls = new Set<Call>()
+  /** The primary that `promote` has replaced. It is no standby of its successor. */
+  #replaced: Place | undefined
   /** The active outages. The latest one determines the behaviour. */
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
   readonly faults = new RandomFaults<DatabaseFault>()
@@ -241,6 +244,20 @@ export class SimDatabase {
   breakConnections(): void {
     this.#server++
     this.unreplicated.visible.clear()
+  }
+
+  /**
+   * Promotes PostgreSQL's standby in this region. As in the adapter, the calls to the old primary then fail. The new
+   * primary completes no statement until the returned function is called, when the other standby follows it.
+   */
+  promote(region: string): () => void {
+    this.breakConnections()
+    this.#replaced = this.#home
+    this.#home = this.#replicas.find((replica) => replica.region === region)!
+    this.primaryRegion = region
+    this.#isLeaseMoving = true
+    for (const call of this.#openCalls) this.#answer(call, this.#home, failure(call, "Unavailable", "indefinite"))
+    return () => void (this.#isLeaseMoving = false)
   }
 
   healAll(): void {
@@ -445,21 +462,21 @@ export class SimDatabase {
   ): Effect.Effect<A, MetadataError> {
     return Effect.callback<A, MetadataError>((resume) => {
       const world = this.#world
-      let isOver = false
-      const end = (outcome: Exit.Exit<unknown, MetadataError>): void => {
-        if (isOver) return
-        isOver = true
+      const forget = (): void => {
+        this.#openCalls.delete(call)
         timer.run = undefined
+      }
+      const end = (outcome: Exit.Exit<unknown, MetadataError>): void => {
+        if (!this.#openCalls.has(call)) return
+        forget()
         resume(outcome as Exit.Exit<A, MetadataError>)
       }
       const isRead = READS.has(operation)
       const call: Call = { process, operation, args, isRead, server: this.#server, row, execute, end }
       const timer = world.after(limits.metadataTimeoutMs, process, () => end(failure(call, "TimedOut", "indefinite")))
+      this.#openCalls.add(call)
       this.#send(call)
-      return Effect.sync(() => {
-        isOver = true
-        timer.run = undefined
-      })
+      return Effect.sync(forget)
     })
   }
 
@@ -562,7 +579,7 @@ export class SimDatabase {
 
   /** Returns the round-trip time to the nearest other replica. */
   #quorumMs(): number {
-    const others = this.#replicas.filter((replica) => replica !== this.#home)
+    const others = this.#replicas.filter((replica) => replica !== this.#home && replica !== this.#replaced)
     return Math.min(...others.map((replica) => roundTripMs(this.#home.region, replica.region)))
   }
 
