@@ -221,7 +221,7 @@ class Agent {
   async untilWritesWouldContinue(): Promise<void> {
     let writes: unknown
     const describe = (): string => `the forecast says that writes continue: ${JSON.stringify(writes)}`
-    const expected = [20_000, 0, 0].map((pauseMs) => ({ goOn: true, why: null, pauseMs }))
+    const expected = [5_000, 0, 0].map((pauseMs) => ({ goOn: true, why: null, pauseMs }))
     await until(describe, DEADLINE_MS, async () => {
       writes = (await this.readStatus())?.ifRegionLost.map((loss) => loss.writes)
       return isDeepStrictEqual(writes, expected) || (await sleep(POLL_MS, false))
