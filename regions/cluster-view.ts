@@ -18,7 +18,7 @@ import { withoutAlias } from "#core/model/broker-aliases.ts"
 import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { type ReportedAddresses, requestAddresses } from "#core/peer/peer-addresses.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
-import { ClusterView, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
+import { ClusterView, type PretendedOutage, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
 import { LeaderPolicy } from "#core/ports/leader-policy.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type ClientAddress, PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -43,6 +43,8 @@ export interface ClusterViewOptions {
   readonly listeners: ReadonlyArray<Audience & { readonly name: string }>
 }
 
+type Viewer = Audience & { readonly pretended?: PretendedOutage }
+
 const ANY_CLIENT = { client: UNKNOWN_CLIENT, clientId: null, peer: "", apiVersion: 0 }
 
 export const layer = (
@@ -62,8 +64,8 @@ const make = Effect.fnUntraced(function* ({
   const { self } = directory
   const asked = yield* followAddresses(directory, yield* PeerLinks)
   const viewFor = clientViews({ regions, directory, asked, state, outage: yield* DatabaseOutage })
-  const audiences = new Map(listeners.map((listener) => [listener.name, listener]))
-  const audienceOf = (listener: string): Audience => audiences.get(listener) ?? listeners[0]!
+  const audiences = new Map<string, Viewer>(listeners.map((listener) => [listener.name, listener]))
+  const audienceOf = (listener: string): Viewer => audiences.get(listener) ?? listeners[0]!
   const viewOf = (listener: string): ClientView => viewFor(audienceOf(listener))
   const nodeIdAt = (listener: string): number =>
     addressFor(directory.addresses, audienceOf(listener))?.nodeId ?? self.nodeId
@@ -78,6 +80,12 @@ const make = Effect.fnUntraced(function* ({
   return ClusterView.of({
     selfNodeId: self.nodeId,
     nodeIdAt,
+    listenerDuring: (listener, pretended) => {
+      const name = `${listener} while ${pretended.region} is ${pretended.phase}`
+      if (!audiences.has(name)) audiences.set(name, { ...audienceOf(listener), pretended })
+      return name
+    },
+    clientRegionAt: (listener) => audienceOf(listener).clientsOf,
     protocolAt: (listener) => audienceOf(listener).protocol,
     isSelf: (nodeId) => own.has(withoutAlias(nodeId)),
     region: self.region,
@@ -175,12 +183,12 @@ const clientViews = ({
   readonly directory: PeerDirectory["Service"]
   readonly asked: AskedAgents
   readonly state: Pick<LogState, "configsOf" | "topics" | "usedLocalSets">
-}): ((audience: Audience) => ClientView) => {
+}): ((viewer: Viewer) => ClientView) => {
   const { self } = directory
   const views = new Map<string, Partial<Record<Audience["protocol"], ClientView>>>()
   const pinnedRegions = followPinnedRegions(state)
   let madeOf: ReadonlyArray<unknown> = []
-  return ({ clientsOf, protocol }) => {
+  return ({ clientsOf, protocol, pretended }) => {
     const members = directory.members()
     const fenced = directory.fenced()
     const silent = directory.silentRegions()
@@ -193,11 +201,15 @@ const clientViews = ({
       madeOf = basis
       views.clear()
     }
-    const known = views.get(clientsOf)?.[protocol]
+    const key = pretended === undefined ? clientsOf : `${clientsOf} ${pretended.region} ${pretended.phase}`
+    const known = views.get(key)?.[protocol]
     if (known !== undefined) return known
+    const isPretended = (phase: PretendedOutage["phase"], { region }: AgentRecord): boolean =>
+      pretended?.phase === phase && pretended.region === region
+    const live = [...members, ...pinnedOnly].filter((agent) => !isPretended("down", agent))
     const isLeft = ({ nodeId, region }: AgentRecord): boolean =>
       fenced === "region" ? region === self.region : fenced !== "no" && nodeId === self.nodeId
-    const others = members.filter((agent) => asked.has(agent) && !isLeft(agent))
+    const others = members.filter((agent) => asked.has(agent) && !isLeft(agent) && !isPretended("down", agent))
     // The agents of a failed region remain members for some seconds. Clients that this agent redirects must not be sent
     // to those agents. During a database outage, failed agents remain members until the database is back.
     const responding = others.filter(({ region, session }) => !silent.has(region) && !lost.has(session))
@@ -216,16 +228,16 @@ const clientViews = ({
       protocol,
       regions: nearestTo(clientsOf, regions, nearest),
       agents,
-      pinnedAgents: [...members, ...pinnedOnly].filter(servesPinned),
+      pinnedAgents: live.filter(servesPinned),
       // The wait for `clientsHomeAfterMs` does not apply to a client that has already connected to an agent of its own
       // region.
-      isNew: (agent) => clientsOf !== self.region && asked.isNew(agent),
+      isNew: (agent) => clientsOf !== self.region && (asked.isNew(agent) || isPretended("returning", agent)),
       isServing: (agent) => hasRole(agent, "serve"),
-      policies: [self, ...members, ...pinnedOnly].flatMap((agent) => asked.policyOf(agent) ?? []),
+      policies: [self, ...live].flatMap((agent) => asked.policyOf(agent) ?? []),
       addressesOf: (agent) => asked.addressesOf(agent),
       self
     })
-    views.set(clientsOf, { ...views.get(clientsOf), [protocol]: view })
+    views.set(key, { ...views.get(key), [protocol]: view })
     return view
   }
 }

@@ -23,6 +23,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { clientBarrier, redirectClientsWhenUnadvertised, RedirectedMembers } from "./redirect-clients.ts"
 import { ClientTable } from "./client-table.ts"
+import { type ApplicationDrill, makeApplicationDrill } from "./drill/application-drill.ts"
 import { type Handler, implement, makeHandlerLookup } from "../server/cluster-commands.ts"
 import { auditDirectChanges } from "../security/requests/direct-change-audit.ts"
 import { followAborts } from "./late-requests/recent-aborts.ts"
@@ -114,6 +115,7 @@ export class Agent extends Context.Service<
      */
     readonly traffic: Pick<TopicTraffic, "counts" | "produceLatencies">
     readonly clients: Pick<ClientTable, "read">
+    readonly drill: ApplicationDrill
     /** What determines the speed of this agent's producers, besides the distances. */
     readonly writePaths: {
       readonly flushIntervalMs: number
@@ -151,8 +153,8 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const { authorizer, denials } = yield* Authorization
   yield* auditDirectChanges(log)
   const traffic = yield* observedTraffic(log, metrics)
-  const regionOf = (listener: string): string => options.listeners.find(({ name }) => name === listener)!.clientsOf
-  const clients = new ClientTable(regionOf, (yield* LeaderPolicy).hasZone)
+  const clients = new ClientTable(cluster.clientRegionAt, (yield* LeaderPolicy).hasZone)
+  const drill = yield* makeApplicationDrill({ log, cluster, clients, settings })
   const securityHandlers = [...userHandlers(log, entropy), ...implement(AclsCommand, { denials: () => denials })]
   const { admission, principals, hasRoom } = yield* limitConnections(settings)
   const nowMs = (): number => monotonicMsOf(clock)
@@ -187,6 +189,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     metrics,
     traffic,
     clients,
+    drill,
     authorizer,
     checkPlacement: options.checkPlacement,
     checkName: yield* NameGuard,
@@ -203,6 +206,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     ...(yield* superviseListeners(listeners)),
     traffic,
     clients,
+    drill,
     drainShares: shares.drain,
     writePaths: writePathsOf(options, log)
   })

@@ -55,6 +55,11 @@ export interface ConnectedConsumer {
   readonly topics: ReadonlyArray<string>
 }
 
+export const topicsOf = ({ producer, consumer }: ClientConnection): ReadonlyArray<string> => [
+  ...(producer?.load.topics ?? []),
+  ...(consumer?.topics ?? [])
+]
+
 type Sender = Pick<RequestContext, "history" | "clientId" | "principal" | "peer" | "listener" | "client">
 
 export class ClientTable {

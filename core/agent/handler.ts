@@ -35,6 +35,7 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type PlacementCheck } from "#core/model/topic-placement.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { CLUSTER, type Operation, type Resource } from "#core/security/rules/acl.ts"
+import { type ApplicationDrill } from "./drill/application-drill.ts"
 import { type ClientTable } from "./client-table.ts"
 import { type FindHandler } from "../server/cluster-commands.ts"
 import { type RedirectedMembers } from "./redirect-clients.ts"
@@ -107,6 +108,7 @@ export interface AgentServices {
   readonly metrics: Metrics["Service"]
   readonly traffic: TopicTraffic
   readonly clients: ClientTable
+  readonly drill: Pick<ApplicationDrill, "intercept">
   readonly findHandler: FindHandler
   readonly checkPlacement: PlacementCheck
   readonly checkName: NameGuard

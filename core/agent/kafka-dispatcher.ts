@@ -82,11 +82,12 @@ export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher 
   const handlers = [...HANDLERS, ...PRIVATE_HANDLERS] as unknown as ReadonlyArray<Handler<Api>>
   const served = handlers.map(({ api, make }): ServedApi => {
     const handle = withCloseWait(services, api, withArchiveWait(services, api, make(services) as ServedApi["handle"]))
+    const limited = FETCH_APIS.has(api.key) ? withinQuota(services, handle) : handle
     return {
       api,
       overlaps: api.key === Produce.key,
       holdsUntilDurable: api.key === Produce.key,
-      handle: unlessCutOff(services, api, FETCH_APIS.has(api.key) ? withinQuota(services, handle) : handle)
+      handle: services.drill.intercept(api, unlessCutOff(services, api, limited))
     }
   })
   return makeDispatcher({

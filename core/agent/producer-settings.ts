@@ -114,7 +114,7 @@ export const adviceOf = (library: string, cause: LimitCause, mayGetAliases: bool
 const DEFAULT_CLIENT_ID = /^(aiokafka|kafka-python|sarama|kafkajs)(?:$|-)/
 
 /** Only reports use this guess. No behavior of an agent depends on the client id (core/model/client-libraries.ts). */
-export const libraryOf = ({ client, clientId }: ClientConnection): string =>
+export const libraryOf = ({ client, clientId }: Pick<ClientConnection, "client" | "clientId">): string =>
   client.library || (DEFAULT_CLIENT_ID.exec(clientId)?.[1] ?? "")
 
 /** Returns whether the producer is blocked, or has a request in flight for at least this share of the time. */

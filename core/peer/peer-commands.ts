@@ -79,7 +79,8 @@ export const makeCommandHandler =
     const handler = findHandler(command, args)
     const run = (): Effect.Effect<unknown, CommandRefused> => {
       if (handler instanceof CommandRefused) return handler
-      if (handler.permission !== "Describe") return invalid("an agent may send only requests that change nothing")
+      if (handler.permission !== "Describe" && handler.isBetweenAgents !== true)
+        return invalid("an agent may send only requests that change nothing")
       return handler.run(args, { principal: `Agent:${from.peer.name}` })
     }
     return Effect.match(Effect.flatMap(run(), encodeResult), {

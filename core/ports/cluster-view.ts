@@ -79,6 +79,12 @@ export interface Routes {
   }) => Broker | undefined
 }
 
+/** An outage that only some clients see. A `returning` region is listed again, but its guests stay where they are. */
+export interface PretendedOutage {
+  readonly region: string
+  readonly phase: "down" | "returning"
+}
+
 export class ClusterView extends Context.Service<
   ClusterView,
   {
@@ -88,6 +94,10 @@ export class ClusterView extends Context.Service<
     readonly region: string
     /** Returns the node id by which clients of the listener know this agent. */
     readonly nodeIdAt: (listener: string) => number
+    /** Returns a listener name for which all functions here describe the cluster as it would be during the outage. */
+    readonly listenerDuring: (listener: string, outage: PretendedOutage) => string
+    /** Returns the region whose clients use the listener. */
+    readonly clientRegionAt: (listener: string) => string
     readonly protocolAt: (listener: string) => SecurityProtocol
     /** Returns whether clients of any listener know this agent by this node id, which may be an alias. */
     readonly isSelf: (nodeId: number) => boolean

@@ -44,6 +44,8 @@ interface Declaration {
    * that has the request, before it tries the next one.
    */
   readonly reportsOnce?: boolean
+  /** True for a request with Alter that one agent sends to the others (core/peer/peer-commands.ts). Clients cannot send it. */
+  readonly isBetweenAgents?: true
   /** Some released requests are sent under a command name of their own, without an action. */
   readonly releasedAs?: string
 }

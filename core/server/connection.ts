@@ -35,6 +35,7 @@ import {
 } from "./request.ts"
 import { type RequestBudget, type RequestKind } from "./request-budget.ts"
 import { ProduceOrder } from "./produce-order.ts"
+import { releaseAll, releaseFrame, type Slot } from "./slot.ts"
 import { ANONYMOUS } from "#core/security/rules/principal.ts"
 
 export interface ConnectionContext {
@@ -76,22 +77,6 @@ export interface ConnectionContext {
   readonly onEnd: (connection: Connection, reason: string, manner: "orderly" | "fault" | "refused") => void
 }
 
-interface Slot {
-  readonly frameBytes: number
-  readonly kind: RequestKind
-  /** Undefined once the request has parked or ended. */
-  frame: Buffer | undefined
-  readonly order: ProduceOrder
-  /** See `RequestHandles.takeBudget`. */
-  isBudgetTaken: boolean
-  response: ResponseFrame | Hangup | undefined
-  fiber: Fiber.Fiber<ResponseFrame | Hangup> | undefined
-  /** See `RequestHandles.onEndLongPolls`. */
-  endWait: (() => void) | undefined
-  /** The release functions that the request has registered (see `Hold`). */
-  readonly held: Array<() => void>
-}
-
 const BARE_TOKEN: RequestTraits = { overlaps: false }
 
 export class Connection {
@@ -130,6 +115,8 @@ export class Connection {
   #closeReason: string | undefined
   #lingering: { readonly reason: string; readonly cancel: () => void } | undefined
   #ended = false
+  /** The bytes that were discarded since `mute`, or undefined if the connection is not muted. */
+  #mutedBytes: number | undefined
   /** The number of socket reads. */
   #received = 0
   /** The number of responses that the socket has accepted. */
@@ -274,6 +261,13 @@ export class Connection {
     this.end("the client was redirected to another agent", "orderly")
   }
 
+  /** See `ConnectionControl`. The socket is still read, so that the agent notices when the client gives up. */
+  mute(): void {
+    this.#mutedBytes ??= 0
+    this.#cancelLoginDeadline?.()
+    for (const frame of this.#frames.splice(0)) this.#dropFrame(frame)
+  }
+
   endWaits(): void {
     for (const { endWait } of this.#slots) endWait?.()
   }
@@ -386,6 +380,10 @@ export class Connection {
   #admit(bytes: number): boolean {
     // An earlier request in the same chunk may have ended the connection. Memory reserved now would never be released.
     if (this.#ended) return false
+    if (this.#mutedBytes !== undefined && (this.#mutedBytes += bytes) > serverLimits.mutedBytesMax) {
+      this.#pause()
+      return false
+    }
     const { requestsInFlightMax, unorderedRequestsMax = 0 } = this.#context
     const isUnorderedFull = this.#unordered.size > 0 && this.#unordered.size >= unorderedRequestsMax
     const isThrottled = this.#cancelThrottle !== undefined
@@ -448,7 +446,7 @@ export class Connection {
   }
 
   #onFrame(frame: Buffer): void {
-    if (this.#ended) return this.#dropFrame(frame)
+    if (this.#ended || this.#mutedBytes !== undefined) return this.#dropFrame(frame)
     this.#frames.push(frame)
     const { beginInTurn, dispatcher, nowMs } = this.#context
     const number = this.#history.noteArrival(nowMs())
@@ -512,6 +510,7 @@ export class Connection {
       park,
       onEndLongPolls,
       closeLater: this.#closeLater,
+      connection: this,
       login: this.#login
     }
     const fiber = this.#context.fork(this.#dispatch(frame, handles))
@@ -625,14 +624,4 @@ export class Connection {
     })
     if (state === "full") this.#outputFull = true
   }
-}
-
-/** Responses hold no views of request frames, so a frame is released before its response is written. */
-const releaseFrame = (slot: Slot): void => {
-  if (slot.frame !== undefined) bufferPool.release(slot.frame)
-  slot.frame = undefined
-}
-
-const releaseAll = (held: ReadonlyArray<() => void>): void => {
-  for (const release of held) release()
 }

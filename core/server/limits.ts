@@ -114,6 +114,8 @@ export const serverLimits = {
   clientWindowsRemembered: 10_000,
   /** Clients whose ids differ only after this many characters have a common window. */
   clientIdLengthCompared: 128,
+  /** A muted connection discards this much, and then blocks its client, as the socket buffers of a frozen agent would. */
+  mutedBytesMax: 4 * 1_024 * 1_024,
   /** A client that reads nothing of its response for this long is disconnected. */
   socketStalledMs: 60_000
 } as const

@@ -96,10 +96,18 @@ export interface RequestHandles extends Arrival {
    * time. A call replaces the connection's previous call.
    */
   readonly closeLater: (ms: number, isNeeded: () => boolean) => void
+  readonly connection: ConnectionControl
   /** The connection's authentication state, on a SASL listener. */
   readonly login?: Login | undefined
   /** The dispatcher may set this callback. It is called once, when the request first waits or completes. */
   onWaiting?: () => void
+}
+
+export interface ConnectionControl {
+  readonly info: ConnectionInfo
+  /** Discards the requests that have not started, and all later ones. The caller must end the connection in time. */
+  readonly mute: () => void
+  readonly end: (reason: string, manner: "orderly") => void
 }
 
 /** The authentication state of a connection on a SASL listener (sasl-session.ts). */

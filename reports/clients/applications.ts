@@ -9,7 +9,7 @@
  *
  * An anonymous client with its library's default id could be any application, so its host identifies it.
  */
-import { type ClientConnection } from "#core/agent/client-table.ts"
+import { type ClientConnection, topicsOf } from "#core/agent/client-table.ts"
 import { ANONYMOUS } from "#core/security/rules/principal.ts"
 import { sumOfTraffic } from "#reports/status/overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
@@ -27,11 +27,6 @@ const GENERATED_PART =
 export const clientIdPatternOf = (clientId: string): string => clientId.replace(GENERATED_PART, "*")
 
 const DEFAULT_PATTERN = /^(|rdkafka|kgo|sarama|kafkajs|(kafka-python-|aiokafka-)?producer-\*|adminclient-\*)$/
-
-export const topicsOf = ({ producer, consumer }: ClientConnection): ReadonlyArray<string> => [
-  ...(producer?.load.topics ?? []),
-  ...(consumer?.topics ?? [])
-]
 
 /** Describes a connection as an application of its own. */
 export const applicationOf = (connection: ClientConnection): Application => {

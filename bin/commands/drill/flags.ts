@@ -1,11 +1,12 @@
 /** The flags and help of `meridian drill`. */
 import { Flag } from "effect/cli"
 import { version } from "../../version.ts"
-import { drillLimits } from "./limits.ts"
-import { command, listedIn } from "../shared/command.ts"
+import { drillLimits, REPORTS } from "./limits.ts"
+import { command, handledBy, listedIn } from "../shared/command.ts"
 import {
   commandConfig,
   defaulted,
+  dryRun,
   duration,
   integerIn,
   optional,
@@ -17,9 +18,12 @@ import {
 
 export const drill = command("drill", {
   summary:
-    "Takes a region down under load, restores it, and verifies that no record was lost or duplicated; exits with 0 only if so",
+    "Takes a region down under load and verifies every record, or takes it from one application and reports its failover",
   changes: "reversibly",
-  examples: ["meridian drill --dir .meridian/playground --kill-region us-west-2 --for 20s"],
+  examples: [
+    "meridian drill --dir .meridian/playground --kill-region us-west-2 --for 20s",
+    "meridian drill --kill-region us-west-2 --client-id 'billing-*' --allow"
+  ],
   flags: {
     killRegion: text("kill-region").pipe(Flag.withDescription("The region to take down")),
     forMs: defaulted(
@@ -27,6 +31,12 @@ export const drill = command("drill", {
       60_000,
       "The duration of the outage, such as 30s or 5m (default 60s)"
     ),
+    clientId: optional(
+      text("client-id").pipe(Flag.withMetavar("PATTERN")),
+      "Make the region unreachable only for the clients with this client id, which may contain * and ?"
+    ),
+    principal: optional(text("principal"), "Make the region unreachable only for this principal, written as User:NAME"),
+    dryRun: dryRun("the clients that --client-id and --principal select"),
     how: optional(
       Flag.Literals("how", ["kill", "freeze"]),
       "On a playground, whether to kill or freeze the region's agents (default kill)"
@@ -45,13 +55,16 @@ export const drill = command("drill", {
     ),
     bootstrapServer: optional(
       text("bootstrap-server"),
-      "Run against a deployment with these agents: REGION=HOST:PORT, separated by commas"
+      "Run against a deployment with these agents: REGION=HOST:PORT, separated by commas; for one application, HOST:PORT suffices"
     ),
     commandConfig,
     config: topologyFile(
       "Topology file of the deployment, which lets the drill observe agents and repairs (default: the contents of MERIDIAN_TOPOLOGY)"
     ),
-    allow: toggle("allow", "Confirm that the drill may write to the deployment and take a region down"),
+    allow: toggle(
+      "allow",
+      "Confirm that the drill may write to the deployment and take a region down, or interrupt the application"
+    ),
     cutCommand: optional(
       text("cut-command"),
       "A shell command that takes the region down (default: the drill prompts you)"
@@ -65,7 +78,13 @@ export const drill = command("drill", {
       drillLimits.drillRate,
       `The rate of each region's producer, in records per second (default ${drillLimits.drillRate})`
     ),
-    reports: defaulted(text("reports"), ".meridian/drills", "The directory for the reports (default .meridian/drills)")
+    reports: defaulted(text("reports"), REPORTS, `The directory for the reports (default ${REPORTS})`)
   },
-  run: async (flags) => (await import("./drill.ts")).run({ ...flags, version })
-}).pipe(listedIn("operate", 6))
+  run: async (flags) =>
+    flags.clientId === undefined && flags.principal === undefined && !flags.dryRun
+      ? (await import("./drill.ts")).run({ ...flags, version })
+      : (await import("./application/application.ts")).run(flags)
+}).pipe(
+  listedIn("operate", 6),
+  handledBy(async () => (await import("./application/handlers.ts")).drillHandlers)
+)

@@ -2,6 +2,8 @@
 import { assert } from "#core/model/assert.ts"
 import { clientLimits } from "#core/client/limits.ts"
 
+export const REPORTS = ".meridian/drills"
+
 export const drillLimits = {
   // --- load ----------------------------------------------------------------------------------------------------------
   drillPartitions: 3,
@@ -79,7 +81,18 @@ export const drillLimits = {
   /** The maximum number of incorrect records that the report lists. The rest are only counted. */
   drillExamplesMax: 10,
   /** How often the progress line is redrawn in a terminal. */
-  drillProgressMs: 500
+  drillProgressMs: 500,
+
+  // --- one application -----------------------------------------------------------------------------------------------
+  /** How often the command renews the agents' lease, and how long it waits for them to stop an interrupted drill. */
+  drillRenewMs: 1_000,
+  drillStopMs: 5_000,
+  /** The longest time between two lines of progress. */
+  drillLineMs: 10_000,
+  /** With the recommended settings, clients pause for less than this. A longer pause gets advice. */
+  drillExpectedPauseMs: 10_000,
+  /** The text lists at most this many rows. The JSON has all. */
+  drillRowsShown: 40
 } as const
 
 assert(drillLimits.drillForMsMax + drillLimits.drillHealMs < 2 ** 31, "timeouts of a whole drill fit into a timer")

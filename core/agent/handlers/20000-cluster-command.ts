@@ -30,6 +30,7 @@ export const clusterCommand = defineHandler(ClusterCommand, PER_RESOURCE, ({ fin
     if (!access.authorize(operation, CLUSTER))
       return { ...clusterDenial(principal, operation), result: Buffer.alloc(0) }
     if (handler instanceof CommandRefused) return refusal(handler)
+    if (handler.isBetweenAgents === true) return refusal(invalid("only an agent may send this request"))
     const { audit, timeoutMs } = handler
     const isChange = operation === "Alter" && audit !== false
     if (isChange) yield* auditChange("audit.cluster_command", { principal, peer }, { command, arguments: audit(args) })

@@ -5,7 +5,7 @@
  *     response => error_message result
  *
  * `arguments` and `result` are JSON, as in ClusterCommand (core/agent/api/20000-cluster-command.ts). Only requests that
- * change nothing are served. The response does not wait for earlier responses.
+ * change nothing, or are declared with `isBetweenAgents`, are served. The response does not wait for earlier responses.
  */
 import { api, bytes, string } from "#core/protocol/schema.ts"
 

@@ -47,6 +47,8 @@ export const SECURITY_EVENTS = {
   "audit.create_acls": info("the agent is creating ACLs"),
   "audit.delete_acls": info("the agent is deleting ACLs"),
   "audit.cluster_command": info("the agent is running a cluster command"),
+  "audit.drill_started": warning("a drill makes a region unreachable for one application"),
+  "audit.drill_ended": info("the drill for one application has ended"),
   "audit.last_direct_change": info(
     "credentials were changed directly in the metadata database: this event describes the most recent direct change"
   )

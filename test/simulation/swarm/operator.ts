@@ -108,11 +108,25 @@ const takeOut = (action: "drain" | "evacuate"): Action =>
     yield* send(user, "region restore", { region })
   })
 
+/** Takes a region from one kind of application. The operator may vanish, so that the lease ends the drill. */
+const drillApplication: Action = Effect.fnUntraced(function* (user) {
+  const { random, swarm, world } = user
+  const clientId = `*-${random.pick(["producer", "producer", "transactional", "consumer", "worker"])}*`
+  const forMs = random.pick([1_500, 5_000, 60_000])
+  const order = { id: `${user.name} ${world.nowMs}`, region: random.pick(REGIONS), clientId, forMs, elapsedMs: 0 }
+  if ((yield* send(user, "drill run", order)) === undefined) return
+  swarm.coverage.used.add("drill")
+  swarm.coverage.observe("application-drill")
+  yield* Effect.sleep(random.magnitude(300, 5_000))
+  if (random.chance(0.8)) yield* send(user, "drill stop", order)
+})
+
 const ACTIONS: Partial<Record<Feature, Action>> = {
   ...MIRROR_ACTIONS,
   scrub: (user) => runScrub(user, user.random.chance(0.3)),
   users: manageUser,
   "new-topic": addTopic,
+  "application-drill": drillApplication,
   drain: takeOut("drain"),
   evacuate: takeOut("evacuate"),
   "hasty-abandon": Effect.fnUntraced(function* (user) {

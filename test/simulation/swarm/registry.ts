@@ -54,6 +54,7 @@ export const FEATURES = {
   users: ofCluster(0.15),
   drain: ofCluster(0.15),
   evacuate: ofCluster(0.15),
+  "application-drill": ofCluster(0.15),
   "new-source-topic": ofTopic(0.4, "mirror"),
   pause: ofCluster(0.3, "mirror"),
   restart: ofTopic(0.5, "mirror"),
@@ -141,7 +142,7 @@ export const COMMANDS = {
   "topic create": "new-topic",
   "topic describe": "move",
   "topic release": "recreated-topic",
-  drill: REAL_PROCESS,
+  drill: "application-drill",
   "segment inspect": NO_CLUSTER,
   "topology check": NO_CLUSTER,
   "buckets check": ADAPTER,
@@ -245,6 +246,7 @@ export const FAULTS: Readonly<Record<DrawName, Use>> = {
 
 /** The gaps that have no command, config, effect or fault of their own. */
 export const OTHER_GAPS: Readonly<Record<string, Use>> = {
+  "drills of a whole region": REAL_PROCESS,
   "zones and tiering": FIXED_SCENARIO,
   "leaders by zone": {
     notSimulated: "all agents of a simulated region are in one zone, and the system test `zones` covers them"

@@ -28,6 +28,7 @@ const makeWorld = Effect.gen(function* () {
   const clock = yield* Clock.Clock
   const dispatcher = makeKafkaDispatcher({
     clients: { rowOf: () => undefined },
+    drill: { intercept: (_api, handle) => handle },
     archive: { forChanges: Effect.void },
     metrics,
     clock,

@@ -55,9 +55,13 @@ const startProgram = (
   return { child, output: () => ({ stdout, stderr }), ended }
 }
 
+/** Starts the program without the launcher, so that a signal reaches the program itself. */
+export const startBundle = (...args: ReadonlyArray<string>): MeridianProcess =>
+  startProgram(process.execPath, [...NODE_FLAGS, bundle, ...args], ENVIRONMENT)
+
 /** Runs a short command directly from the bundle, which saves the start of the launcher. */
 export const runMeridian = async (...args: ReadonlyArray<string>): Promise<Ended> => {
-  const { child, ended } = startProgram(process.execPath, [...NODE_FLAGS, bundle, ...args], ENVIRONMENT)
+  const { child, ended } = startBundle(...args)
   const timer = setTimeout(() => child.kill("SIGKILL"), RUN_TIMEOUT_MS)
   try {
     return await ended

@@ -204,3 +204,23 @@ it.effect("a fenced agent leaves the pinned topics to the working agents of its 
     assert.isFalse(a.view.servesPinned(R2))
   })
 )
+
+it.effect("a pretended outage has the leaders of a real one, and does not change those of other clients", () =>
+  Effect.gen(function* () {
+    const { x } = yield* started()
+    const [down, returning] = (["down", "returning"] as const).map((phase) =>
+      x.view.listenerDuring(R1, { region: "r1", phase })
+    )
+    assert.deepStrictEqual(
+      x.view.brokers(down).map(({ host }) => host),
+      ["x.test"]
+    )
+    assert.deepStrictEqual(leadersOf(x, down, OTHER), ["x.test:9093"])
+    assert.isEmpty(leadersOf(x, down, PINNED))
+    assert.deepStrictEqual(leadersOf(x, returning, OTHER), ["x.test:9093"])
+    assert.deepStrictEqual(leadersOf(x, returning, PINNED), OWN_ADDRESSES)
+    assert.deepStrictEqual(leadersOf(x, R1, OTHER), OWN_ADDRESSES)
+    assert.deepStrictEqual([x.view.isAdvertised(down), x.view.isAdvertised(R1)], [true, false])
+    assert.strictEqual(x.view.clientRegionAt(down), "r1")
+  })
+)

@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { Connection } from "#core/server/connection.ts"
+import { serverLimits } from "#core/server/limits.ts"
 import {
   ALONE,
   HOLDS_UNTIL_DURABLE,
@@ -459,4 +460,25 @@ it("closes later only if the last call still needs it, and never during a reques
   await answer("close")
   fire()
   assert.deepEqual([ends.length, timers.size], [1, 0])
+})
+
+describe("a muted connection", () => {
+  it("discards queued and later requests with their memory, and still sends an earlier response", async () => {
+    const { send, answer, written, started, budget, connection } = setUp()
+    send(ALONE, "a")
+    send(ALONE, "b")
+    connection.mute()
+    send(OVERLAPS, "c")
+    await answer("a")
+    assert.deepStrictEqual([started, written(), budget.heldBytes], [["a"], "a", 0])
+  })
+
+  it("blocks a client that keeps sending, such as a producer with acks=0", () => {
+    const { send, transport, budget, connection } = setUp(100_000_000, serverLimits.mutedBytesMax)
+    connection.mute()
+    send(OVERLAPS, "a", serverLimits.mutedBytesMax)
+    assert.isFalse(transport.paused)
+    send(OVERLAPS, "b")
+    assert.deepStrictEqual([transport.paused, budget.heldBytes], [true, 0])
+  })
 })
