@@ -36,7 +36,7 @@ const PAUSES: Readonly<Record<string, () => Promise<() => unknown>>> = {
 const timeline = await readTimeline()
 const endMs = Date.now() + plan.count * 60_000
 const pauses: Array<{ readonly kind: string; readonly tookMs: number }> = []
-cluster.isBusy = true
+cluster.isBusy.clients = cluster.isBusy.probe = true
 const walLoad = writeWal()
 while (Date.now() < endMs) {
   for (const [kind, pause] of Object.entries(PAUSES)) {

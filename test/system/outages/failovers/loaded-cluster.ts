@@ -22,20 +22,26 @@ export interface Plan {
 const TICK_MS = { busy: 100, idle: 2_000 }
 const PATIENCE_MS = 120_000
 
+const msUntilTick = (isBusy: boolean): number => {
+  const tickMs = isBusy ? TICK_MS.busy : TICK_MS.idle
+  return tickMs - (Date.now() % tickMs)
+}
+
 export const say = (line: string): void => console.log(`${new Date().toISOString().slice(11, 23)} ${line}`)
 
 export class LoadedCluster {
-  /** While this is false, the clients leave the CPU to a region that is starting. */
-  isBusy = false
+  /** Who works at full pace. The others leave the CPU to the servers and agents. */
+  readonly isBusy = { clients: false, probe: false }
   readonly deployment: MeridianDeployment
   readonly applications: ReadonlyArray<{ readonly region: Region; readonly workload: Workload }>
   readonly probe = new OffsetProbe()
 
   private constructor(deployment: MeridianDeployment, { clients, dir }: Plan) {
     this.deployment = deployment
+    const pauseMs = (): number => msUntilTick(this.isBusy.clients)
     this.applications = clients.map((client) => {
       const { region } = client
-      const shape = { network: CLIENTS_NEAR[region], members: [region], hasTransactions: false, pauseMs: this.#pauseMs }
+      const shape = { network: CLIENTS_NEAR[region], members: [region], hasTransactions: false, pauseMs }
       return { region, workload: new Workload(client, deployment, dir, shape) }
     })
   }
@@ -45,16 +51,11 @@ export class LoadedCluster {
     const bundles = { first: plan.bundle, present: plan.bundle }
     const deployment = await startMeridian(plan.dir, { patroni: "fastest", bundles, probeIntervalMs: TICK_MS.busy })
     const cluster = new LoadedCluster(deployment, plan)
-    await cluster.probe.start(deployment, cluster.#pauseMs)
+    await cluster.probe.start(deployment, () => msUntilTick(cluster.isBusy.probe))
     for (const { workload } of cluster.applications) await workload.start()
     await cluster.untilProgress(0)
     say(`started ${plan.clients.length} applications`)
     return cluster
-  }
-
-  readonly #pauseMs = (): number => {
-    const tickMs = this.isBusy ? TICK_MS.busy : TICK_MS.idle
-    return tickMs - (Date.now() % tickMs)
   }
 
   /** Waits until every producer, and every partition of every group, has made progress after this time. */
