@@ -189,6 +189,8 @@ export const logLimits = {
    */
   takeoverRetryMs: 250,
   takeoverRetrySoonMs: 40,
+  /** A new sequencer broadcasts at most this many rows that it has read from the database, including its own first row. */
+  takeoverRowsSent: 16,
   /** A takeover does not wait for the ping of an agent that has missed one less than this long ago. */
   takeoverPingSkippedMs: 2_000,
   /**

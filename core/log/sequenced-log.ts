@@ -24,6 +24,7 @@ import {
 import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { EpochMarker } from "#core/ports/epoch-marker.ts"
+import { type LogRow } from "#core/ports/metadata-store.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { runUntilDefect, startBackgroundTask } from "#core/runtime/background-task.ts"
@@ -204,7 +205,7 @@ const make = Effect.fnUntraced(function* (
   const parts = { ...common, submitter, inlineSubmitter, segmentSubmitter, held, broadcaster, failover, residentLimits }
   const log = makeCommitLog(parts, options.avoidsScans === true ? yield* avoidScans(parts) : tail, logClock)
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })
-  sequencer.onAppended((rows) => broadcaster.broadcast({ ...logEndOf(tail), rows }))
+  broadcastRows(parts)
   yield* Effect.forkScoped(guardedLoop(tail, sequencer.run))
   for (const each of [submitter, segmentSubmitter]) {
     yield* Effect.forkScoped(guardedLoop(tail, each.run))
@@ -230,6 +231,22 @@ const make = Effect.fnUntraced(function* (
     Context.add(SequencerView, makeSequencerView(parts))
   )
 })
+
+/**
+ * Broadcasts the sequencer's rows. A failed sequencer may not have sent its last rows, which this agent has then read
+ * from the database. They precede its first broadcast, so that distant agents need not read and confirm them too.
+ */
+const broadcastRows = ({ tail, sequencer, broadcaster }: Parts): void => {
+  let unsent: ReadonlyArray<LogRow> = []
+  tail.onApplied((_, row) => {
+    unsent = row === undefined || tail.isReceivingUpdates() ? [] : [...unsent, row].slice(-logLimits.takeoverRowsSent)
+  })
+  sequencer.onAppended((rows) => {
+    const earlier = rows[0]!.isKept ? unsent.filter(({ seq }) => seq < rows[0]!.seq) : []
+    unsent = []
+    broadcaster.broadcast({ ...logEndOf(tail), rows: [...earlier, ...rows] })
+  })
+}
 
 /** Keeps the limits on in-memory runs up to date. Every agent does so, because it may become the sequencer. */
 const followResidentLimits = Effect.fnUntraced(function* (

@@ -95,11 +95,15 @@ export class LogTail {
   reportedSeq = 0
   /** The time at which the last log update arrived. */
   private receivedAtMs = Number.NEGATIVE_INFINITY
+  /** The confirmed rows that have arrived behind a gap, in order. */
+  private ahead: ReadonlyArray<LogRow> = []
   private rowsPerRead: number = portLimits.logRowsPerRead
   private mayPollBeSkipped = (): boolean => false
   private readonly listeners = new Set<AppliedListener>()
   private readonly barriers = new Set<BarrierWait>()
   private readonly pollSoon = Latch.makeUnsafe()
+  /** Ends the backoff after a failed poll, because the database has responded to a barrier that waits for rows. */
+  private readonly recovered = Latch.makeUnsafe()
   private readonly barrierRequested = Latch.makeUnsafe()
   private epoch = 0
   private readonly epochListeners: Array<() => void> = []
@@ -156,7 +160,20 @@ export class LogTail {
   received(rows: ReadonlyArray<LogRow>, tailSeq: number): void {
     this.receivedAtMs = monotonicMsOf(this.clock)
     this.applyRows(rows)
+    this.keepAhead(rows)
     this.noteTailSeq(tailSeq)
+  }
+
+  /**
+   * Keeps the rows of an update that are behind a gap, until a read has filled it. A distant agent could otherwise read
+   * a busy log for a long time, because each read would miss the rows that arrived during it.
+   */
+  private keepAhead(rows: ReadonlyArray<LogRow>): void {
+    const isAhead = ({ seq }: LogRow): boolean => seq > this.state.seq
+    const added = rows.filter(isAhead).map((row) => ({ ...row, entry: Uint8Array.prototype.slice.call(row.entry) }))
+    this.ahead = [...this.ahead.filter(isAhead), ...added].toSorted((one, other) => one.seq - other.seq)
+    const bytes = this.ahead.reduce((sum, { entry }) => sum + entry.length, 0)
+    if (this.ahead.length > logLimits.updateRowsQueued || bytes > logLimits.updateBytesQueued) this.ahead = []
   }
 
   /**
@@ -205,6 +222,7 @@ export class LogTail {
     for (const row of chain) if (isConfirmed(row)) this.applyRows([row])
     const unconfirmed = this.ended === undefined ? chain.filter((row) => !isConfirmed(row)) : []
     if (unconfirmed.length > 0) yield* this.confirmAndApply(unconfirmed)
+    this.applyRows(this.ahead)
     const isAwaited = waiting.some((wait) => wait.seq! > this.state.seq)
     const hasMore = read.isFull || chain.length < rows.length || isAwaited
     return { ...AT_END, rowCount: chain.length, hasMore, neededConfirmation: unconfirmed.length > 0 }
@@ -325,7 +343,8 @@ export class LogTail {
         if (forMs !== undefined) {
           yield* logEvent("log.read_failed", { shard: this.state.shard, forMs, error })
         }
-        yield* backoff(failures)
+        this.recovered.closeUnsafe()
+        yield* Result.isFailure(read) ? Effect.raceFirst(backoff(failures), this.recovered.await) : backoff(failures)
         continue
       }
       failures = 0
@@ -379,7 +398,7 @@ export class LogTail {
         wait.seq = Math.min(seq, wait.seq ?? seq)
         if (seq <= this.state.seq) Deferred.doneUnsafe(wait.done, Exit.void)
       }
-      if (seq > this.state.seq) this.pollSoon.openUnsafe()
+      if (seq > this.state.seq) for (const latch of [this.pollSoon, this.recovered]) latch.openUnsafe()
     }
   })
 

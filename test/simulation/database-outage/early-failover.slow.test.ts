@@ -138,3 +138,20 @@ it("earlier takeovers from a live sequencer do not delay the takeover after a fa
   failOver(script, "hang")
   assert.isBelow(timeResumption(script, [writes])[0]!, 2 * RESUME_MS)
 })
+
+it("the new sequencer sends the last row of the old one to agents that cannot read it yet", () => {
+  const script = startCluster(7)
+  const writes = [HOME, WEST, WEST, WEST, EU].map((region) => watchWrites(script, region))
+  script.run(2_000)
+  const { database } = script.cluster
+  const endOf = (): number => database.readTruth(database.truth.tail(0)).seq
+  const seq = endOf()
+  script.run(1_000, () => endOf() > seq)
+  for (const { name: caller, region } of script.cluster.agents)
+    if (region === EU)
+      script.faults.begin({ kind: "database-fault", fault: "refused", chance: 1, caller, operations: ["read"] })
+  failOver(script, "refuse", "refuse")
+  const { state } = script.cluster.agents.at(-1)!.running!.log
+  assert.isBelow(state.seq, endOf())
+  for (const delayMs of timeResumption(script, writes.slice(1))) assert.isBelow(delayMs, RESUME_MS)
+})

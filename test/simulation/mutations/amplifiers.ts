@@ -41,7 +41,7 @@ export const withProducers = (options: Partial<Plan["producers"][number]>): Edit
 /** Agents ignore the rows in the sequencer's updates, so they lag until they read the database. */
 export const AGENTS_LAG = amplifier({
   file: "core/log/tail/log-tail.ts",
-  find: "    this.applyRows(rows)\n    this.noteTailSeq(tailSeq)\n",
+  find: "    this.applyRows(rows)\n    this.keepAhead(rows)\n    this.noteTailSeq(tailSeq)\n",
   replace: ""
 })
 

@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber } from "effect"
+import { TestClock } from "effect/testing"
 import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { LogTail } from "#core/log/tail/log-tail.ts"
@@ -31,6 +32,30 @@ const startTail = Effect.fnUntraced(function* (store: Store, appliedSeq: number)
   yield* Effect.forkScoped(tail.serveBarriers)
   return tail
 })
+
+it.effect("the rows of an update behind a gap are applied as soon as a read has filled the gap", () =>
+  Effect.gen(function* () {
+    const tail = yield* startTail(yield* storeThrough(2), 1)
+    tail.received(ROWS.slice(2), 3)
+    assert.equal(tail.state.seq, 1)
+    yield* tail.readOnce
+    assert.equal(tail.state.seq, 3)
+  })
+)
+
+it.effect("a barrier after an outage does not wait for the backoff of the poll", () =>
+  Effect.gen(function* () {
+    const store = yield* storeThrough(3)
+    let failures = 0
+    const read: Store["read"] = (query) => Effect.suspend(() => (failures++ < 8 ? NO_STANDBY : store.read(query)))
+    const tail = yield* startTail({ ...store, read }, 2)
+    yield* Effect.forkScoped(tail.poll)
+    while (failures < 8) yield* TestClock.adjust(10)
+    const barrier = yield* Effect.forkChild(tail.barrier)
+    yield* TestClock.adjust(100)
+    assert.isDefined(barrier.pollUnsafe())
+  })
+)
 
 describe("an unconfirmed row", () => {
   const tailWith = Effect.fnUntraced(function* (confirm: Store["confirm"]) {
