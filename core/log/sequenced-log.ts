@@ -172,7 +172,9 @@ const make = Effect.fnUntraced(function* (
   FollowedLog | LogPeers | Scope.Scope
 > {
   const { store, tail, writer, logClock } = yield* FollowedLog
-  const peers = yield* withSpareStreams(yield* LogPeers, SUBMITTER_COUNT)
+  const direct = yield* LogPeers
+  // CockroachDB has no primary to follow.
+  const peers = options.avoidsScans === true ? direct : yield* withSpareStreams(direct, SUBMITTER_COUNT)
   const clock = yield* Clock.Clock
   const { name, session, region } = peers.self
   const residentLimits = yield* followResidentLimits({ tail, peers }, options)
