@@ -110,6 +110,9 @@ const TRAPS: Record<string, Trap> = {
     await until("etcd has a leader", async () => (await onNode(near, "print(keys is not None)")) === "True")
     const elected = untilLogged("may still run")
     await signal(primary, "SIGSTOP", "postgres", "patroni")
+    // The watcher beside the frozen etcd member gives no verdict.
+    await sleep(1_000)
+    assert.equal(await onNode(near, "print(release_leader_key(keys, 0))"), "True")
     await elected
     await sleep(2_000)
     await signal(primary, "SIGCONT", "postgres")
@@ -233,9 +236,10 @@ async function untilReplacedEarly(old: Region): Promise<Region> {
 
 /** Waits until both standbys are in Patroni's quorum, and returns the primary. */
 async function untilQuorum(): Promise<Region> {
+  const printLeader = "keys and keys.texts.pop(RELEASE, None); print(keys and not keys.find_obstacle() and keys.leader)"
   return await until("both standbys are in the quorum", async () => {
     const leader = (await cluster.untilReplicating()) as Region
-    return (await onNode(leader, "keys.texts.pop(RELEASE, None); print(keys.find_obstacle())")) === "None" && leader
+    return (await onNode(leader, printLeader)) === leader && leader
   })
 }
 

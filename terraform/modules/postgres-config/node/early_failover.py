@@ -1,19 +1,20 @@
 """Releases the primary's leader key when both standbys have lost the primary, so that Patroni need not wait for the lease.
 
 Every node runs this watcher. A release is safe at any time, because pre_promote.py fences the old primary before a standby is promoted.
-The rules here only avoid needless failovers. docs/internals/decisions/0070-early-failover.md has the argument.
+The rules here only avoid needless failovers. docs/internals/decisions/0066-early-failover.md has the argument.
 """
 
 import time
 
 from cluster_keys import QUIET_SECONDS, RELEASE, Keys, call_etcd, delete, put, read_keys
 from node import ADDRESSES, REGION
-from servers import POLL_SECONDS, WATCHER, Server, format_verdict
+from servers import WATCHER, Server, format_verdict
 
-# A standby has lost the primary when it has received neither WAL nor a response for this long. A pause of one second, followed by a
-# retransmission and a round trip, must stay below it.
-SILENCE_SECONDS = max(1.7, QUIET_SECONDS)
+# A standby has lost the primary when it has received neither WAL nor a response for QUIET_SECONDS. It releases the key a little later,
+# by which time it knows the other standby's verdict. A pause of one second, a retransmission and a round trip take less than this.
+RELEASE_SECONDS = 1.7
 TICK_SECONDS = 0.02
+TICK_SECONDS_MAX = 0.2
 KEYS_SECONDS = 1
 
 
@@ -29,11 +30,11 @@ class Watcher:
     def tick(self) -> None:
         now = time.monotonic()
         # If this process was paused, it could not have heard the primary, so that time does not count.
-        self.silent_seconds += min(now - self.ticked_at, 2 * POLL_SECONDS)
+        self.silent_seconds += min(now - self.ticked_at, TICK_SECONDS_MAX)
         self.ticked_at = now
         position = self.find_position_of_loss()
         self.servers[REGION].session_name = WATCHER if position is None else format_verdict(position)
-        if position is not None and (other := self.find_position_of_other_loss()) is not None:
+        if self.silent_seconds >= RELEASE_SECONDS and (other := self.find_position_of_other_loss()) is not None:
             self.release(max(position, other))
         elif now - self.keys_read_at >= KEYS_SECONDS:
             self.refresh_keys()
@@ -44,13 +45,13 @@ class Watcher:
         self.keys, self.keys_read_at = read_keys(is_stale_allowed=True) or Keys([]), time.monotonic()
 
     def find_position_of_loss(self) -> int | None:
-        """Returns this standby's position if it has lost the primary. The position has then not changed for SILENCE_SECONDS."""
+        """Returns this standby's position if it has lost the primary. The position has then not changed for QUIET_SECONDS."""
         own, primary = self.servers[REGION].state(), self.servers.get(self.keys.leader)
         is_watching = own is not None and own.is_standby and primary is not None and primary.region != REGION
         sign = (self.keys.revisions["leader"], own.position, primary.response[0]) if is_watching else None
         if sign is None or sign != self.last_sign:
             self.last_sign, self.silent_seconds, self.obstacle = sign, 0, None
-        return own.position if self.silent_seconds >= SILENCE_SECONDS else None
+        return own.position if self.silent_seconds >= QUIET_SECONDS else None
 
     def find_position_of_other_loss(self) -> int | None:
         """The verdict of a frozen watcher counts only until its standby receives more WAL."""
@@ -70,7 +71,7 @@ class Watcher:
         if obstacle not in (None, self.obstacle):
             print(f"both standbys have lost the primary in {self.keys.leader}, but its lease must expire: {obstacle}", flush=True)
         self.obstacle = obstacle
-        time.sleep(POLL_SECONDS)
+        time.sleep(TICK_SECONDS_MAX)
 
     def end_cool_down(self) -> None:
         """The record of a release prevents the next one. It stays for two leases, and until the holder of the leader key is a primary."""
@@ -81,7 +82,7 @@ class Watcher:
 
     def move_etcd_leader(self) -> None:
         """Keeps etcd's leader out of the primary's region, so that a failover need not wait for etcd's election too."""
-        if not self.is_primary(REGION) or not all(server.state() for server in self.servers.values()):
+        if self.keys.leader != REGION or not all(server.state() for server in self.servers.values()):
             return
         status = call_etcd("maintenance/status", {})
         if status is None or status.get("leader") != status["header"]["member_id"]:

@@ -10,7 +10,8 @@ import psycopg2
 
 from node import ADDRESSES, PATHS, PORTS, REGION
 
-POLL_SECONDS = 0.1
+POLL_SECONDS = 0.05
+RECONNECT_SECONDS = 0.2
 # A state that is older than this says nothing about the server.
 STALE_SECONDS = 1
 # A watcher publishes its verdict in the name of its session on its own server: this word, and a position if it has lost the primary.
@@ -74,4 +75,4 @@ class Server:
                     state = State(*query(connection, f"SET application_name = %s; {STATE_QUERY}", self.session_name))
                     self.response = (time.monotonic(), state)
                     time.sleep(POLL_SECONDS)
-            time.sleep(2 * POLL_SECONDS)
+            time.sleep(RECONNECT_SECONDS)
