@@ -79,11 +79,12 @@ const failoverTest = (title: string, program: string, variable: string, count: n
 })
 
 export const nodeStart: SystemTest = {
-  name: "outages: a database node creates a cluster only from three empty disks",
+  name: "outages: the rules by which a database node creates a cluster and fails over",
   needs: ["pip"],
   deadlineMs: 60_000,
   run: async () => {
-    await run("python3", [join(import.meta.dirname, "start_etcd_test.py")], { deadlineMs: 60_000 })
+    for (const file of ["start_etcd_test.py", "early_failover_test.py"])
+      await run("python3", [join(import.meta.dirname, file)], { deadlineMs: 60_000 })
   }
 }
 

@@ -1,0 +1,129 @@
+"""Goal: a leader key is released only if nothing is in doubt, and a standby is promoted only when the old primary is fenced.
+
+Method: the scripts run on node "b" in simulated time, with stand-ins for etcd and the servers. The primary is "a".
+early-failover.ts tests them with real servers.
+"""
+
+import json
+import sys
+import unittest
+from pathlib import Path
+from unittest import mock
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).parents[3] / "terraform/modules/postgres-config/node"))
+sys.modules["node"] = mock.Mock(REGION="b", ADDRESSES={name: name for name in "abc"}, CONFIG={"scope": "test"})
+sys.modules["psycopg2"] = mock.MagicMock()
+
+import early_failover
+import pre_promote
+from cluster_keys import PREFIX, RELEASE, Keys, encode
+from servers import State, format_verdict
+
+STRICT = {"synchronous_mode": "quorum", "synchronous_mode_strict": True}
+HEALTHY = {
+    "leader": "a",
+    "config": STRICT,
+    "sync": {"leader": "a", "sync_standby": "b,c"},
+    **{f"members/{name}": {"state": "running"} for name in "abc"},
+}
+LOST = State(True, 100, None, [format_verdict(100)])
+
+
+def make_keys(changes):
+    texts = {name: value if isinstance(value, str) else json.dumps(value) for name, value in (HEALTHY | changes).items()}
+    return Keys([{"key": encode(PREFIX + name), "value": encode(text), "mod_revision": "1"} for name, text in texts.items()])
+
+
+def make_server(region, state):
+    return mock.Mock(region=region, response=(0, None), state=lambda: state)
+
+
+def watch(seconds, *, other=LOST, changes={}, step=0.02, on_tick=lambda servers: None):
+    """Returns the positions with which the watcher has released the key, after this much silence of the primary."""
+    servers = {"a": make_server("a", None), "b": make_server("b", State(True, 90, "a", [])), "c": make_server("c", other)}
+    clock = mock.Mock(monotonic=mock.Mock(return_value=0))
+    with mock.patch.multiple(early_failover, time=clock, read_keys=lambda **_: make_keys(changes), release_leader_key=mock.DEFAULT) as mocks:
+        watcher = early_failover.Watcher(servers)
+        watcher.refresh_keys()
+        for tick in range(round(seconds / step) + 1):
+            clock.monotonic.return_value = tick * step
+            on_tick(servers)
+            watcher.tick()
+        return {call.args[1] for call in mocks["release_leader_key"].call_args_list}
+
+
+def promote(*, a=None, c=None, position=100, release={"leader": "a", "position": 100}):
+    """Returns whether this standby has stopped receiving, and "promoted", "promoted late", "refused" or "waits"."""
+    states, pauses = {"a": a, "c": c}, []
+
+    def sleep(seconds):
+        pauses.append(seconds)
+        if len(pauses) > 10:
+            raise TimeoutError
+
+    stop = mock.Mock(return_value=position)
+    keys = make_keys({RELEASE: release} if release else {})
+    stand_ins = {"Server": lambda region: make_server(region, states[region]), "read_keys": lambda: keys, "stop_receiving": stop}
+    with mock.patch.multiple(pre_promote, time=mock.Mock(sleep=sleep), **stand_ins):
+        try:
+            pre_promote.main()
+            return stop.called, "promoted late" if sum(pauses) >= 1.5 else "promoted"
+        except (SystemExit, TimeoutError) as end:
+            return stop.called, "refused" if isinstance(end, SystemExit) else "waits"
+
+
+class Release(unittest.TestCase):
+    def test_both_standbys_must_have_lost_the_primary_for_long_enough(self):
+        self.assertEqual(watch(1.8), {100})
+        self.assertEqual(watch(1.6), set())
+        for other in [None, LOST._replace(sessions=[]), LOST._replace(position=101)]:
+            self.assertEqual(watch(5, other=other), set(), other)
+
+    def test_a_response_or_new_wal_is_a_sign_of_life(self):
+        def respond(servers):
+            servers["a"].response = (servers["a"].response[0] + 1, None)
+
+        def receive(servers):
+            state = servers["b"].state()
+            servers["b"].state = lambda: state._replace(position=state.position + 1)
+
+        for on_tick in [respond, receive]:
+            self.assertEqual(watch(5, on_tick=on_tick), set())
+
+    def test_a_pause_of_the_watcher_is_no_silence_of_the_primary(self):
+        self.assertEqual(watch(10, step=5), set())
+
+    def test_any_doubt_leaves_the_lease_to_expire(self):
+        configs = [{"synchronous_mode": True}, {"synchronous_mode_strict": False}, {"failsafe_mode": True}, {"pause": True}]
+        for changes in [
+            *({"config": STRICT | each} for each in configs),
+            {"failover": {"leader": "a", "member": "b"}},
+            {"sync": {"leader": "a", "sync_standby": "b"}},
+            {"sync": {"leader": "c", "sync_standby": "a,b"}},
+            {"members/d": {"state": "running"}},
+            {"members/a": {"state": "restarting"}},
+            {RELEASE: {"leader": "c", "position": 1}},
+        ]:
+            self.assertEqual(watch(2, changes=changes), set(), changes)
+
+
+class Promotion(unittest.TestCase):
+    def test_without_a_release_nothing_changes(self):
+        self.assertEqual(promote(release=None), (False, "promoted"))
+
+    def test_another_server_must_stream_from_this_one(self):
+        self.assertEqual(promote(c=State(True, 100, "b", [])), (True, "promoted"))
+        self.assertEqual(promote(a=State(True, 100, "b", [])), (True, "promoted"))
+        for c in [None, State(True, 100, "a", []), State(True, 100, None, []), State(False, 100, "b", [])]:
+            self.assertEqual(promote(c=c), (True, "waits"), c)
+
+    def test_a_server_that_is_ahead_does_not_count(self):
+        self.assertEqual(promote(c=State(True, 101, "b", [])), (True, "refused"))
+        self.assertEqual(promote(a=State(True, 101, "b", [])), (True, "waits"))
+
+    def test_wal_from_after_the_release_restarts_the_quiet_period(self):
+        self.assertEqual(promote(position=101, c=State(True, 100, "b", [])), (True, "promoted late"))
+
+
+unittest.main(buffer=True)
