@@ -3,6 +3,7 @@
  * acknowledge only what is durable, whatever the sessions are set to.
  * Method: a real PgBouncer with fewer sessions than the agent has connections.
  */
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
@@ -16,6 +17,7 @@ import { scopedServer } from "../support/local-server.ts"
 import { untilEffect } from "../support/until.ts"
 import { startOwnServer } from "./own-server.ts"
 import { optionsOf, serverOf, REGION_CONFIG } from "./postgres-store.ts"
+import { openStore, startEmptyPair } from "./replicated-pair.ts"
 
 const pooled = Effect.gen(function* () {
   const server = yield* startOwnServer()
@@ -42,6 +44,31 @@ describe.skipIf(!isPgBouncerInstalled())("a server behind PgBouncer in transacti
       assert.include((yield* Effect.flip(store.append(rowOf(4)))).message, "run the command again")
       assert.lengthOf(yield* Effect.promise(() => sql(database, "SELECT seq FROM commit_log")), 3)
     })
+  )
+
+  it.live(
+    "returns no read of a primary that has restarted as a standby",
+    () =>
+      Effect.gen(function* () {
+        const { east, urls } = yield* startEmptyPair
+        const logFile = join(yield* temporaryDirectory, "pgbouncer.log")
+        const pooler = yield* scopedServer(() => startPgBouncer({ serverPort: east.port, sessions: 3, logFile }))
+        const { store } = yield* openStore(pooler.through(urls[0]))
+        yield* store.append(rowOf(1))
+        yield* store.tail(0)
+
+        // Patroni demotes a primary in this way. The store's connections to the pooler survive it.
+        yield* Effect.promise(() => sql(east.url(), "ALTER SYSTEM RESET synchronous_standby_names"))
+        yield* Effect.promise(() => east.kill("SIGQUIT"))
+        writeFileSync(join(east.folder, "data", "standby.signal"), "")
+        yield* Effect.promise(east.startAgain)
+        yield* untilEffect(
+          "the pooler reaches the standby",
+          Effect.promise(() => sql(pooler.through(urls[0]), "SELECT").catch(() => false))
+        )
+        for (let attempt = 0; attempt < 4; attempt++) yield* Effect.flip(store.tail(0))
+      }),
+    90_000
   )
 
   it.live("makes a renewal wait for the standby, because later reads rely on it", () =>

@@ -85,8 +85,11 @@ const DURABLY = durably("transaction")
 
 const HAS_STANDBY = "current_setting('synchronous_standby_names') <> ''"
 
-/** Identifies a server, and changes with its promotion. It is NULL if commits wait for no standby (primary-lease.ts). */
-const SERVER_KEY = `CASE WHEN ${HAS_STANDBY}
+/**
+ * Identifies a server, and changes with its promotion. It is NULL on a primary whose commits wait for no standby
+ * (primary-lease.ts). A demoted primary has a key although Patroni has cleared its list, because a pooler still uses it.
+ */
+const SERVER_KEY = `CASE WHEN ${HAS_STANDBY} OR pg_is_in_recovery()
   THEN concat(extract(epoch FROM pg_postmaster_start_time()), ' ', pg_is_in_recovery()) END AS "serverKey"`
 
 const SERVER = onOneLine(`(SELECT ${SERVER_KEY}) AS server`)
