@@ -34,7 +34,7 @@ locals {
           etcd_flags = local.settings[region].etcd
 
           early_failover_seconds = local.settings[region].bootstrap.dcs.postgresql.parameters["meridian.failover_seconds"]
-          cluster_settings       = { maximum_lag_on_failover = local.settings[region].bootstrap.dcs.maximum_lag_on_failover }
+          cluster_settings       = { for name in ["maximum_lag_on_failover", "check_timeline"] : name => local.settings[region].bootstrap.dcs[name] }
         }))
       },
     )

@@ -62,10 +62,11 @@ async function checkNewCluster(): Promise<void> {
   assert.match(cluster.machineOf(home).read("/dev/watchdog")!, /timeout=15\n/, "the primary has armed its watchdog")
   const { status, journal } = await cluster.report(home)
   assert(status["disk_percent"]! > 0 && journal !== undefined, "a node reports its disk and its journal")
-  await cluster.changeSettings({ maximum_lag_on_failover: null })
-  await until("a node adds the setting that an older cluster lacks", async () => {
+  await cluster.changeSettings({ maximum_lag_on_failover: null, check_timeline: null })
+  await until("a node adds the settings that an older cluster lacks", async () => {
     await cluster.report(west)
-    return (await cluster.changeSettings({ ttl: 20 }))["maximum_lag_on_failover"] === 2 ** 40
+    const settings = await cluster.changeSettings({ ttl: 20 })
+    return settings["maximum_lag_on_failover"] === 2 ** 40 && settings["check_timeline"] === true
   })
   say("three empty machines have formed a cluster")
 }

@@ -53,7 +53,7 @@ def watch(seconds, *, other=LOST, changes={}, step=0.02, on_tick=lambda servers:
         return {call.args[1] for call in mocks["release_leader_key"].call_args_list}
 
 
-def promote(*, a=None, c=None, position=100, release={"leader": "a", "position": 100}):
+def promote(*, a=None, c=None, position=100, release={"leader": "a", "position": 100}, changes={}):
     """Returns whether this standby has stopped receiving, and "promoted", "promoted late", "refused" or "waits"."""
     states, pauses = {"a": a, "c": c}, []
 
@@ -63,7 +63,7 @@ def promote(*, a=None, c=None, position=100, release={"leader": "a", "position":
             raise TimeoutError
 
     stop = mock.Mock(return_value=position)
-    keys = make_keys({RELEASE: release} if release else {})
+    keys = make_keys(({RELEASE: release} if release else {}) | changes)
     stand_ins = {"Server": lambda region: make_server(region, states[region]), "read_keys": lambda: keys, "stop_receiving": stop}
     with mock.patch.multiple(pre_promote, time=mock.Mock(sleep=sleep), **stand_ins):
         try:
@@ -111,6 +111,9 @@ class Release(unittest.TestCase):
 class Promotion(unittest.TestCase):
     def test_without_a_release_nothing_changes(self):
         self.assertEqual(promote(release=None), (False, "promoted"))
+
+    def test_the_successor_of_a_successor_does_not_wait_for_a_server_that_needs_a_rewind(self):
+        self.assertEqual(promote(changes={"sync": {"leader": "c", "sync_standby": "b"}}), (False, "promoted"))
 
     def test_another_server_must_stream_from_this_one(self):
         self.assertEqual(promote(c=State(True, 100, "b", [])), (True, "promoted"))

@@ -49,7 +49,9 @@ def main() -> None:
     others = [Server(region) for region in ADDRESSES if region != REGION]
     while (keys := read_keys()) is None:
         time.sleep(10 * TICK_SECONDS)
-    if not (release := keys.value(RELEASE)):
+    release = keys.value(RELEASE)
+    # Only a promoted server writes the key "sync". If another one has, it has already fenced the old primary.
+    if not release or keys.value("sync").get("leader", release["leader"]) != release["leader"]:
         return
     print(f"the primary in {release['leader']} may still run, so the promotion waits until another server follows this one", flush=True)
     position = stop_receiving()

@@ -48,6 +48,9 @@ bootstrap:
     # The quorum already protects every acknowledged commit. The default of 1 MiB would prevent any promotion after a burst of WAL.
     maximum_lag_on_failover: 1099511627776
 
+    # Patroni compares only positions. A former primary that has not been rewound yet may be ahead, but lacks its successor's commits.
+    check_timeline: true
+
     # The primary keeps the WAL for an unavailable region for a week, or until the WAL exceeds max_slot_wal_keep_size.
     member_slots_ttl: 604800
 
