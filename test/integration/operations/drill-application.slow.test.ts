@@ -101,7 +101,7 @@ it("tells an application that fails over from one that does not, and affects no 
   assert.oneOf(clients[0].movedTo, ["us-west-2", "eu-west-1"])
   assert.isAbove(pauseMs, 1_500)
 
-  const failed = await drill("stuck", "--for", "2s", "--allow")
+  const failed = await drill("stuck", "--for", "10s", "--allow")
   assert.strictEqual(failed.exitCode, 1)
   assert.match(failed.stdout, /^stuck .* produce +did not move[^]*kafkajs: set a socketFactory[^]*bootstrap.servers/m)
   await stuck.continues()

@@ -56,7 +56,9 @@ export const findFlagProblem = (flags: ApplicationFlags): string | undefined => 
       rate: flags.rate !== drillLimits.drillRate,
       reports: flags.reports !== REPORTS
     }).find(([, value]) => Boolean(value)) ?? []
-  if (foreign !== undefined) return `--${foreign} does not apply to a drill for one application: omit it`
+  if (foreign !== undefined)
+    return `--${foreign} does not apply to a drill for one application, which needs only --bootstrap-server`
+  if (clientId !== undefined && !/[^*?]/.test(clientId)) return "--client-id: the pattern must not match every client"
   if (principal?.includes(":") === false) return `--principal: write User:${principal}`
   if (forMs > applicationDrillLimits.forMsMax)
     return `--for: a drill for one application lasts at most ${durationFlagText(applicationDrillLimits.forMsMax)}`
@@ -88,7 +90,7 @@ export const run = Effect.fnUntraced(function* (flags: ApplicationFlags) {
     principals: principal ? [principal] : []
   })
   const table = clientsText(selected, { verbose: false })
-  if (!selected.applications.shown.some((application) => application.region === region)) {
+  if (!selected.applications.shown.some((each) => each.region === region && each.connections > 0)) {
     yield* print(table)
     return yield* failed(
       `no connected client of ${region} is selected, so nothing was tested: meridian clients lists all clients`
@@ -97,7 +99,11 @@ export const run = Effect.fnUntraced(function* (flags: ApplicationFlags) {
   if (flags.dryRun) return yield* report({ ...plan, isDryRun: true, ...selected }, () => table + dryRunNote(true))
 
   yield* print(`${table}\n`)
-  const stop = Effect.ignore(Effect.timeout(send("stop", order), drillLimits.drillStopMs))
+  const stop = Effect.matchEffect(Effect.timeout(send("stop", order), drillLimits.drillStopMs), {
+    onSuccess: () => progressPrinter()("the drill has ended early, without a verdict"),
+    onFailure: () =>
+      progressPrinter()(`the drill ends by itself within ${durationText(applicationDrillLimits.leaseMs)}`)
+  })
   const verdict = yield* Effect.onError(conduct(send, order), () => stop)
   const failure =
     verdict.verdict === "passed" ? undefined : printable(`${verdict.verdict}: ${verdict.problems.join("; ")}`)
@@ -123,7 +129,8 @@ const conduct = Effect.fnUntraced(function* (
     const { clients } = judge(survey, yield* elapsed, [])
     const moved = clients.filter(({ result }) => result === "moved")
     const leftMs = Math.ceil((order.forMs - (yield* elapsed)) / drillLimits.drillLineMs) * drillLimits.drillLineMs
-    yield* progress(`${moved.length} of ${clients.length} activities have moved; at most ${durationText(leftMs)} left`)
+    const left = durationText(Math.min(leftMs, order.forMs))
+    yield* progress(`${moved.length} of ${clients.length} activities have moved; at most ${left} left`)
     yield* Effect.sleep(Math.min(drillLimits.drillRenewMs, order.forMs - (yield* elapsed)))
     survey = yield* send("run", { ...order, elapsedMs: yield* elapsed })
   }

@@ -104,14 +104,16 @@ const outcomesOf = (rows: ReadonlyArray<Observation>, elapsedMs: number): Readon
     activity,
     ...resultOf(
       rows.filter((row) => row.activity === activity),
-      elapsedMs
+      elapsedMs,
+      rows.some(({ heldAtMs }) => heldAtMs !== undefined)
     )
   }))
 }
 
 const resultOf = (
   rows: ReadonlyArray<Observation>,
-  elapsedMs: number
+  elapsedMs: number,
+  wasClientBlocked: boolean
 ): Pick<ClientOutcome, "result" | "movedTo" | "pauseMs"> => {
   const heldAtMs = Math.min(...rows.flatMap((row) => row.heldAtMs ?? []))
   const isSteady = rows.some(({ before }) => before === "steady")
@@ -119,9 +121,11 @@ const resultOf = (
     .filter((row) => row.firstServedAtMs !== undefined)
     .toSorted((left, right) => left.firstServedAtMs! - right.firstServedAtMs!)
   if (first === undefined) {
-    const isStuck = isSteady || elapsedMs - heldAtMs >= EXPECTED_MS
+    const isStuck = elapsedMs - (isSteady ? 0 : heldAtMs) >= EXPECTED_MS
     return { result: isStuck ? "did not move" : "not observed", movedTo: null, pauseMs: null }
   }
+  // A client that was already in another region, for example after an earlier drill, has shown no failover.
+  if (!wasClientBlocked) return { result: "not observed", movedTo: null, pauseMs: null }
   const silentMs = elapsedMs - Math.max(...rows.flatMap((row) => row.lastServedAtMs ?? []))
   // If another kind of request was the first to block the connection, the pause counts from the start of the drill.
   const pauseMs = first.firstServedAtMs! - (heldAtMs <= first.firstServedAtMs! ? heldAtMs : 0)

@@ -62,6 +62,7 @@ it.each<[string, string, ...Parameters<typeof surveyOf>]>([
   ["inconclusive", "no selected client", [], [servedFrom(0)]],
   ["inconclusive", "too little", [{ before: "occasional" }], []],
   ["inconclusive", "too little", [{ heldAtMs: FOR_MS - 1_000 }], []],
+  ["inconclusive", "too little", [{ before: "occasional" }], [servedFrom(400)]],
   ["inconclusive", "too many clients", [USED], [servedFrom(4_000)], { isComplete: false }]
 ])("is %s: %s (%#)", (verdict, problem, ...survey) => {
   const result = judged(...survey)
@@ -69,6 +70,9 @@ it.each<[string, string, ...Parameters<typeof surveyOf>]>([
   assert.include(result.problems.join(), problem)
   assert.notInclude(verdictText(result), "PASSED")
 })
+
+it("does not blame a client if the drill was shorter than a normal failover", () =>
+  assert.strictEqual(judge(surveyOf([USED]), 2_000, []).verdict, "inconclusive"))
 
 it("names the bootstrap list if the client has reached no other region", () =>
   assert.include(judged([USED]).advice.join(), "bootstrap.servers"))
@@ -98,6 +102,7 @@ it.each([
   [{ clientId: undefined, dryRun: true }, "--dry-run needs"],
   [{ cutCommand: "./cut.sh" }, "--cut-command does not apply"],
   [{ reports: "out" }, "--reports does not apply"],
+  [{ clientId: "*?" }, "--client-id: the pattern"],
   [{ principal: "app" }, "write User:app"],
   [{ forMs: 901_000 }, "at most 15m"]
 ])("checks the flags %j", (changes, expected) => {
