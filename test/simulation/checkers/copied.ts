@@ -37,6 +37,7 @@ export class CopiedPartition {
   readonly source: SourceLog
   startOffset = 0
   nextOffset = 0
+  isPromoted = false
   readonly batches: Array<CopiedBatch> = []
 
   constructor(truth: PartitionTruth, source: SourceLog) {
@@ -88,6 +89,7 @@ export class Copied {
     // Partitions without a record have no copy.
     const ends = ofTopic[0]?.truth.topic.partitions.map((truth) => this.#partitions.get(truth)?.nextOffset ?? 0)
     this.#promoted.set(effect.resource.name, ends ?? [])
+    for (const copy of this.partitions) copy.isPromoted ||= this.#promoted.has(copy.truth.topic.topicId)
   }
 
   /** Checks that the offsets in the result of a promotion match the log. */

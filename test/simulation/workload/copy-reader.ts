@@ -92,7 +92,9 @@ const checked = (
   batchHeader.walkBatches(bytes, (at, length) => {
     const expected = copy.batches[index++]
     const facts = { agent, isolation, partition: copy.truth.name, offset, at: batchHeader.baseOffset(bytes, at) }
-    if (expected === undefined || !isSame(bytes.subarray(at, at + length), expected.bytes)) {
+    const found = bytes.subarray(at, at + length)
+    const mayBeMarker = copy.isPromoted && at + length === bytes.length
+    if (expected === undefined || !(isSame(found, expected.bytes) || (mayBeMarker && isEndMarker(found, expected)))) {
       throw new CheckFailed("copied", "a reader gets another batch than the copy has there", facts)
     }
     next = expected.nextOffset
@@ -105,6 +107,13 @@ const checked = (
   })
   return next
 }
+
+/** Once a topic is promoted, an end marker replaces the empty batch with which a response would end (core/fetch/end-marker.ts). */
+const isEndMarker = (found: Buffer, { bytes, nextOffset }: CopiedBatch): boolean =>
+  batchHeader.recordCount(bytes, 0) === 0 &&
+  batchHeader.isControl(found, 0) &&
+  batchHeader.producerId(found, 0) < 0 &&
+  batchHeader.baseOffset(found, 0) === nextOffset - 1
 
 interface PassedOver {
   readonly passedOver: Set<number>
