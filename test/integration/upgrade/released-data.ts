@@ -54,7 +54,8 @@ export async function sendBatch(
 
 /** Starts a playground on the unpacked data in `dir`, and fails on the first difference from the recorded contents. */
 export async function goOnWith(dir: string, { contents, members, producers = [] }: Stored): Promise<void> {
-  const cluster = await startPlayground(dir)
+  // Compaction would remove superseded records during the comparison. compaction-of-released.ts tests it.
+  const cluster = await startPlayground(dir, { limits: { rewriteCheckMs: 600_000 } })
   try {
     const clients = await Promise.all(cluster.bootstrap.map(connect))
     for (const [region, client] of clients.entries()) {
