@@ -5,6 +5,7 @@
  */
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
+import { setNiceness } from "../../peers/child-process.ts"
 import { kcatConsume } from "../../peers/kcat.ts"
 import { type Command } from "../../peers/numbered-clients/numbered-clients.ts"
 import { ClientProcess } from "./client-process.ts"
@@ -27,6 +28,9 @@ export interface Shape {
   /** The regions of the group's members. */
   readonly members?: readonly Region[]
   readonly hasTransactions?: boolean
+  /** A round has one write instead of two, so that a producer's pause ends with its first acknowledgment. */
+  readonly hasSingleWrites?: boolean
+  readonly niceness?: number
   /** Returns the pause of a producer after a round. */
   readonly pauseMs?: () => number
 }
@@ -66,6 +70,7 @@ export class Workload {
   readonly #region: Region
   readonly #members: readonly Region[]
   readonly #pauseMs: () => number
+  readonly #writesPerRound: number
   readonly #process: ClientProcess
   readonly #topics: readonly [plain: Topic, transactional?: Topic] & readonly Topic[]
 
@@ -87,6 +92,7 @@ export class Workload {
     this.#region = region
     this.#members = members
     this.#pauseMs = shape.pauseMs ?? msUntilNextRound
+    this.#writesPerRound = shape.hasSingleWrites ? 1 : 2
     const plain = topic("plain", isExactlyOnce ? "idempotent" : "at least once")
     this.#topics = hasTransactions ? [plain, topic("txn", "transactional")] : [plain]
     const positions = PARTITIONS.map(() => ({ offset: -1, timesMs: this.#track("group") }))
@@ -98,6 +104,7 @@ export class Workload {
       position.timesMs.push(Date.now())
     }
     this.#process = new ClientProcess(command, join(dir, `client-${id}.log`), onRead, { network })
+    if (shape.niceness !== undefined) setNiceness(this.#process.running.child, shape.niceness)
   }
 
   async start(): Promise<void> {
@@ -151,10 +158,11 @@ export class Workload {
   /** The second write of a round does not wait for the first, so a retry could reorder them. */
   async #produce({ name, ledger: { outcomes } }: Topic): Promise<void> {
     await this.#runProducer("producer", [], async () => {
-      const first = outcomes.push("unknown", "unknown") - 2
-      await this.#process.call("producer", "write", name, first, PARTITIONS.join())
-      await sleep(STEP_MS)
-      await this.#process.call("producer", "write", name, first + 1, PARTITIONS.join())
+      const first = outcomes.length
+      for (let write = 0; write < this.#writesPerRound; write++) {
+        if (write > 0) await sleep(STEP_MS)
+        await this.#process.call("producer", "write", name, outcomes.push("unknown") - 1, PARTITIONS.join())
+      }
       await this.#process.call("producer", "flush")
       outcomes.fill("acknowledged", first)
     })

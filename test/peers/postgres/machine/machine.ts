@@ -5,7 +5,7 @@
  */
 import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { type Host, run, type Running, start } from "../../child-process.ts"
+import { type Host, run, type Running, setNiceness, start } from "../../child-process.ts"
 
 export interface MachineOptions {
   readonly host: Host
@@ -16,6 +16,8 @@ export interface MachineOptions {
 }
 
 const DEADLINE_MS = 60_000
+/** A real node does not share its CPU with agents and clients. */
+const NICENESS = -10
 const NAMESPACES = ["--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
 const FOLDERS = ["dev", "etc/meridian/patroni", "opt/python", "opt/packages", "var", "usr/local"]
 const SYSTEM_FILES = ["passwd", "group", "nsswitch.conf", "ld.so.cache", "alternatives"]
@@ -61,6 +63,7 @@ export class Machine {
     const boot = [join(import.meta.dirname, "boot.sh"), python.stdout.toString().trim(), packages]
     const options = { network: host.network, cwd: this.#disk, logFile: this.logFile }
     this.#process = start("unshare", [...NAMESPACES, ...this.#withEnvironment(boot)], options)
+    setNiceness(this.#process.child, NICENESS)
   }
 
   async powerOff(): Promise<void> {

@@ -21,6 +21,8 @@ export interface Plan {
 /** Writers start at multiples of these intervals, so that they share segments and log entries. */
 const TICK_MS = { busy: 100, idle: 2_000 }
 const PATIENCE_MS = 120_000
+/** Java's clients spin while they wait to reconnect. In a deployment, that takes no CPU time from the agents. */
+const CLIENT_NICENESS = 10
 
 const msUntilTick = (isBusy: boolean): number => {
   const tickMs = isBusy ? TICK_MS.busy : TICK_MS.idle
@@ -41,7 +43,14 @@ export class LoadedCluster {
     const pauseMs = (): number => msUntilTick(this.isBusy.clients)
     this.applications = clients.map((client) => {
       const { region } = client
-      const shape = { network: CLIENTS_NEAR[region], members: [region], hasTransactions: false, pauseMs }
+      const shape = {
+        network: CLIENTS_NEAR[region],
+        members: [region],
+        hasTransactions: false,
+        hasSingleWrites: true,
+        niceness: CLIENT_NICENESS,
+        pauseMs
+      }
       return { region, workload: new Workload(client, deployment, dir, shape) }
     })
   }

@@ -88,8 +88,6 @@ async function runRound(fault: string): Promise<Round> {
   say(`${fault} ${region}: injecting`)
   const faultAtMs = Date.now()
   const repair = await FAULTS[fault]!(region)
-  // Each producer's next round now waits for the database, so a slower pace does not change its pause.
-  cluster.isBusy.clients = false
   // The probe may still receive the response to a commit from before the fault.
   const injectedAtMs = Date.now() + MEASURED_LEAD_MS
   const committedAtMs = await until("the database commits", () =>
@@ -100,7 +98,7 @@ async function runRound(fault: string): Promise<Round> {
   const round = measure(fault, region, { fromMs: faultAtMs - MEASURED_LEAD_MS, toMs: Date.now() })
   for (const line of describeRound(round)) say(`${fault} ${region}: ${line}`)
 
-  cluster.isBusy.probe = false
+  cluster.isBusy.clients = cluster.isBusy.probe = false
   await repair()
   return round
 }
