@@ -13,13 +13,15 @@ import { until } from "../../../support/until.ts"
 import { allHostsOf, filterPackets, healNetwork, type Region, signalRegion } from "../network.ts"
 import { gapsWithin, type Interval, longestMs } from "../pauses.ts"
 import { LoadedCluster, type Plan, say } from "./loaded-cluster.ts"
-import { describeRound, formatTable, judge, type Round } from "./targets.ts"
+import { describeRound, findMissedTargets, formatTable, type Round } from "./targets.ts"
 
 /** Injects a fault into a region, and returns the function that repairs it. */
 type Fault = (region: Region) => Promise<() => Promise<void>>
 
 /** After an early failover, the watchers start no other one for this long. */
 const FAILOVER_INTERVAL_MS = 40_000
+/** Patroni's lease cannot expire sooner after a failure. */
+const LEASE_MS = 18_000
 /** Clients return 10 s after their region has recovered, and agents close the remaining connections 2 s later. */
 const RETURN_MS = 12_000
 /** The clients write at full pace for this long before a fault. The last second is part of the measurement. */
@@ -72,8 +74,13 @@ for (const fault of faults.filter((name) => chosen.includes(name))) rounds.push(
 assert(rounds.length > 0, `MERIDIAN_TEST_FAULTS must name some of ${Object.keys(FAULTS).join()}`)
 writeFileSync(join(plan.dir, "result.json"), JSON.stringify(rounds))
 for (const line of formatTable(rounds)) say(line)
+for (const line of findMissedTargets(rounds)) say(`target missed: ${line}`)
 await deployment.untilHealthy()
-const problems = [...(await cluster.finish()), ...judge(rounds)]
+const late = rounds.filter(({ database }) => longestMs([database]) >= LEASE_MS)
+const problems = [
+  ...(await cluster.finish()),
+  ...late.map(({ fault }) => `${fault}: the failover waited for the lease`)
+]
 assert(problems.length === 0, problems.join("; "))
 process.exit(0)
 

@@ -68,7 +68,7 @@ export function formatTable(rounds: readonly Round[]): string[] {
 }
 
 /** Returns the missed targets. A burst of WAL delays commits before the primary fails, so it has none. */
-export function judge(rounds: readonly Round[]): string[] {
+export function findMissedTargets(rounds: readonly Round[]): string[] {
   const byFault = Map.groupBy(
     rounds.filter(({ fault }) => fault !== "burst"),
     ({ fault }) => fault
