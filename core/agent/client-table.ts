@@ -27,6 +27,8 @@ export const ConnectedProducer = Schema.Struct({
   producerId: Schema.Finite,
   /** The mean time from reading a request to responding, or null if no request has had its response. */
   latencyMs: Schema.NullOr(Schema.Finite),
+  /** The part of its load that it writes inline. Agents of 0.4.0 do not report it. */
+  inlineBytesPerSecond: Schema.optional(Schema.Finite),
   /** The most requests that the producer has had in flight. */
   requestsInFlightMax: Schema.Finite,
   /** Whether the producer is blocked on its window now (core/server/producer-window.ts). */
@@ -193,6 +195,7 @@ class ClientRow {
       load,
       producerId: this.#producerId,
       latencyMs: responsesPerSecond === 0 ? null : responses!.rateOf(({ totalMs }) => totalMs) / responsesPerSecond,
+      inlineBytesPerSecond: this.#history.producerWindow?.inlineBytes.perSecond(nowMs) ?? 0,
       requestsInFlightMax: this.#requestsInFlightMax,
       isBlocked: this.#history.producerWindow?.isBlocked(nowMs) === true
     }

@@ -8,17 +8,17 @@ type Configs = ReadonlyMap<string, string>
 
 export const AUTO_INLINE_CONFIG = "meridian.inline.auto.enable"
 export const INLINE_CEILING_CONFIG = "meridian.inline.max.bytes.per.second"
-const INLINE_ALLOWANCE_CONFIG = "meridian.inline.auto.bytes.per.second"
+export const INLINE_ALLOWANCE_CONFIG = "meridian.inline.auto.bytes.per.second"
 
 /** The cluster's rates of inline writes, in bytes per second. */
 export interface InlineRates {
   /** The most that the database has to take. */
   readonly ceiling: number
-  /** The hourly average of automatic inline writes, which limits their cost. */
+  /** The hourly average of automatic inline writes, which limits their cost. It is infinite unless it is set. */
   readonly allowance: number
 }
 
-export const DEFAULT_INLINE_RATES: InlineRates = { ceiling: 8 * MiB, allowance: 1 * MiB }
+export const DEFAULT_INLINE_RATES: InlineRates = { ceiling: 8 * MiB, allowance: Infinity }
 
 const RATE_MAX = 32 * MiB
 
@@ -52,12 +52,11 @@ export const INLINE_CLUSTER_CONFIGS: ReadonlyArray<DynamicConfig> = [
   {
     name: INLINE_ALLOWANCE_CONFIG,
     type: "long",
-    defaultValue: String(DEFAULT_INLINE_RATES.allowance),
     check: between(0, RATE_MAX),
     scope: "cluster",
     doc:
       "The hourly average of inline bytes per second up to which large producers write inline automatically. It " +
-      "limits the cost of transfer between regions."
+      "limits the cost of transfer between regions, and slows those producers once it is reached. By default there is no limit."
   }
 ]
 

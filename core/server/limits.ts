@@ -112,6 +112,8 @@ export const serverLimits = {
   waitingRememberedMs: 60_000,
   /** The maximum number of clients whose connections have a common window. */
   clientWindowsRemembered: 10_000,
+  /** The horizon of the inline rate that is reported for a connection. */
+  inlineRateHorizonMs: 10_000,
   /** Clients whose ids differ only after this many characters have a common window. */
   clientIdLengthCompared: 128,
   /** A muted connection discards this much, and then blocks its client, as the socket buffers of a frozen agent would. */

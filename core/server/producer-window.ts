@@ -16,6 +16,7 @@
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { hostOfPeer } from "#core/model/host.ts"
+import { RateMeter } from "#core/model/rate-meter.ts"
 import { serverLimits } from "./limits.ts"
 
 export interface WindowRequest {
@@ -37,6 +38,8 @@ export class ProducerWindow {
   width = 0
   /** The arrival of the last request. */
   arrivedAtMs = Number.NEGATIVE_INFINITY
+  /** The rate of the batches that were admitted to the inline lane. */
+  readonly inlineBytes = new RateMeter(serverLimits.inlineRateHorizonMs)
   /** The window of all connections of the same client, if this is the window of one connection. */
   readonly #client: ProducerWindow | undefined
   #evidence = 0

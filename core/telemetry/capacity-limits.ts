@@ -71,6 +71,17 @@ const TABLE = {
     title: "the segments of async topics that have no quorum",
     fix: "bring back the buckets that are down. If a region is lost for good, run meridian region abandon"
   },
+  inline_budget: {
+    scope: "agent",
+    title: "the budget of inline writes",
+    isAveraged: true,
+    fix: "let the largest producers send larger batches (meridian clients names the settings), or raise meridian.inline.max.bytes.per.second and inline.bytes.per.second if the database has room"
+  },
+  inline_allowance: {
+    scope: "agent",
+    title: "the spending cap on automatic inline writes",
+    fix: "let the largest producers send larger batches (meridian clients names the settings), or raise or delete meridian.inline.auto.bytes.per.second"
+  },
   late_copies: {
     scope: "agent",
     title: "the memory for PUTs to slower buckets",

@@ -4,6 +4,7 @@
  */
 import { type Traffic } from "#reports/status/overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
+import { bytesText } from "#core/model/text/formatting.ts"
 
 export interface ClientList<Row = Application> {
   /** The applications that need attention come first, and then the busiest. `total` is a lower bound if there are gaps. */
@@ -23,6 +24,8 @@ export interface ClientGroup extends Traffic {
   /** The open connections. */
   readonly connections: number
   readonly produceRequestsPerSecond: number
+  /** The part of `bytesWrittenPerSecond` that is written inline. Agents of 0.4.0 do not report it. */
+  readonly inlineBytesPerSecond?: number
   /** The mean time from reading a Produce request to responding, or null if there was no response. */
   readonly produceLatencyMs: number | null
   /** Null unless the agents have seen that the application's own settings limit one of its producers. */
@@ -61,6 +64,16 @@ export interface DescribedDefect {
   readonly problem: string
   readonly advice: string
 }
+
+/** Returns the rows that write inline, starting with the one that writes most. */
+export const inlineWritersOf = <Row extends ClientGroup>(
+  rows: ReadonlyArray<Row>
+): ReadonlyArray<{ readonly row: Row; readonly rateText: string }> =>
+  rows
+    .map((row) => ({ row, rate: row.inlineBytesPerSecond ?? 0 }))
+    .filter(({ rate }) => rate >= 1)
+    .toSorted((left, right) => right.rate - left.rate)
+    .map(({ row, rate }) => ({ row, rateText: `${bytesText(rate)}/s` }))
 
 export const needsAttention = (group: ClientGroup): boolean => findingsText(group) !== ""
 

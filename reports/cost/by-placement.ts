@@ -47,6 +47,7 @@ export interface PlacedReport extends CostReport {
 }
 
 const INLINE = "inline"
+const DEFAULT_INLINE_RATE_MAX = produceLimits.inlineContendedUsage * DEFAULT_INLINE_RATES.ceiling
 const INLINE_NOTE =
   "health probes and other background requests add about $1 a month for each agent, and inline writes may need a larger database"
 const CEILING_NOTE = `this load needs a higher ${INLINE_CEILING_CONFIG} than the default, or a part of it goes to segments`
@@ -109,8 +110,7 @@ const planInline = ({ options, topology, prices }: Basis, placement: TopicPlacem
   }
   const packs = { ...options, agents: 1, consumersFanout: 0, flushIntervalMs: logLimits.recordPackIntervalMs }
   const settings = { ...topology.settings, segmentBytes: logLimits.packBytes }
-  const isAboveBudget =
-    options.produceMibPerSecond! * MiB > produceLimits.inlineContendedUsage * DEFAULT_INLINE_RATES.ceiling
+  const isAboveBudget = options.produceMibPerSecond! * MiB > DEFAULT_INLINE_RATE_MAX
   const notes = isAboveBudget ? [INLINE_NOTE, CEILING_NOTE] : [INLINE_NOTE]
   const report = estimatePlanned(packs, { ...topology, settings }, prices)
   return typeof report === "string"
@@ -119,13 +119,13 @@ const planInline = ({ options, topology, prices }: Basis, placement: TopicPlacem
 }
 
 /**
- * Returns the most that blocked producers add to a planned load: they use the whole default allowance of automatic
+ * Returns the most that blocked producers add to a planned load: they use the whole default budget of
  * inline writes, and close as many segments early as they may.
  */
 const blockedDollarsPerHour = (basis: Basis, placement: TopicPlacement, report: CostReport): number => {
   const earlyShare = basis.topology.settings.flushEarlyPercent / 100
   const early = Math.min(report.segmentsPerSecond, report.agents * regularSegmentsPerSecond(report.flush)) * earlyShare
-  const bytes = placement.kind === "local" ? 0 : Math.min(report.producedBytesPerSecond, DEFAULT_INLINE_RATES.allowance)
+  const bytes = placement.kind === "local" ? 0 : Math.min(report.producedBytesPerSecond, DEFAULT_INLINE_RATE_MAX)
   const packs = bytes === 0 ? 0 : Math.max(bytes / logLimits.packBytes, 1_000 / logLimits.recordPackIntervalMs)
   const topology = topologyOfPlacement(basis.topology, placement)!
   const region = agentRegions(topology.regions)[0]!

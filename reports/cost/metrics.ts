@@ -17,15 +17,26 @@ import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 const REQUEST_KINDS = COST_KINDS.filter((kind) => kind !== "storage")
 
+type Priced = Pick<Topology, "regions" | "buckets">
+
+const pricedBucketsOf = ({ buckets }: Priced) => buckets.map((each) => ({ ...each, kind: priceKindOf(each.location) }))
+
+/** Returns the list price of a byte that an agent of the region commits inline. */
+export const inlineListPriceOf = (topology: Priced, region: string): number =>
+  inlineDollarsPerByte(
+    topology.regions.map((each) => ({ hasAgents: hasAgents(each) })),
+    pricesOfRegion(region, { buckets: pricedBucketsOf(topology), prices: LIST_PRICES })
+  )
+
 /** Samples the counters until the scope closes. */
 export const observeCost = Effect.fnUntraced(function* (
   region: string,
-  topology: Pick<Topology, "regions" | "buckets">,
+  topology: Priced,
   opened: ReadonlyArray<Pick<OpenedBucket, "counters">>,
   relayed: Readonly<Record<string, Pick<BucketCounters, "relayedBytesSent">>>
 ): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
   const { observe, counters: own } = yield* Metrics
-  const priced = topology.buckets.map((bucket) => ({ ...bucket, kind: priceKindOf(bucket.location) }))
+  const priced = pricedBucketsOf(topology)
   const agent = pricesOfRegion(region, { buckets: priced, prices: LIST_PRICES })
   const ofBuckets = priced.flatMap((bucket) => {
     const counters = opened.find((candidate) => candidate.counters.bucket === bucket.name)?.counters
@@ -50,10 +61,9 @@ export const observeCost = Effect.fnUntraced(function* (
       rate: new CostRate(costLimits.costWindowMs)
     }))
   })
-  const regions = topology.regions.map((each) => ({ hasAgents: hasAgents(each) }))
   const inline = {
     attributes: { bucket: "", kind: "inline" },
-    dollars: () => own.inlineBytes * inlineDollarsPerByte(regions, agent),
+    dollars: () => own.inlineBytes * inlineListPriceOf(topology, region),
     rate: new CostRate(costLimits.costWindowMs)
   }
   const series = [...ofBuckets, inline]

@@ -9,6 +9,7 @@ import {
   type Application,
   type ClientList,
   findingsText,
+  inlineWritersOf,
   libraryText,
   type Names,
   UNKNOWN_ZONE_ADVICE
@@ -66,6 +67,10 @@ export const clientsText = (list: ClientList, detail: Detail): string => {
   return linesText(
     total === 0 ? ["no clients were found"] : [...table, ...omitted],
     listed("limited by their own settings", shown.flatMap(limitLines)),
+    listed(
+      "writing inline, which costs more than segments",
+      inlineWritersOf(shown).map(({ row, rateText }) => `${nameOf(row)} (${row.region}): ${rateText}`)
+    ),
     listed("unknown zone", shown.flatMap(unknownZoneLines)),
     listed("known bugs", defectLines(list, "defects")),
     listed("known bugs that agents work around", detail.verbose ? defectLines(list, "avoidedDefects") : []),

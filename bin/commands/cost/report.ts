@@ -135,10 +135,13 @@ const wayTexts = ({ betweenRegions: way, cost }: CostReport): ReadonlyArray<stri
   ]
 }
 
+const INLINE_HINT =
+  "`meridian clients` lists the applications that write inline and their settings, and meridian.inline.auto.bytes.per.second caps the cost"
+
 const inlineTexts = ({ cost, blockedPerHour = 0 }: PlacedReport): ReadonlyArray<string> => {
   const monthly = (perHour: number): string => dollars(perHour * HOURS_PER_MONTH)
   if (cost.inlinePerHour > 0)
-    return [`${monthly(cost.inlinePerHour)} of the monthly transfer cost is for inline writes`]
+    return [`${monthly(cost.inlinePerHour)} of the monthly transfer cost is for inline writes`, INLINE_HINT]
   if (blockedPerHour === 0) return []
   const added = `${monthly(blockedPerHour)} a month (${percentText(blockedPerHour / cost.totalPerHour)})`
   return [`producers that wait for their responses can add ${added}, for inline writes and early segments`]

@@ -80,6 +80,15 @@ export class InlineBudget {
     return usage < 1 / 4 ? 0 : 2 ** (8 * usage - 2)
   }
 
+  /** Returns the usage of a limit, where 1 starts to divert producers. A limit that is not set, or is 0, has none. */
+  usageOf(limit: "budget" | "allowance", nowMs: number): number | undefined {
+    const { ceiling, allowance } = inlineRatesOf(this.#state.configsOf(ALL_BROKERS))
+    if (ceiling === 0 || this.#options.inlineBytesPerSecond === 0) return undefined
+    if (limit === "budget") return this.#usage(nowMs) / produceLimits.inlineContendedUsage
+    if (allowance === 0 || allowance === Infinity) return undefined
+    return this.#cluster.hourlyBytes.perSecond(nowMs) / allowance / produceLimits.inlineContendedUsage
+  }
+
   /** Counts the inline commits of all agents. */
   noteApplied({ effects }: Pick<AppliedEntry, "effects">, nowMs: number): void {
     for (const effect of effects) {

@@ -24,6 +24,7 @@ import { type TopicState } from "#core/log/state/topic-state.ts"
 import { isInline } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { REFUSED, SegmentBuilder } from "#core/segment/segment-builder.ts"
+import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type LaneServices, makeFailureLog, reportDefect } from "../lane-services.ts"
 import { type Lane, type PendingBatch, refuse } from "../lanes.ts"
@@ -79,8 +80,10 @@ export class InlineLane implements Lane {
     const isPossible = inlineProblemOf(this.#options) === undefined
     const admission = isPossible ? this.#budget.admit(batch, mode, nowMs) : undefined
     if (admission !== undefined && admission !== "large") this.#report(admission, batch, nowMs)
-    if (admission === "inline") this.isUsed = true
-    else if (mode === "always") metrics.counters.inlineFallbackBytes += batch.batch.length
+    if (admission === "inline") {
+      this.isUsed = true
+      batch.window?.inlineBytes.add(batch.batch.length, nowMs)
+    } else if (mode === "always") metrics.counters.inlineFallbackBytes += batch.batch.length
     return admission === "inline"
   }
 
@@ -96,6 +99,8 @@ export class InlineLane implements Lane {
     const unsubscribe = log.onApplied((entry) => this.#budget.noteApplied(entry, monotonicMsOf(clock)))
     yield* Effect.addFinalizer(() => Effect.sync(unsubscribe))
     yield* metrics.observe("inlineBudget", () => [{ value: this.#budget.rate(monotonicMsOf(clock)) }])
+    yield* trackLimit("inline_budget", () => this.#budget.usageOf("budget", monotonicMsOf(clock)))
+    yield* trackLimit("inline_allowance", () => this.#budget.usageOf("allowance", monotonicMsOf(clock)))
     for (;;) {
       yield* this.#mayCommit.await
       // Requests that arrive in the same turn of the event loop share a command.

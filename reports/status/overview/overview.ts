@@ -76,6 +76,7 @@ export interface StatusProblem {
     | "mirror"
     | "transaction"
     | "archive"
+    | "limit"
     | "note"
   /** The name of the region, bucket, agent, placement or mirror, or the transactional id. It is empty for a problem of the whole cluster. */
   readonly name: string

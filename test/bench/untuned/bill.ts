@@ -2,27 +2,19 @@
  * Measures what automatic inline writes and early segments add to the bill of a cluster that writes 50 MiB/s.
  *
  * A blocked producer in each region of a realistic playground sends as much as its window allows, and bulk producers
- * add the rest of the rate. `meridian cost` prices the agents' counters, first without both features, then while the
- * blocked producers spend the cluster's hourly allowance, and finally after they have spent it.
+ * add the rest of the rate. `meridian cost` prices the agents' counters, without both features and with them.
  */
 import { rm } from "node:fs/promises"
 import { join } from "node:path"
-import { DEFAULT_INLINE_RATES } from "#core/config/inline-config.ts"
-import { MiB } from "#core/model/byte-units.ts"
 import { DISTANT_REGIONS } from "../../system/regions/distant-regions.ts"
-import { type Benchmark, isMet, printTable, rounded } from "../benchmark.ts"
-import { type Regions } from "../realistic-playground.ts"
+import { type Benchmark, printTable, rounded } from "../benchmark.ts"
 import { type Flood, startFlood } from "./flood.ts"
-import { measureInlineLoad } from "./inline-load.ts"
 import { type Bill, frameOf, measureBill, PARTITIONS, type PricedCluster, startPricedCluster } from "./measured-bill.ts"
 
-const GROWTH_PERCENT_MAX = 5
 const WITHOUT_FEATURES = ["inline.bytes.per.second=0", "flush.early.percent=0"]
 const SECONDS = { quick: 2, full: 60 }
 /** A blocked producer has the batches and the window of a Java client with default settings. */
 const BLOCKED = { batchRecords: 16, window: 5 }
-/** The blocked producers need about 15 minutes to spend the allowance. */
-const SPENDING = { sampleMs: 30_000, samplesMax: 60 }
 
 export const bill: Benchmark = {
   name: "bill",
@@ -31,12 +23,7 @@ export const bill: Benchmark = {
   run: async ({ dir, quick, seconds = quick ? SECONDS.quick : SECONDS.full }) => {
     const measure = (load: Load): Promise<Bill> => measureBill(load, load.blocked, seconds)
     const without = await withBlockedProducers(join(dir, "without"), WITHOUT_FEATURES, measure)
-    const bills = await withBlockedProducers(join(dir, "with"), [], async (load) => {
-      const burst = await measure(load)
-      if (quick) return { without, burst }
-      await spendAllowance(load.regions)
-      return { without, burst, sustained: await measure(load) }
-    })
+    const bills = { without, with: await withBlockedProducers(join(dir, "with"), [], measure) }
     report(bills, without)
     return bills
   }
@@ -60,21 +47,11 @@ async function withBlockedProducers<A>(dir: string, settings: readonly string[],
   return result
 }
 
-async function spendAllowance(regions: Regions): Promise<void> {
-  for (let sample = 0; sample < SPENDING.samplesMax; sample++) {
-    const { bytesPerSecond } = await measureInlineLoad(regions, SPENDING.sampleMs)
-    console.log(`  the blocked producers write ${rounded(bytesPerSecond / MiB)} MiB/s inline`)
-    if (bytesPerSecond <= DEFAULT_INLINE_RATES.allowance) return
-  }
-  throw new Error("the inline writes did not fall to the allowance")
-}
-
 function report(bills: Readonly<Record<string, Bill>>, without: Bill): void {
   const rows = Object.entries(bills).map(([name, each]) => {
     const growth = rounded((each.dollarsPerMonth / without.dollarsPerMonth - 1) * 100, 1)
-    const verdict = name === "sustained" ? [GROWTH_PERCENT_MAX, isMet(growth, GROWTH_PERCENT_MAX)] : []
     const { mibPerSecond, inlineMibPerSecond, putsPerSecond, dollarsPerMonth } = each
-    return [name, mibPerSecond, inlineMibPerSecond, putsPerSecond, dollarsPerMonth, growth, ...verdict].map(String)
+    return [name, mibPerSecond, inlineMibPerSecond, putsPerSecond, dollarsPerMonth, growth].map(String)
   })
-  printTable([["", "MiB/s", "inline MiB/s", "PUT/s", "$/month", "growth %", "target", "met"], ...rows])
+  printTable([["", "MiB/s", "inline MiB/s", "PUT/s", "$/month", "growth %"], ...rows])
 }

@@ -47,6 +47,15 @@ export const LIMIT_TEXTS = {
     value: count(logLimits.segmentsAtRiskMax),
     effect: "Writes to `async` topics wait for a quorum"
   },
+  inline_budget: {
+    value: "75 % of [the scarcest budget](placements.md#when-inline-topics-use-segments)",
+    effect:
+      "The largest producers write a part of their load to segments, and slow down if they wait for their responses"
+  },
+  inline_allowance: {
+    value: "75 % of `meridian.inline.auto.bytes.per.second`, if it is set",
+    effect: "The same"
+  },
   late_copies: {
     value: "`late.copy.bytes`",
     effect: "The slowest bucket misses copies, which repair writes later"

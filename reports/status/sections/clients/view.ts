@@ -4,6 +4,7 @@ import {
   type ClientGroup,
   type ClientList,
   findingsText,
+  inlineWritersOf,
   libraryText,
   needsAttention,
   UNKNOWN_ZONE_ADVICE
@@ -34,6 +35,7 @@ export const section: SectionView<ClientsFields> = {
     const columns = hasIds ? [CLIENT_ID, ...COLUMNS] : COLUMNS
     return [
       inTerminal(note(LABEL, ...summaryLines(applications.shown))),
+      note("largest inline writers", ...inlineLines(applications.shown)),
       onPage(table(rows, { nameOf, columns, details: (row) => detailsOf(row, clients) })),
       onPage(
         note(
@@ -50,6 +52,13 @@ export const section: SectionView<ClientsFields> = {
 const WITHOUT_IDS = "Client ids are hidden, because this port has no token. The command meridian clients lists them."
 
 const nameOf = (row: ClientStatus): string => `${row.clientId ?? ""} ${libraryText(row)} ${row.region}`.trimStart()
+
+const INLINE_WRITERS_SHOWN = 3
+
+const inlineLines = (rows: ReadonlyArray<ClientStatus>): ReadonlyArray<string> =>
+  inlineWritersOf(rows)
+    .slice(0, INLINE_WRITERS_SHOWN)
+    .map(({ row, rateText }) => `${nameOf(row)}: ${rateText}${row.limit === null ? "" : `. Fix: ${row.limit.advice}`}`)
 
 const summaryLines = (rows: ReadonlyArray<ClientStatus>): ReadonlyArray<string> => {
   const limited = rows.filter(({ limit }) => limit !== null).length

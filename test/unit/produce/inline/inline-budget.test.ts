@@ -3,7 +3,7 @@
  * Method: producers offer steady loads to the budgets of two agents, and both agents apply every admitted batch.
  */
 import { assert, it } from "vitest"
-import { INLINE_CEILING_CONFIG } from "#core/config/inline-config.ts"
+import { INLINE_ALLOWANCE_CONFIG, INLINE_CEILING_CONFIG } from "#core/config/inline-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
@@ -57,12 +57,33 @@ it("small producers get all they ask for, and large ones get equal shares of the
   assert.closeTo(total, 3 * MiB, 0.7 * MiB)
 })
 
-it("the allowance limits large automatic producers in the long run, and neither small ones nor inline topics", () => {
-  const { offer } = makeCluster()
+it("by default, an automatic producer keeps its rate after an hour", () => {
+  const { agents, offer } = makeCluster()
+  offer([3 * MiB], 3_600, "auto")
+  assert.closeTo(offer([3 * MiB], 300, "auto")[0]!.rate, 3 * MiB, KiB)
+  assert.closeTo(agents[0].usageOf("budget", 3_900_000)!, 0.5, 0.05)
+  assert.isUndefined(agents[0].usageOf("allowance", 3_900_000))
+})
+
+it("the gauge of the budget is near 1 while it diverts producers, and absent if inline writes are off", () => {
+  const { agents, offer } = makeCluster(4 * MiB)
+  offer([5 * MiB], 10)
+  const samples = Array.from({ length: 60 }, (_, second) => {
+    offer([5 * MiB], 1)
+    return agents[0].usageOf("budget", (11 + second) * 1_000)!
+  })
+  assert.closeTo(samples.reduce((sum, each) => sum + each) / 60, 1, 0.2)
+  assert.isUndefined(makeCluster(0).agents[0].usageOf("budget", 0))
+})
+
+it("an allowance limits large automatic producers in the long run, and neither small ones nor inline topics", () => {
+  const { state, agents, offer } = makeCluster()
+  state.configs.set(ALL_BROKERS, new Map([[INLINE_ALLOWANCE_CONFIG, String(MiB)]]))
   assert.closeTo(offer([3 * MiB], 600, "auto")[0]!.rate, 3 * MiB, KiB)
   offer([3 * MiB], 900, "auto")
   const [large, small] = offer([3 * MiB, 20 * KiB], 300, "auto")
   assert.closeTo(large!.rate, 0.8 * MiB, 0.2 * MiB)
+  assert.isAbove(agents[0].usageOf("allowance", 1_800_000)!, 1)
   assert.closeTo(small!.rate, 20 * KiB, 1)
   assert.closeTo(offer([3 * MiB], 600, "always")[0]!.rate, 3 * MiB, KiB)
   assert.closeTo(offer([0, 0, 20 * KiB], 10, "auto")[2]!.rate, 20 * KiB, 1)
