@@ -56,6 +56,8 @@ export interface DrillPart {
 export interface ApplicationDrill {
   readonly intercept: (api: Api, handle: ServedApi["handle"]) => ServedApi["handle"]
   readonly read: (id: string) => DrillPart
+  /** The order of the running drill, if there is one. */
+  readonly running: () => ReadonlyArray<DrillOrder>
   /** Starts the drill or renews its lease, unless it has ended or another one is running. */
   readonly run: (order: DrillOrder, caller: Actor) => Effect.Effect<void>
   readonly stop: (id: string) => Effect.Effect<void>
@@ -128,6 +130,7 @@ export const makeApplicationDrill = Effect.fnUntraced(function* (
       active === undefined
         ? handle(request, context)
         : serveInDrill({ ...services, nowMs }, active, api, context, (routed) => handle(request, routed)),
+    running: () => (last?.state === "running" ? [last.order] : []),
     read: (id) => {
       const drill = last?.order.id === id ? last : undefined
       return {

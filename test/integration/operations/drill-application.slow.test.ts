@@ -112,6 +112,10 @@ it("tells an application that fails over from one that does not, and affects no 
   await until("the drill runs", () => killed.output().stdout.includes("is unreachable"))
   const second = await drill("bystander", "--allow")
   assert.deepInclude(second, { exitCode: 1, stderr: "meridian: the drill cannot start: another drill is running\n" })
+  await until("the status shows the drill", async () => {
+    const { stdout } = await runMeridian("status", "--json", ...flagsFor("stuck").slice(1, 3))
+    return JSON.parse(stdout).events.shown[0].text === "a drill of us-east-1 started for one application"
+  })
   const before = stuck.seen.acknowledged
   await bystander.continues()
   assert.strictEqual(stuck.seen.acknowledged, before)

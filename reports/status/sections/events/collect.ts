@@ -6,6 +6,7 @@
  * of event has its own limit, so that many new topics do not displace a failover.
  */
 import { Clock, Effect } from "effect"
+import { Agent } from "#core/agent/agent.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
@@ -29,6 +30,7 @@ export const section = defineSection(
     const { state } = yield* CommitLog
     const { self, allMembers } = yield* PeerDirectory
     const { buckets } = yield* QuorumStatus
+    const { drill } = yield* Agent
     const database = yield* LogCheck
     const clock = yield* Clock.Clock
     const sequencers = () => (state.holder ? [state.holder.name] : [])
@@ -61,6 +63,10 @@ export const section = defineSection(
       watch("snapshot", snapshots, ({ snapshotId, name }) => [snapshotId, name], {
         added: ["info", (subject, was) => `${subject} ${was} taken`],
         removed: ["info", (subject, was) => `${subject} ${was} removed`]
+      }),
+      watch("drill", drill.running, ({ id, region }) => [id, `of ${region}`], {
+        added: ["warning", (subject) => `a ${subject} started for one application`],
+        removed: ["info", (subject) => `the ${subject} ended`]
       }),
       watch("format", () => [`level ${state.formatLevel}`], named, {
         added: ["info", (level) => `the log reached ${level}`]

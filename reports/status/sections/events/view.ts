@@ -14,7 +14,7 @@ export interface EventsFields {
 
 export interface ClusterEvent {
   readonly time: string
-  readonly kind: "agent" | "sequencer" | "region" | "bucket" | "database" | "topic" | "snapshot" | "format"
+  readonly kind: "agent" | "sequencer" | "region" | "bucket" | "database" | "topic" | "snapshot" | "drill" | "format"
   readonly level: "info" | "warning"
   readonly text: string
 }
