@@ -4,6 +4,7 @@
  * Method: a segment buffer runs on the test clock, with a store and a log whose responses the test gives.
  */
 import { assert, describe, it } from "@effect/vitest"
+import { RateMeter } from "#core/model/rate-meter.ts"
 import { Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
@@ -34,7 +35,7 @@ const transactional = (sequence: number) => {
 const fromConnection = (peer: string, { isWaiting = false, isFull = false } = {}) => ({
   ...pending(0),
   sender: { principal: "", clientId: null, peer },
-  window: { isWaiting: () => isWaiting, isFull: () => isFull, bytesInFlight: 0 }
+  window: { isWaiting: () => isWaiting, isFull: () => isFull, bytesInFlight: 0, inlineBytes: new RateMeter(1_000) }
 })
 const resultOf = ({ value }) => value?.[0].result ?? value?.[0].outcome
 

@@ -528,7 +528,7 @@ describe("the cost by placement", () => {
     assert.closeTo(cost.inlinePerHour, (1 / 2 + 1 + 1) * 0.0703, 1e-3)
   })
 
-  it("adds at most 5 % to the cost of 50 MiB/s for blocked producers", () => {
+  it("adds the whole inline budget to the cost of 50 MiB/s for blocked producers, which is a fifth", () => {
     const regions = ["east", "west", "north"]
     const document = {
       cluster: "three",
@@ -538,7 +538,7 @@ describe("the cost by placement", () => {
     }
     const topology = Result.getOrThrow(parseTopology(JSON.stringify(document), "t.yaml"))
     const report = planOf({ ...FLAGS, produceMibPerSecond: 50, agents: 6, retentionHours: 24 }, topology, LIST_PRICES)
-    assert.closeTo(report.blockedPerHour / report.cost.totalPerHour, 0.04, 0.01)
+    assert.closeTo(report.blockedPerHour / report.cost.totalPerHour, 0.2, 0.02)
     assert.include(textReport(report), "producers that wait for their responses can add $")
   })
 
