@@ -135,18 +135,23 @@ export class Workload {
     return [...new Set(stalled.map(({ activity }) => activity))]
   }
 
-  /** Stops the producers, lets the group catch up, and returns the violations of safety. */
-  async finish(patienceMs: number): Promise<string[]> {
+  /** Lets the producers stop after their current round. */
+  stop(): void {
     this.#isStopping = true
+  }
+
+  /** Stops the producers, lets the group catch up, and returns the violations of safety in the reads of these regions. */
+  async finish(patienceMs: number, regions: readonly Region[] = REGIONS): Promise<string[]> {
+    this.stop()
     await waitAtMost(patienceMs, () => this.#producing.size === 0)
     const problems = Array.from(this.#producing, (actor) => `did not finish: ${this.#process.describe(actor)}`)
     for (const { name, ledger, reads } of this.#topics) {
       const report = (subject: string, found: readonly string[]): void => {
         if (found.length > 0) problems.push(`${subject}: ${found.slice(0, 3).join("; ")} (${found.length} in all)`)
       }
-      const records = await this.#readTopic(name, "home")
+      const records = await this.#readTopic(name, regions[0]!)
       report(name, checkTopic(ledger, records))
-      for (const region of REGIONS.slice(1))
+      for (const region of regions.slice(1))
         report(`${name} in ${region}`, checkReads(records, await this.#readTopic(name, region)))
       await waitAtMost(patienceMs, () => checkReads(records, reads).length === 0)
       report(`the group on ${name}`, checkReads(records, reads))

@@ -104,18 +104,19 @@ export class LoadedCluster {
 
   /** Stops the applications. Returns the lost or duplicated records, the stale reads, and the applications' errors. */
   async finish(): Promise<string[]> {
-    const workloads = this.applications.map(({ workload }) => workload)
-    const problems = await Promise.all(
-      workloads.map(async (each) =>
-        [...(await each.finish(PATIENCE_MS)), ...new Set(each.errors)].map((problem) => `${each.name}: ${problem}`)
-      )
-    )
     const { checkedReads, violations, writeTimesMs } = this.probe
     assert(checkedReads > 0 && writeTimesMs.size === REGIONS.length, "the probe of the latest offset has not worked")
-    const records = workloads.reduce((sum, each) => sum + each.acknowledgedRecords, 0)
-    say(
-      `checked ${records} acknowledged records, and ${checkedReads} latest offsets, of which ${violations.length} were stale`
-    )
-    return [...problems.flat(), ...violations.slice(0, 3)]
+    say(`checked ${checkedReads} latest offsets, of which ${violations.length} were stale`)
+    for (const { workload } of this.applications) workload.stop()
+    const problems: string[] = []
+    // Reading all topics at once, from their start, would starve six agents on two cores.
+    for (const { region, workload } of this.applications) {
+      const found = [...(await workload.finish(PATIENCE_MS, [region])), ...new Set(workload.errors)]
+      say(
+        `${workload.name}: checked ${workload.acknowledgedRecords} acknowledged records: ${found.join("; ") || "no problem"}`
+      )
+      problems.push(...found.map((problem) => `${workload.name}: ${problem}`))
+    }
+    return [...problems, ...violations.slice(0, 3)]
   }
 }
