@@ -80,12 +80,12 @@ export class InlineBudget {
     return usage < 1 / 4 ? 0 : 2 ** (8 * usage - 2)
   }
 
-  /** Returns the usage of a limit, where 1 starts to divert producers. A limit that is not set, or is 0, has none. */
-  usageOf(limit: "budget" | "allowance", nowMs: number): number | undefined {
+  /** Returns the usage of a limit, where 1 starts to divert producers. It is 0 if the limit is not set, or turns inline writes off. */
+  usageOf(limit: "budget" | "allowance", nowMs: number): number {
     const { ceiling, allowance } = inlineRatesOf(this.#state.configsOf(ALL_BROKERS))
-    if (ceiling === 0 || this.#options.inlineBytesPerSecond === 0) return undefined
+    if (ceiling === 0 || this.#options.inlineBytesPerSecond === 0) return 0
     if (limit === "budget") return this.#usage(nowMs) / produceLimits.inlineContendedUsage
-    if (allowance === 0 || allowance === Infinity) return undefined
+    if (allowance === 0) return 0
     return this.#cluster.hourlyBytes.perSecond(nowMs) / allowance / produceLimits.inlineContendedUsage
   }
 

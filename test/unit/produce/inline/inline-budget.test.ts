@@ -62,10 +62,10 @@ it("by default, an automatic producer keeps its rate after an hour", () => {
   offer([3 * MiB], 3_600, "auto")
   assert.closeTo(offer([3 * MiB], 300, "auto")[0]!.rate, 3 * MiB, KiB)
   assert.closeTo(agents[0].usageOf("budget", 3_900_000)!, 0.5, 0.05)
-  assert.isUndefined(agents[0].usageOf("allowance", 3_900_000))
+  assert.equal(agents[0].usageOf("allowance", 3_900_000), 0)
 })
 
-it("the gauge of the budget is near 1 while it diverts producers, and absent if inline writes are off", () => {
+it("the gauge of the budget is near 1 while it diverts producers, and 0 if inline writes are off", () => {
   const { agents, offer } = makeCluster(4 * MiB)
   offer([5 * MiB], 10)
   const samples = Array.from({ length: 60 }, (_, second) => {
@@ -73,7 +73,7 @@ it("the gauge of the budget is near 1 while it diverts producers, and absent if 
     return agents[0].usageOf("budget", (11 + second) * 1_000)!
   })
   assert.closeTo(samples.reduce((sum, each) => sum + each) / 60, 1, 0.2)
-  assert.isUndefined(makeCluster(0).agents[0].usageOf("budget", 0))
+  assert.equal(makeCluster(0).agents[0].usageOf("budget", 0), 0)
 })
 
 it("an allowance limits large automatic producers in the long run, and neither small ones nor inline topics", () => {
