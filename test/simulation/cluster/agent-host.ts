@@ -17,6 +17,7 @@ import { type ClockError, type Place, Process } from "../engine/process.ts"
 import { EPOCH_MS, type World } from "../engine/world.ts"
 import { type SimNetwork } from "../network/network.ts"
 import { type SimBucket } from "../outside/bucket.ts"
+import { withPools } from "../outside/connection-pools.ts"
 import { type SimDatabase } from "../outside/database.ts"
 import { RandomFaults } from "../outside/random-faults.ts"
 import { type BucketPlan, topologyOf } from "./bucket-plan.ts"
@@ -30,6 +31,7 @@ export interface AgentHostOptions extends Place {
   readonly world: World
   readonly network: SimNetwork
   readonly database: SimDatabase
+  readonly hasPools?: boolean | undefined
   /** All buckets of the simulation, including those that the agent's topology does not list. */
   readonly buckets: ReadonlyArray<SimBucket>
   readonly plan: BucketPlan
@@ -115,7 +117,7 @@ export class AgentHost implements Place {
           process,
           network: network.layerOf(process),
           workers: workersOf(process, this.workerFaults),
-          store: database.storeOf(process),
+          store: this.#options.hasPools === true ? withPools(database.storeOf(process)) : database.storeOf(process),
           buckets: buckets
             .filter((bucket) => declared.includes(bucket.truth.bucket))
             .map((bucket) => ({

@@ -38,6 +38,8 @@ export interface ClusterPlan {
   readonly laterBuckets: BucketPlan["buckets"]
   /** The default is PostgreSQL. */
   readonly database?: SimDatabase["kind"] | undefined
+  /** Whether agents have their real number of database connections. By default, the number is unlimited. */
+  readonly hasPools?: boolean | undefined
   readonly isLedAway: boolean
   readonly clockOf: (host: string) => ClockError
   /** See AgentHostOptions. */
@@ -93,6 +95,7 @@ export class Cluster {
           clock,
           mustEnd: () => this.hasLostRows,
           isExpected: plan.isExpected,
+          hasPools: plan.hasPools,
           mustLeadAway: plan.isLedAway
         })
       })

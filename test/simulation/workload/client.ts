@@ -8,6 +8,7 @@
 import { Effect, Exit, type Layer, Scope, Semaphore } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
 import { connect, type Connection } from "#core/client/connection.ts"
+import { limits } from "#core/model/limits.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type Network } from "#core/ports/network.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
@@ -23,6 +24,7 @@ export interface ClientOptions {
   /** Returns whether a real client would no longer know the agent, because metadata has long omitted it. */
   readonly isForgotten?: (agent: string) => boolean
   readonly requestTimeoutMs: number
+  readonly requestTimeoutMaxMs?: number
   /** The library that the client reports on each connection, instead of Meridian's own. */
   readonly software?: RequestInput<typeof ApiVersions> | undefined
 }
@@ -126,11 +128,17 @@ export class SimClient {
   }
 
   readonly #open: Effect.Effect<Session, ClientError> = Effect.suspend(() => {
-    const { network, process, requestTimeoutMs, software } = this.#options
+    const {
+      network,
+      process,
+      requestTimeoutMs,
+      requestTimeoutMaxMs = limits.clientRequestTimeoutMs,
+      software
+    } = this.#options
     const { host: agent, port } = this.#leader ?? { host: this.#nextAgent(), port: CLIENT_PORT }
     this.#leader = undefined
     const scope = Scope.makeUnsafe()
-    return connect({ host: agent, port, clientId: process.name, requestTimeoutMs }).pipe(
+    return connect({ host: agent, port, clientId: process.name, requestTimeoutMs, requestTimeoutMaxMs }).pipe(
       Effect.provide(network),
       Effect.provideService(Scope.Scope, scope),
       Effect.tap((connection) => (software === undefined ? Effect.void : connection.request(ApiVersions, 3, software))),
