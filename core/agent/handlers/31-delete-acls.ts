@@ -12,7 +12,7 @@ import { DeleteAcls } from "#core/protocol/api/31-delete-acls.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { encodeAcl } from "#core/security/rules/acl-codes.ts"
-import { type Acl, matchesFilter } from "#core/security/rules/acl.ts"
+import { type Acl, type AclFilter, matchesFilter } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { auditAcls } from "#core/security/authorization/change-audit.ts"
 import { type OrProblem } from "#core/model/problem.ts"
@@ -30,20 +30,33 @@ const refused = (outcome: Outcome, { filters }: Request) => ({
   filterResults: filters.map(() => ({ ...outcome, matchingAcls: [] }))
 })
 
+/** Returns a lookup of the ACLs with a filter's resource name or with its principal, whichever are fewer. It keeps their order. */
+const indexCandidates = (all: ReadonlyArray<Acl>): ((filter: AclFilter) => ReadonlyArray<Acl>) => {
+  const byName = Map.groupBy(all, ({ resourceName }) => resourceName)
+  const byPrincipal = Map.groupBy(all, ({ principal }) => principal)
+  return ({ resourceName, patternType, principal }) => {
+    const named = resourceName === null || patternType === "Match" ? all : (byName.get(resourceName) ?? [])
+    const owned = principal === null ? all : (byPrincipal.get(principal) ?? [])
+    return named.length < owned.length ? named : owned
+  }
+}
+
 /**
  * Returns the matching ACLs or an error message for each filter. Returns undefined if there are too many filters or
  * matches.
  */
-const findMatches = Effect.fnUntraced(function* (all: ReadonlyArray<Acl>, { filters }: Request) {
+export const findMatches = Effect.fnUntraced(function* (all: ReadonlyArray<Acl>, { filters }: Request) {
   if (filters.length > authorizationLimits.aclsPerRequestMax) return undefined
   const matches: Array<OrProblem<ReadonlyArray<Acl>>> = []
   let [matched, compared] = [0, 0]
+  const candidatesOf = indexCandidates(all)
   for (const filter of filters.map(filterOf)) {
-    const found = typeof filter === "string" ? filter : all.filter((acl) => matchesFilter(filter, acl))
+    const candidates = typeof filter === "string" ? [] : candidatesOf(filter)
+    const found = typeof filter === "string" ? filter : candidates.filter((acl) => matchesFilter(filter, acl))
     matches.push(found)
     if (typeof found !== "string") matched += found.length
     if (matched > authorizationLimits.aclsPerRequestMax) return undefined
-    compared += all.length
+    compared += candidates.length
     if (compared < authorizationLimits.comparisonsPerTurn) continue
     compared = 0
     yield* Effect.yieldNow
