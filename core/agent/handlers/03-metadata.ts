@@ -65,8 +65,6 @@ type TopicResponse = ResponseInput<typeof Metadata>["topics"][number]
 /** The first version that may use the topic ids and null names that v10 introduced. */
 const BY_ID_SINCE = 12
 
-const CREATED_AT_ONCE = 64
-
 const refused: (reference: TopicReference, errorCode: number) => TopicResponse = describeTopic
 
 const described = (routes: Routes, topic: TopicState): TopicResponse => {
@@ -153,7 +151,7 @@ const buildTopicResponses = Effect.fnUntraced(function* (
   const create = services.settings.autoCreateTopics && (context.apiVersion < 4 || request.allowAutoTopicCreation)
   const may = { access, create, certainty, partitionsLeft: agentLimits.partitionsPerRequestMax }
   const topics = yield* Effect.forEach(references, (reference) => resolveTopic(services, context, reference, may), {
-    concurrency: CREATED_AT_ONCE
+    concurrency: agentLimits.commandsPerRequest
   })
   const topicIds = topics.flatMap((topic) => ("configs" in topic ? [topic.topicId] : []))
   const routes = services.cluster.routesFor(context, topicIds)

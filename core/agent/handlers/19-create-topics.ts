@@ -258,6 +258,6 @@ export const createTopics = defineHandler(CreateTopics, PER_RESOURCE, (services)
         ? Effect.map(create(services, requested, { validateOnly, context }), (response) => shown(response, access))
         : Effect.succeed(refused(name, problem))
     })
-    return { topics: yield* Effect.all(creations, { concurrency: 64 }) }
+    return { topics: yield* Effect.all(creations, { concurrency: agentLimits.commandsPerRequest }) }
   })
 )

@@ -10,6 +10,7 @@ import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
+import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { inSnapshotText } from "../topics/snapshot-holds.ts"
 import { fedBackProblem } from "../topics/mirrored-topics.ts"
@@ -152,7 +153,7 @@ export const deleteTopics = defineHandler(DeleteTopics, PER_RESOURCE, (services)
     const certainty = yield* confirmState(services.log)
     const responses = yield* Effect.all(
       distinct(services, access, references).map((requested) => remove(services, requested, certainty, context)),
-      { concurrency: 64 }
+      { concurrency: agentLimits.commandsPerRequest }
     )
     return { responses }
   })

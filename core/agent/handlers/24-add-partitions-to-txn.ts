@@ -19,8 +19,15 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER, topicResource, transactionalIdResource } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { type Certainty, confirmState, findPartitionByName, referenceTo } from "#core/server/topic-lookup.ts"
+import {
+  type Certainty,
+  confirmState,
+  findPartitionByName,
+  referenceTo,
+  repeatedOf
+} from "#core/server/topic-lookup.ts"
 import { confirmIfDenied, confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
+import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
@@ -37,13 +44,16 @@ export const addPartitionsToTxn = defineHandler(AddPartitionsToTxn, PER_RESOURCE
       if (!access.authorize("ClusterAction", CLUSTER)) {
         return { errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED, resultsByTransaction: [] }
       }
-      const resultsByTransaction = yield* Effect.forEach(request.transactions, (transaction) =>
+      // A transaction that is listed again must see the effect of its earlier item.
+      const isOrdered = repeatedOf(request.transactions.map(({ transactionalId }) => transactionalId)).size > 0
+      const results = request.transactions.map((transaction) =>
         Effect.map(addOrVerify(services, context, FULL_ACCESS, transaction), (topicResults) => ({
           transactionalId: transaction.transactionalId,
           topicResults
         }))
       )
-      return { errorCode: errorCodes.NONE, resultsByTransaction }
+      const concurrency = isOrdered ? 1 : agentLimits.commandsPerRequest
+      return { errorCode: errorCodes.NONE, resultsByTransaction: yield* Effect.all(results, { concurrency }) }
     }
     const transaction: Transaction = {
       transactionalId: request.v3AndBelowTransactionalId,

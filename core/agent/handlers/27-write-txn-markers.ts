@@ -17,6 +17,7 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
+import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 
 type Marker = RequestOf<typeof WriteTxnMarkers>["markers"][number]
@@ -25,21 +26,21 @@ export const writeTxnMarkers = defineHandler(WriteTxnMarkers, PER_RESOURCE, (ser
   Effect.fnUntraced(function* (request, context, access) {
     const certainty = yield* confirmState(services.log)
     const isAllowed = access.holds("ClusterAction", CLUSTER) || access.authorize("Alter", CLUSTER)
-    const markers = []
-    for (const marker of request.markers) {
-      const topics = []
-      for (const { name, partitionIndexes } of marker.topics) {
-        const partitions = []
-        for (const partitionIndex of partitionIndexes) {
-          const errorCode = isAllowed
-            ? yield* writeMarker(services, context, marker, { name, partition: partitionIndex, certainty })
-            : errorCodes.CLUSTER_AUTHORIZATION_FAILED
-          partitions.push({ partitionIndex, errorCode })
-        }
-        topics.push({ name, partitions })
-      }
-      markers.push({ producerId: marker.producerId, topics })
-    }
+    const writes: Array<Effect.Effect<unknown>> = []
+    const markers = request.markers.map((marker) => ({
+      producerId: marker.producerId,
+      topics: marker.topics.map(({ name, partitionIndexes }) => ({
+        name,
+        partitions: partitionIndexes.map((partition) => {
+          const response = { partitionIndex: partition, errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED as number }
+          const write = writeMarker(services, context, marker, { name, partition, certainty })
+          writes.push(Effect.map(write, (errorCode) => (response.errorCode = errorCode)))
+          return response
+        })
+      }))
+    }))
+    // The sequencer decides the commands in this order.
+    if (isAllowed) yield* Effect.all(writes, { concurrency: agentLimits.commandsPerRequest, discard: true })
     return { markers }
   })
 )

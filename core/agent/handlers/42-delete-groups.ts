@@ -11,12 +11,11 @@ import { submitToCoordinator } from "../groups/group-handler.ts"
 import { groupResource } from "#core/security/rules/acl.ts"
 import { authorizeEach } from "#core/security/requests/access-checks.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
+import { agentLimits } from "../limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/security/authorization/change-audit.ts"
 import { resetShareGroup } from "#core/groups/shares/reset-group.ts"
-
-const DELETED_AT_ONCE = 64
 
 export const deleteGroupsApi = defineGroupApi({
   api: DeleteGroups,
@@ -30,7 +29,7 @@ export const deleteGroupsApi = defineGroupApi({
     const deleted = [...new Set(groupsNames)].map((groupId) =>
       Effect.map(remove(groupId), ({ errorCode }) => ({ groupId, errorCode }))
     )
-    return Effect.map(Effect.all(deleted, { concurrency: DELETED_AT_ONCE }), (results) => ({ results }))
+    return Effect.map(Effect.all(deleted, { concurrency: agentLimits.commandsPerRequest }), (results) => ({ results }))
   },
   refusalOf:
     ({ groupsNames }) =>

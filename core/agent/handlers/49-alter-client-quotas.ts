@@ -8,6 +8,7 @@ import { Effect } from "effect"
 import { nameOfQuotaEntity, quotaEntityProblem, type QuotaProblem, quotaProblem } from "#core/config/client-quota.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
+import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
@@ -17,8 +18,6 @@ import { CLUSTER_DENIED } from "#core/security/requests/access-checks.ts"
 
 type RequestedEntry = RequestOf<typeof AlterClientQuotas>["entries"][number]
 type EntryResult = ResponseInput<typeof AlterClientQuotas>["entries"][number]
-
-const CONCURRENCY = 16
 
 const invalid = ({ text }: QuotaProblem): Outcome => refusal(errorCodes.INVALID_REQUEST, text)
 
@@ -73,6 +72,6 @@ export const alterClientQuotas = defineHandler(AlterClientQuotas, PERMISSION, (s
         : alter(services, requested, validateOnly ? "validate" : "change", context)
       return Effect.map(outcome, (done) => ({ ...done, entity: requested.entity }))
     })
-    return { entries: yield* Effect.all(alterations, { concurrency: CONCURRENCY }) }
+    return { entries: yield* Effect.all(alterations, { concurrency: agentLimits.commandsPerRequest }) }
   })
 )

@@ -13,6 +13,7 @@ import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type AgentServices } from "../handler.ts"
+import { agentLimits } from "../limits.ts"
 import { mirrorConfigProblem } from "./mirrored-topics.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
@@ -57,8 +58,6 @@ interface AlterOptions {
   readonly actor: Actor
 }
 
-const CONCURRENCY = 16
-
 /**
  * The length of the longest string that the protocol allows. Only an APPEND operation can create a longer value, and
  * DescribeConfigs would be unable to encode that value.
@@ -86,7 +85,7 @@ export const alterResources = Effect.fnUntraced(function* (
     const outcome = refused ?? (yield* alter(services, alteration, { ...options, certainty }))
     return { ...outcome, resourceType: alteration.resourceType, resourceName: alteration.resourceName }
   })
-  return { responses: yield* Effect.forEach(alterations, respond, { concurrency: CONCURRENCY }) }
+  return { responses: yield* Effect.forEach(alterations, respond, { concurrency: agentLimits.commandsPerRequest }) }
 })
 
 const malformed = ({ values }: Alteration): Outcome | undefined => {
