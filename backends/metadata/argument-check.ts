@@ -125,7 +125,8 @@ const assertPages = (pages: ReadonlyArray<IndexPage>): void => {
 
 const assertRanges = (ranges: ReadonlyArray<IndexPageRange>): void => {
   assert(ranges.length <= portLimits.indexRangesPerRead, `${ranges.length} ranges of index pages in one call`)
-  for (const { topicId, partition, fromOffset, toOffset, pagesMax } of ranges) {
+  for (const { topicId, partition, fromOffset, toOffset, pagesMax, search } of ranges) {
+    assert((search === undefined) === (ranges[0]!.search === undefined), "a call must not mix searches and ranges")
     assert(isUuid(topicId), "topicId must be a UUID")
     assertCount(partition, "partition")
     assertCount(fromOffset, "fromOffset")

@@ -52,6 +52,7 @@ export class MemoryPages {
 
   read(ranges: ReadonlyArray<IndexPageRange>): ReadonlyArray<ReadonlyArray<IndexPage>> {
     return collectPages(ranges, (range) => {
+      if (range.search !== undefined) return [this.find({ ...range, query: range.search }) ?? []].flat()
       const pages = this.pagesOf(range)
       const first = Math.max(0, countThrough(pages, range.fromOffset) - 1)
       const end = countThrough(pages, Math.max(range.fromOffset, range.toOffset - 1))

@@ -7,8 +7,8 @@
  *   offset. A damaged or missing page is logged with its partition and offset, and no part of it is used.
  * - Each partition has at most one read in flight, which is shared by all callers that need the same page. Interrupting
  *   a caller does not interrupt the read.
- * - The reads of different partitions share calls to the database (shared-page-reads.ts). Searches by timestamp cannot,
- *   and at most limits.indexPageReadsInFlight of them run at a time.
+ * - The reads of different partitions share calls to the database (shared-page-reads.ts). Searches by timestamp have
+ *   calls of their own, because only they need the primary's lease. At most limits.indexPageReadsInFlight searches run at a time.
  * - While the database does not respond, the pages come from the archive (core/ports/archived-pages.ts).
  * - The LRU cache holds at most `IndexPageCacheBytes`. At most fetchLimits.pagedPlansInFlight callers hold
  *   pages outside the cache (`withPlanPermit`).
@@ -28,7 +28,13 @@ import { currentPart, searchPages } from "#core/log/tail/current-pages.ts"
 import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
 import { limits } from "#core/model/limits.ts"
 import { ArchivedPages, type PageRequest } from "#core/ports/archived-pages.ts"
-import { type IndexPage, type IndexPageQuery, type MetadataError, MetadataStore } from "#core/ports/metadata-store.ts"
+import {
+  type IndexPage,
+  type IndexPageQuery,
+  type IndexPageSearch,
+  type MetadataError,
+  MetadataStore
+} from "#core/ports/metadata-store.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -119,13 +125,13 @@ interface Load {
 }
 
 interface State {
-  readonly store: MetadataStore["Service"]
   readonly archived: ArchivedPages
   readonly state: LogState
   readonly barrier: CommitLog["Service"]["ownBarrier"]
   readonly scope: Scope.Scope
   readonly reads: SharedPageReads
-  readonly searches: Semaphore.Semaphore
+  readonly searches: SharedPageReads
+  readonly searchPermits: Semaphore.Semaphore
   /** The cached pages by partition and base offset, least recently used first. */
   readonly pages: Map<string, Cached>
   /** The base offsets of each partition's cached pages, in ascending order. */
@@ -148,13 +154,13 @@ const make = Effect.gen(function* () {
   const store = yield* MetadataStore
   const scope = yield* Effect.scope
   const state: State = {
-    store,
     archived: yield* ArchivedPages,
     state: log.state,
     barrier: log.ownBarrier,
     scope,
     reads: new SharedPageReads({ store, scope, purpose: "request", callsMax: fetchLimits.indexPageCallsInFlight }),
-    searches: yield* Semaphore.make(limits.indexPageReadsInFlight),
+    searches: new SharedPageReads({ store, scope, purpose: "request", callsMax: fetchLimits.searchCallsInFlight }),
+    searchPermits: yield* Semaphore.make(limits.indexPageReadsInFlight),
     pages: new Map(),
     bases: new Map(),
     bytes: 0,
@@ -246,7 +252,7 @@ const retryAfterSwap = <A>(
 const search = (
   state: State,
   partition: PartitionState,
-  wanted: Exclude<IndexPageQuery, { readonly kind: "offset" }>
+  wanted: IndexPageSearch
 ): Effect.Effect<DecodedPage | undefined, IndexPageUnreadable> => {
   const { seq } = state.state
   const reads = {
@@ -254,7 +260,7 @@ const search = (
       query(state, runPagesOf(partition, generation), request, seq),
     at: (generation: number, offset: number) => readStoredPage(state, runPagesOf(partition, generation), offset)
   }
-  return retryAfterSwap(partition, () => searchPages(reads, partition, wanted))
+  return state.searchPermits.withPermit(retryAfterSwap(partition, () => searchPages(reads, partition, wanted)))
 }
 
 /** Reads a page from the database, bypassing the cache. */
@@ -388,15 +394,9 @@ const query = Effect.fnUntraced(function* <Page extends StoredPage>(
 /** Reads the row from the database. While the database is silent, the archive competes with it. */
 const readRow = (state: State, request: PageRequest, seq: number) => {
   const { query: wanted } = request
-  const stored =
-    wanted.kind === "offset"
-      ? failingFast(state, state.reads.pageAt(request, wanted.offset))
-      : state.searches.withPermit(
-          failingFast(
-            state,
-            Effect.suspend(() => state.store.findIndexPage(request))
-          )
-        )
+  const read =
+    wanted.kind === "offset" ? state.reads.pageAt(request, wanted.offset) : state.searches.find(request, wanted)
+  const stored = failingFast(state, read)
   return state.archived.isNeeded() ? Effect.race(stored, state.archived.find(request, seq)) : stored
 }
 

@@ -11,7 +11,7 @@
  * for such a timestamp reads every run whose indexed timestamp is at the cap, and compares the full 64-bit timestamps
  * of the records.
  */
-import { Effect } from "effect"
+import { Effect, identity, Semaphore } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type Int64 } from "#core/model/int64.ts"
@@ -34,7 +34,14 @@ export interface SearchServices {
   readonly log: CommitLog["Service"]
   readonly runs: RunReader["Service"]
   readonly pages: IndexPages["Service"]
+  readonly runPermits?: Semaphore.Semaphore
 }
+
+/** Returns services for many concurrent searches. It limits how many of them keep a block in memory at the same time. */
+export const withRunPermits = <Services extends SearchServices>(services: Services): Services => ({
+  ...services,
+  runPermits: Semaphore.makeUnsafe(limits.blockReadsInFlight)
+})
 
 type SearchError = SegmentUnreadable | IndexPageUnreadable | CommitLogError
 
@@ -54,7 +61,7 @@ const lookUp = (lookup: TimestampLookup): ReturnType<Search> =>
  * reported as unreadable.
  */
 const searchRun = (
-  runs: RunReader["Service"],
+  { runs, runPermits }: SearchServices,
   run: RunRef,
   minTimestampMs: number,
   search: Search
@@ -75,7 +82,7 @@ const searchRun = (
       }
       return undefined
     })
-  )
+  ).pipe(runPermits?.withPermits(1) ?? identity)
 
 const batchesSince = (bytes: Buffer, run: RunRef, minTimestampMs: number): ReadonlyArray<Buffer> => {
   const batches: Array<Buffer> = []
@@ -126,7 +133,7 @@ export const searchSince = Effect.fnUntraced(function* (
     if (runsRead >= fetchLimits.searchRunsMax || bytesRead >= fetchLimits.searchBytesMax) {
       return yield* tooFar(walk, `${runsRead} runs of ${bytesRead} bytes`)
     }
-    const found = yield* searchRun(services.runs, run, headerMs, search)
+    const found = yield* searchRun(services, run, headerMs, search)
     if (found !== undefined) return found
     bytesRead += run.byteLength
     walk.nextOffset = run.nextOffset
@@ -255,14 +262,14 @@ export const withLargestTimestamp = Effect.fnUntraced(function* (
   }
   if (cut !== undefined && cut.maxTimestampMs >= wholeMs) {
     const latest = new LatestRecord(fromOffset)
-    yield* searchRun(services.runs, cut, Number.NEGATIVE_INFINITY, latest.search)
+    yield* searchRun(services, cut, Number.NEGATIVE_INFINITY, latest.search)
     // The run's max timestamp may belong to a record below the log start, so compare the timestamp of the record that
     // was actually found.
     if (latest.found !== undefined && latest.found.timestampMs >= wholeMs) return latest.found
   }
   if (whole === undefined) return NOT_FOUND
   const search: Search = (batch) => lookUp({ batch, fromOffset })
-  return (yield* searchRun(services.runs, whole, whole.maxTimestampMs, search)) ?? NOT_FOUND
+  return (yield* searchRun(services, whole, whole.maxTimestampMs, search)) ?? NOT_FOUND
 })
 
 /**

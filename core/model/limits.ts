@@ -80,8 +80,13 @@ export const limits = {
   blockBytes: 4 * MiB,
   /** The most blocks in one segment. An index page lists all blocks of each segment that it refers to. */
   segmentBlocksMax: 4_096,
-  /** The most concurrent searches of index pages per agent, and the most pages that one request loads concurrently. */
-  indexPageReadsInFlight: 16,
+  /**
+   * The most concurrent searches of index pages per agent, and the most partitions whose pages one request reads
+   * concurrently. These reads share calls to the database.
+   */
+  indexPageReadsInFlight: 256,
+  /** The most concurrent reads of index pages from the archive. Each reads from a bucket. */
+  archivedPageReadsInFlight: 16,
   /** The most concurrent block reads per agent. This is enough for small blocks from a store with 30 ms latency. */
   blockReadsInFlight: 32,
 

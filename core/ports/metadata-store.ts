@@ -133,7 +133,11 @@ export interface IndexPageRange {
   readonly toOffset: number
   /** Only this many of the first pages are selected. It is at least 1. */
   readonly pagesMax: number
+  /** Selects only the page that this query finds, whatever the offsets are. All ranges of a call have a search, or none. */
+  readonly search?: IndexPageSearch
 }
+
+export type IndexPageSearch = Exclude<IndexPageQuery, { readonly kind: "offset" }>
 
 /** A read for a client's `request` never queues behind `background` reads. */
 export type ReadPurpose = "request" | "background"

@@ -50,7 +50,7 @@ const make = Effect.fnUntraced(function* (options: ArchiveOptions & NewestViewOp
   })
   yield* startBackgroundTask({ work: Effect.ensuring(keepView, dropView), pauseMs: archiveLimits.retryMs })
 
-  const reads = yield* Semaphore.make(limits.indexPageReadsInFlight)
+  const reads = yield* Semaphore.make(limits.archivedPageReadsInFlight)
   const find = Effect.fnUntraced(function* (request: PageRequest, seq: number) {
     // The database also looks silent to an agent that was only paused. The caller's query then ends this read early.
     if (!wanted.isOpen()) yield* Effect.sleep(archiveLimits.viewDelayMs)

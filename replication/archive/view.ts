@@ -117,7 +117,8 @@ const readPages = Effect.fnUntraced(function* (
 ) {
   const lists: Array<ReadonlyArray<IndexPage>> = []
   for (const range of ranges) {
-    lists.push(yield* readRange(reader, scratch, range))
+    if (range.search === undefined) lists.push(yield* readRange(reader, scratch, range))
+    else lists.push([(yield* findPage(reader, scratch, { ...range, query: range.search })) ?? []].flat())
     if (isFullPageRead(lists)) break
   }
   return lists

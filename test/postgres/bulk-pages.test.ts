@@ -138,6 +138,33 @@ describe("bulk calls on index pages", () => {
       assert.isAtMost(yield* rowsRead(0), portLimits.indexPagesPerRead + 1_000)
     })
   )
+
+  it.live("read only a few rows to search for the oldest, a recent or the largest timestamp", () =>
+    Effect.gen(function* () {
+      const { store, inSession } = yield* setUp
+      const partitions = upTo(20)
+      const pages = partitions.flatMap((partition) =>
+        upTo(1_000).map((offset) => ({ ...pageOf(partition, offset), maxTimestampMs: offset }))
+      )
+      yield* writePages(store, pages)
+      yield* inSession("ANALYZE index_pages")
+      const rowsPerSearch = Effect.fnUntraced(function* (sinceMs: number | null) {
+        const each = <Value>(value: Value) => partitions.map(() => value)
+        const { rows } = yield* inSession(`EXPLAIN (ANALYZE, FORMAT JSON) ${historyStatements.pagesOfSearches.sql}`, [
+          each(topicId),
+          partitions,
+          each(0),
+          each(sinceMs),
+          each(1),
+          portLimits.indexPagesPerRead,
+          portLimits.indexPageBytesPerRead
+        ])
+        return tableRowsOf(rows[0]["QUERY PLAN"][0].Plan) / partitions.length
+      })
+      for (const sinceMs of [0, 999, 1_000, null]) assert.isAtMost(yield* rowsPerSearch(sinceMs), 3, `since ${sinceMs}`)
+      assert.isAtMost(yield* rowsPerSearch(900), 102)
+    })
+  )
 })
 
 interface PlanNode {
@@ -150,6 +177,7 @@ interface PlanNode {
 
 /** Counts the rows that a plan has read from tables. */
 const tableRowsOf = (node: PlanNode): number =>
-  node["Relation Name"] === undefined
-    ? (node.Plans ?? []).reduce((sum, child) => sum + tableRowsOf(child), 0)
-    : (node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0)) * node["Actual Loops"]
+  (node.Plans ?? []).reduce((sum, child) => sum + tableRowsOf(child), 0) +
+  (node["Relation Name"] === undefined
+    ? 0
+    : (node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0)) * node["Actual Loops"])

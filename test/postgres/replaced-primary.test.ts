@@ -43,6 +43,7 @@ it.live("a store gets no outdated result from a replaced primary, but still find
       progress: store.progress("scrub"),
       lists: store.segmentLists({ shard: 0, bucketSet: "a", fromMs: 0, beforeMs: 1, limit: 1 }),
       search: store.findIndexPage({ ...PAGE, query: { kind: "since", timestampMs: 1, fromOffset: 0 } }),
+      searches: store.readIndexPages([{ ...range, search: { kind: "largest-timestamp", fromOffset: 0 } }], "request"),
       backgroundPages: store.readIndexPages([range]),
       fetchedPages: store.readIndexPages([range], "request"),
       fetchedPage: store.findIndexPage({ ...PAGE, query: { kind: "offset", offset: 0 } }),

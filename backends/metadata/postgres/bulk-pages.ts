@@ -17,10 +17,12 @@ type RangeRow = Omit<IndexPage, "topicId" | "partition"> & { readonly range: num
 
 export const makeBulkPageOperations = () => {
   const reads = new RangePace()
+  const searches = new RangePace()
   const deletions = new RangePace()
   return {
     readIndexPages: async (run, ranges) => {
-      const { covered, result } = await reads.send(ranges, (some) => readPages(run, some))
+      const pace = ranges[0]?.search === undefined ? reads : searches
+      const { covered, result } = await pace.send(ranges, (some) => readPages(run, some))
       const rows = rowsOf<RangeRow>(result)
       const lists = covered.map((): Array<IndexPage> => [])
       for (const { range, baseOffset, nextOffset, maxTimestampMs, page } of rows) {
@@ -38,12 +40,14 @@ export const makeBulkPageOperations = () => {
 
 const readPages = (run: Run, ranges: ReadonlyArray<IndexPageRange>): Promise<StatementResult> =>
   run(
-    historyStatements.pagesOfRanges,
+    ranges[0]?.search === undefined ? historyStatements.pagesOfRanges : historyStatements.pagesOfSearches,
     ranges.map(({ topicId }) => topicId),
     ranges.map(({ partition }) => partition),
-    ranges.map(({ fromOffset }) => fromOffset),
-    ranges.map(({ toOffset }) => toOffset),
-    ranges.map(({ pagesMax }) => Math.min(pagesMax, portLimits.indexPagesPerRead)),
+    ranges.map((range) => (range.search ?? range).fromOffset),
+    ranges.map(({ toOffset, search }) =>
+      search === undefined ? toOffset : search.kind === "since" ? search.timestampMs : null
+    ),
+    ranges.map(({ pagesMax, search }) => (search === undefined ? Math.min(pagesMax, portLimits.indexPagesPerRead) : 1)),
     portLimits.indexPagesPerRead,
     portLimits.indexPageBytesPerRead
   )

@@ -40,7 +40,8 @@ interface Start {
 export const mayBeOutdated = (operation: Operation, args: ReadonlyArray<unknown>): boolean => {
   if (callClassOf(operation, args) !== "request") return false
   if (operation === "findIndexPage") return (args as Arguments<"findIndexPage">)[0].query.kind === "offset"
-  return operation === "readIndexPages" || operation === "now" || operation === "serverId"
+  if (operation === "readIndexPages") return (args as Arguments<"readIndexPages">)[0][0]?.search === undefined
+  return operation === "now" || operation === "serverId"
 }
 
 export class PrimaryLease {

@@ -197,6 +197,18 @@ const PAGE_FIELDS = "base_offset, next_offset, max_timestamp_ms, page"
 
 const OF_RANGE = "topic_id = t.topic_id AND partition_index = t.partition_index"
 
+/** Runs the subquery for each range, whose fourth column is `bound`. The running sum limits the size of the result. */
+const pagesOfEach = (bound: string, subquery: string): string =>
+  `SELECT range_index AS "range", base_offset AS "baseOffset", next_offset AS "nextOffset",
+     max_timestamp_ms AS "maxTimestampMs", page
+   FROM (SELECT range_index, ${PAGE_FIELDS}, sum(length(page)) OVER (ORDER BY range_index, base_offset) AS bytes
+     FROM (SELECT range_index, ${PAGE_FIELDS}
+       FROM unnest($1::UUID[], $2::INT4[], $3::INT8[], $4::INT8[], $5::INT8[]) WITH ORDINALITY
+         AS t (topic_id, partition_index, from_offset, ${bound}, pages_max, range_index)
+       CROSS JOIN LATERAL (${subquery}) AS found
+       ORDER BY range_index, base_offset LIMIT $6::INT8) AS candidates) AS counted
+   WHERE bytes - length(page) < $7::INT8 ORDER BY range_index, base_offset`
+
 const PAGES_AFTER = "topic_id = $1::UUID AND (partition_index, base_offset) > ($2::INT4, $3::INT8)"
 
 export const historyStatements = {
@@ -248,25 +260,36 @@ export const historyStatements = {
   ),
   // Each range costs at most two index lookups. The lateral subqueries here and in `deleteIndexPagesBefore` take their
   // limit from a column, because CockroachDB turns a lateral subquery with a constant limit into a join that reads all
-  // pages of the partition. The running sum limits the size of the result.
+  // pages of the partition.
   pagesOfRanges: read(
     "pages-of-ranges",
-    `SELECT range_index AS "range", base_offset AS "baseOffset", next_offset AS "nextOffset",
-       max_timestamp_ms AS "maxTimestampMs", page
-     FROM (SELECT range_index, ${PAGE_FIELDS}, sum(length(page)) OVER (ORDER BY range_index, base_offset) AS bytes
-       FROM (SELECT range_index, ${PAGE_FIELDS}
-         FROM unnest($1::UUID[], $2::INT4[], $3::INT8[], $4::INT8[], $5::INT8[]) WITH ORDINALITY
-           AS t (topic_id, partition_index, from_offset, to_offset, pages_max, range_index)
-         CROSS JOIN LATERAL (
-           (SELECT ${PAGE_FIELDS} FROM index_pages WHERE ${OF_RANGE} AND base_offset <= t.from_offset
-            ORDER BY base_offset DESC LIMIT 1)
-           UNION ALL
-           (SELECT ${PAGE_FIELDS} FROM index_pages
-            WHERE ${OF_RANGE} AND base_offset > t.from_offset AND base_offset < t.to_offset
-            ORDER BY base_offset LIMIT t.pages_max)
-           ORDER BY base_offset LIMIT t.pages_max) AS found
-         ORDER BY range_index, base_offset LIMIT $6::INT8) AS candidates) AS counted
-     WHERE bytes - length(page) < $7::INT8 ORDER BY range_index, base_offset`
+    pagesOfEach(
+      "to_offset",
+      `(SELECT ${PAGE_FIELDS} FROM index_pages WHERE ${OF_RANGE} AND base_offset <= t.from_offset
+        ORDER BY base_offset DESC LIMIT 1)
+       UNION ALL
+       (SELECT ${PAGE_FIELDS} FROM index_pages
+        WHERE ${OF_RANGE} AND base_offset > t.from_offset AND base_offset < t.to_offset
+        ORDER BY base_offset LIMIT t.pages_max)
+       ORDER BY base_offset LIMIT t.pages_max`
+    )
+  ),
+  // Each row is a `pageSince` or, without a timestamp, a `pageOfLargestTimestamp`. The planner does not see the
+  // timestamps, so `+ 0` keeps it from reading all older pages in the order of their offsets. A search then reads the
+  // index entries of the newer pages, unless the first page matches.
+  pagesOfSearches: read(
+    "pages-of-searches",
+    pagesOfEach(
+      "since_ms",
+      `(SELECT ${PAGE_FIELDS} FROM index_pages WHERE ${OF_RANGE} AND t.since_ms IS NOT NULL AND base_offset = coalesce(
+          (SELECT base_offset FROM index_pages
+           WHERE ${OF_RANGE} AND max_timestamp_ms >= t.since_ms AND base_offset = t.from_offset),
+          (SELECT min(base_offset + 0) FROM index_pages
+           WHERE ${OF_RANGE} AND max_timestamp_ms >= t.since_ms AND base_offset >= t.from_offset)))
+       UNION ALL
+       (SELECT ${PAGE_FIELDS} FROM index_pages WHERE ${OF_RANGE} AND t.since_ms IS NULL AND base_offset >= t.from_offset
+        ORDER BY max_timestamp_ms DESC, base_offset LIMIT t.pages_max)`
+    )
   ),
   // The subquery finds the page in an index that has no page bodies, so only one page is read.
   pageSince: read(

@@ -222,10 +222,12 @@ const segmentLists = (statements: HistoryStatements, query: SegmentListQuery): A
 }
 
 function* readRange(statements: HistoryStatements, range: IndexPageRange): Generator<IndexPage> {
-  const { topicId, partition, fromOffset, toOffset, pagesMax } = range
-  for (const row of statements.pagesOfRange.iterate(topicId, partition, fromOffset, toOffset, pagesMax)) {
-    yield { ...row } as unknown as IndexPage
-  }
+  const { topicId, partition, fromOffset, toOffset, pagesMax, search } = range
+  const rows =
+    search === undefined
+      ? statements.pagesOfRange.iterate(topicId, partition, fromOffset, toOffset, pagesMax)
+      : [findPage(statements, topicId, partition, search)]
+  for (const row of rows) if (row !== undefined) yield { ...row } as unknown as IndexPage
 }
 
 const findPage = (statements: HistoryStatements, topicId: string, partition: number, query: IndexPageQuery) => {

@@ -24,12 +24,13 @@ import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { type Int64 } from "#core/model/int64.ts"
+import { limits } from "#core/model/limits.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { firstAtOrAfter, NOT_FOUND, withLargestTimestamp } from "#core/fetch/timestamp-search.ts"
+import { firstAtOrAfter, NOT_FOUND, withLargestTimestamp, withRunPermits } from "#core/fetch/timestamp-search.ts"
 import {
   type Certainty,
   checkLeaderEpoch,
@@ -135,28 +136,23 @@ const buildPartitionResponse = (
 }
 
 export const listOffsets = defineHandler(ListOffsets, PER_RESOURCE, (services) =>
-  Effect.fnUntraced(function* (request, { apiVersion }, access) {
+  Effect.fnUntraced(function* ({ topics, isolationLevel }, { apiVersion }, access) {
     const certainty = yield* confirmState(services.log)
-    const topics: Array<{ name: string; partitions: Array<PartitionResponse> }> = []
-    for (const { name, partitions } of request.topics) {
-      if (!access.authorize("Describe", topicResource(name))) {
-        const denied = partitions.map((each) => refused(each.partitionIndex, errorCodes.TOPIC_AUTHORIZATION_FAILED))
-        topics.push({ name, partitions: denied })
-        continue
-      }
+    const searching = withRunPermits(services)
+    const lookups = topics.map(({ name, partitions }): ReadonlyArray<Effect.Effect<PartitionResponse>> => {
+      if (!access.authorize("Describe", topicResource(name)))
+        return partitions.map((each) =>
+          Effect.succeed(refused(each.partitionIndex, errorCodes.TOPIC_AUTHORIZATION_FAILED))
+        )
       const repeated = repeatedOf(partitions.map(({ partitionIndex }) => partitionIndex))
       const named = new Set<number>()
       const once = partitions.filter(({ partitionIndex }) => !named.has(partitionIndex) && named.add(partitionIndex))
-      const lookups = once.map((requested) =>
-        buildPartitionResponse(services, name, requested, {
-          apiVersion,
-          certainty,
-          isolationLevel: request.isolationLevel,
-          isRepeated: repeated.has(requested.partitionIndex)
-        })
-      )
-      topics.push({ name, partitions: yield* Effect.all(lookups, { concurrency: 16 }) })
-    }
-    return { topics }
+      return once.map((requested) => {
+        const options = { apiVersion, certainty, isolationLevel, isRepeated: repeated.has(requested.partitionIndex) }
+        return Effect.suspend(() => buildPartitionResponse(searching, name, requested, options))
+      })
+    })
+    const found = (yield* Effect.all(lookups.flat(), { concurrency: limits.indexPageReadsInFlight })).values()
+    return { topics: topics.map(({ name }, at) => ({ name, partitions: lookups[at]!.map(() => found.next().value!) })) }
   })
 )

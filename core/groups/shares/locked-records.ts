@@ -22,6 +22,7 @@ import {
 import { type PendingRange } from "#core/log/features/shares/share-partition.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Hold } from "#core/server/request.ts"
@@ -119,7 +120,9 @@ const readSpans = Effect.fnUntraced(function* (
   const planned = Effect.isEffect(planning) ? yield* planning : planning
   const { results, bytes } = yield* readPlan(services, planned, hold)
   planned.share.shrinkTo(bytes + planned.pinnedBytes)
-  return yield* Effect.forEach(wanted, (each) => findContents(services, each, results.get(each)!))
+  return yield* Effect.forEach(wanted, (each) => findContents(services, each, results.get(each)!), {
+    concurrency: limits.indexPageReadsInFlight
+  })
 })
 
 const UNREADABLE: Contents = { batches: [], empty: [], isUnreadable: true }

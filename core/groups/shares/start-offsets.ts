@@ -6,7 +6,7 @@
  */
 import { Effect } from "effect"
 import { type ShareGroupConfig, shareGroupConfigOf } from "#core/config/share-config.ts"
-import { firstAtOrAfter, type SearchServices } from "#core/fetch/timestamp-search.ts"
+import { firstAtOrAfter, type SearchServices, withRunPermits } from "#core/fetch/timestamp-search.ts"
 import { isInBothClusters } from "#core/log/features/ownership/topic-ownership.ts"
 import { type ShareFloors, shareFloorsOf } from "#core/log/features/share-floors/feature.ts"
 import { mayHaveLostStarts } from "#core/log/features/shares/lost-starts.ts"
@@ -37,6 +37,7 @@ export const startPartitions = Effect.fnUntraced(function* (
   // The group may also have a backlog at a mirror's source, whose start offset has not been copied.
   const mayHaveBacklog = (state: PartitionState): boolean =>
     isOverridden(state) || isInBothClusters(log.state, state.topic)
+  const searching = withRunPermits(services)
   // A search reads records, and the topic may have been pinned to another region during a wait.
   const find = (state: PartitionState) =>
     isForeignTopic(state.topic, cluster.region)
@@ -44,7 +45,7 @@ export const startPartitions = Effect.fnUntraced(function* (
       : Effect.match(
           mayHaveBacklog(state)
             ? Effect.succeed(state.logStartOffset)
-            : findStartOffset(services, state, config, floorsOf(state)),
+            : findStartOffset(searching, state, config, floorsOf(state)),
           {
             onFailure: () => [],
             onSuccess: (offset) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]

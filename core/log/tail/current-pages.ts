@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { type DecodedPage } from "#core/log/checkpoint/index-page.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { generationAt, type GenerationSpan } from "#core/log/state/generations.ts"
-import { type IndexPageQuery } from "#core/ports/metadata-store.ts"
+import { type IndexPageQuery, type IndexPageSearch } from "#core/ports/metadata-store.ts"
 
 /** Reads the stored pages of one partition. */
 export interface PageReads<E> {
@@ -61,7 +61,7 @@ export const readCurrentPage = <E>(
 export const searchPages = Effect.fnUntraced(function* <E>(
   reads: PageReads<E>,
   partition: PartitionState,
-  query: Exclude<IndexPageQuery, { readonly kind: "offset" }>
+  query: IndexPageSearch
 ): Effect.fn.Return<DecodedPage | undefined, E> {
   const { rewrittenRanges, residentOffset } = partition
   let best: DecodedPage | undefined

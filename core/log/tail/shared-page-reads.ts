@@ -16,6 +16,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import {
   type IndexPage,
   type IndexPageRange,
+  type IndexPageSearch,
   type MetadataCalls,
   type MetadataError,
   type ReadPurpose
@@ -61,6 +62,12 @@ export class SharedPageReads {
   pageAt(key: Pick<IndexPage, "topicId" | "partition">, offset: number) {
     const { topicId, partition } = key
     const range = { topicId, partition, fromOffset: offset, toOffset: offset, pagesMax: 1 }
+    return Effect.map(this.read(range), (pages) => pages.at(0))
+  }
+
+  /** Returns the page that the search finds. An instance that serves searches must serve no other reads. */
+  find({ topicId, partition }: Pick<IndexPage, "topicId" | "partition">, search: IndexPageSearch) {
+    const range = { topicId, partition, fromOffset: 0, toOffset: 0, pagesMax: 1, search }
     return Effect.map(this.read(range), (pages) => pages.at(0))
   }
 

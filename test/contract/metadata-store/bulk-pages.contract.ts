@@ -80,6 +80,47 @@ const selectingPages = (make: Make): void => {
     })
   )
 
+  it.live("returns the page that each search finds", () =>
+    Effect.gen(function* () {
+      const store = yield* make
+      const timestampsMs = [5, 9, 3, 9, 7]
+      const pages = pagesOf(0, 5).map((page, index) => ({ ...page, maxTimestampMs: timestampsMs[index]! }))
+      yield* store.writeIndexPages([
+        ...pages,
+        ...pagesOf(1, 2),
+        ...pagesOf(0, 1, { topicId: OTHER_TOPIC, maxTimestampMs: 99 })
+      ])
+      const since = (timestampMs: number, fromOffset: number, partition = 0) =>
+        rangeOf(0, END, { partition, search: { kind: "since", timestampMs, fromOffset } })
+      const largest = (fromOffset: number, partition = 0) =>
+        rangeOf(0, END, { partition, search: { kind: "largest-timestamp", fromOffset } })
+      const cases: ReadonlyArray<readonly [IndexPageRange, ReadonlyArray<number>]> = [
+        [since(0, 0), [10]],
+        [since(9, 0), [20]],
+        [largest(0), [20]],
+        [since(6, 21), [40]],
+        [since(10, 0), []],
+        [largest(21), [40]],
+        [largest(50), [50]],
+        [largest(51), []],
+        [since(1, 0, 1), [20]],
+        [largest(0, 2), []]
+      ]
+      assert.deepEqual(
+        yield* readOffsets(
+          store,
+          cases.map(([range]) => range)
+        ),
+        cases.map(([, expected]) => expected)
+      )
+      assert.deepEqual(
+        (yield* store.readIndexPages([since(9, 0)]))[0]!.map(({ page }) => [...page]),
+        [[0, 255, 0, 1]]
+      )
+      yield* assertDies(store.readIndexPages([largest(0), whole(0)]))
+    })
+  )
+
   it.live("returns every field of a page", () =>
     Effect.gen(function* () {
       const store = yield* make

@@ -126,10 +126,11 @@ const setUp = (options: { readonly isGone?: boolean; readonly firstPage?: IndexP
         questions.push({ query, partition, answer })
         return Deferred.await(answer)
       })
-    const readRange = ({ partition, fromOffset: offset }: IndexPageRange) =>
-      Effect.map(findIndexPage({ partition, query: { kind: "offset", offset } }), (page) => (page ? [page] : []))
+    const readRange = ({ partition, fromOffset: offset, search }: IndexPageRange) =>
+      Effect.map(findIndexPage({ partition, query: search ?? { kind: "offset", offset } }), (page) =>
+        page ? [page] : []
+      )
     const store = {
-      findIndexPage,
       readIndexPages: (ranges: ReadonlyArray<IndexPageRange>, purpose: string) => {
         assert.equal(purpose, "request")
         calls.push(ranges.length)

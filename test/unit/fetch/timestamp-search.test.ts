@@ -8,7 +8,12 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { vi } from "vitest"
 import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
-import { firstAtOrAfter, type SearchServices, withLargestTimestamp } from "#core/fetch/timestamp-search.ts"
+import {
+  firstAtOrAfter,
+  type SearchServices,
+  withLargestTimestamp,
+  withRunPermits
+} from "#core/fetch/timestamp-search.ts"
 import { stampRun } from "#core/fetch/run-bytes.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type DecodedPage } from "#core/log/checkpoint/index-page.ts"
@@ -159,6 +164,17 @@ const searchable = (
 const NOWHERE: TimedRecord = { offset: -1, timestampMs: -1 }
 
 describe("a search by time", () => {
+  it.effect("of many partitions reads only as many runs at a time as the agent reads blocks", () =>
+    Effect.gen(function* () {
+      const { state, services } = searchable(partitionOf(1, false), { pages: 0, logStartOffset: 0 })
+      const read = vi.spyOn(services.runs, "read").mockReturnValue(Effect.never)
+      const search = firstAtOrAfter(withRunPermits(services), state, 0)
+      const searches = Array.from({ length: 2 * limits.blockReadsInFlight }, () => search)
+      yield* Effect.forEach(searches, (each) => Effect.forkChild(each, { startImmediately: true }))
+      assert.equal(read.mock.calls.length, limits.blockReadsInFlight)
+    })
+  )
+
   it.effect("ignores the timestamp of a deleted record that a concurrent merge has joined with live ones", () =>
     Effect.gen(function* () {
       const partition = partitionOf(1, false, (run) => ({ 0: 9_000n, 12: 5_000n })[run] ?? 0n)

@@ -73,6 +73,7 @@ it("a view responds to every query like the database, and a rebuild has the same
         const since = { kind: "since", fromOffset, timestampMs: random.whole(1, 21) }
         for (const query of [{ kind: "offset", offset }, { kind: "largest-timestamp", fromOffset }, since])
           assertSame("findIndexPage", { ...place, query })
+        assertSame("readIndexPages", [{ ...place, fromOffset: 0, toOffset: 0, pagesMax: 1, search: since }])
         const toOffset = offset + random.whole(0, 30)
         assertSame("readIndexPages", [{ ...place, fromOffset, toOffset, pagesMax: random.whole(1, 12) }])
       }
