@@ -269,7 +269,7 @@ function inheritPriority<Child extends ChildProcess>(child: Child): Child {
 }
 
 /** Linux gives each detached child its own scheduling group, whose share of the CPU ignores the child's nice value. */
-export function setNiceness({ pid }: ChildProcess, niceness: number): void {
+export function setNiceness({ pid }: Pick<ChildProcess, "pid">, niceness: number): void {
   try {
     writeFileSync(`/proc/${pid}/autogroup`, String(niceness))
   } catch {

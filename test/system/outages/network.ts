@@ -109,6 +109,19 @@ export async function filterPackets(
   await run("nft", [`add table ip outage; delete table ip outage; table ip outage { ${chains.join(" ")} }`], OPTIONS)
 }
 
+/**
+ * Drops the packets that the router forwards from and to these hosts, for exactly this long. The kernel ends the pause,
+ * because starting nft again can take 200 ms on a busy machine.
+ */
+export async function pausePackets(hosts: readonly Host[], lengthMs: number): Promise<void> {
+  const elements = hosts.map(({ address }) => `${address} timeout ${lengthMs}ms`).join()
+  const set = `set paused { type ipv4_addr; flags timeout; elements = { ${elements} }; }`
+  // A delayed packet passes the router twice.
+  const rules = `oifname "${DELAY_DEVICE}" accept; ip saddr @paused drop; ip daddr @paused drop`
+  const chain = `chain on_forward { type filter hook forward priority 0; ${rules}; }`
+  await run("nft", [`add table ip outage; delete table ip outage; table ip outage { ${set}; ${chain}; }`], OPTIONS)
+}
+
 /** Resets the connections to a port between regions. The test's own connections continue. */
 export async function resetConnectionsBetweenRegions(port: number): Promise<void> {
   const rules = ["sport", "dport"].map((field) => `tcp ${field} ${port} reject with tcp reset;`).join(" ")

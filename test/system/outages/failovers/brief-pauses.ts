@@ -6,7 +6,8 @@ import { strict as assert } from "node:assert"
 import { randomInt } from "node:crypto"
 import { readFile } from "node:fs/promises"
 import { setTimeout as sleep } from "node:timers/promises"
-import { allHostsOf, filterPackets, healNetwork, hostOf, listProcesses, REGIONS, signalProcesses } from "../network.ts"
+import { setNiceness } from "../../../peers/child-process.ts"
+import { allHostsOf, hostOf, listProcesses, pausePackets, REGIONS, signalProcesses } from "../network.ts"
 import { LoadedCluster, type Plan, say } from "./loaded-cluster.ts"
 
 const PAUSE_MS = { min: 200, max: 1_000 }
@@ -19,17 +20,23 @@ const plan = JSON.parse(process.argv[2]!) as Plan
 const cluster = await LoadedCluster.start(plan)
 const primary = await cluster.untilReady()
 
-/** Each function starts a pause, and returns the function that ends it. */
-const PAUSES: Readonly<Record<string, () => Promise<() => unknown>>> = {
-  "the primary's processes": async () => {
+// A late timer would lengthen a pause.
+setNiceness(process, -15)
+
+/** Each function makes a pause of the given length, and returns its actual length. */
+const PAUSES: Readonly<Record<string, (lengthMs: number) => Promise<number>>> = {
+  "the primary's processes": async (lengthMs) => {
     const pids = await listProcesses(primary)
     const names = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/comm`, "utf8").catch(() => "")))
-    return freeze(pids.filter((_, index) => names[index] === "postgres\n"))
+    return await freeze(
+      pids.filter((_, index) => names[index] === "postgres\n"),
+      lengthMs
+    )
   },
-  "its region": async () => freeze(await listProcesses(primary)),
-  "its region's packets": async () => {
-    await filterPackets(allHostsOf(primary), "drop", "drop", { exemptsProbes: true })
-    return healNetwork
+  "its region": async (lengthMs) => await freeze(await listProcesses(primary), lengthMs),
+  "its region's packets": async (lengthMs) => {
+    await pausePackets(allHostsOf(primary), lengthMs)
+    return await sleep(lengthMs, lengthMs)
   }
 }
 
@@ -43,11 +50,7 @@ while (Date.now() < endMs) {
     await sleep(randomInt(INTERVAL_MS.min, INTERVAL_MS.max))
     // Every other pause has the full length.
     const lengthMs = pauses.length % 2 === 0 ? PAUSE_MS.max : randomInt(PAUSE_MS.min, PAUSE_MS.max)
-    const resume = await pause()
-    const startMs = Date.now()
-    await sleep(lengthMs)
-    await resume()
-    pauses.push({ kind, tookMs: Date.now() - startMs })
+    pauses.push({ kind, tookMs: await pause(lengthMs) })
     await assertNoRelease()
   }
 }
@@ -61,10 +64,13 @@ const problems = await cluster.finish()
 assert(problems.length === 0, problems.join("; "))
 process.exit(0)
 
-function freeze(pids: readonly number[]): () => void {
+async function freeze(pids: readonly number[], lengthMs: number): Promise<number> {
   assert(pids.length > 0, "there is no process to pause")
+  const startMs = Date.now()
   signalProcesses(pids, "SIGSTOP")
-  return () => signalProcesses(pids, "SIGCONT")
+  await sleep(lengthMs)
+  signalProcesses(pids, "SIGCONT")
+  return Date.now() - startMs
 }
 
 async function writeWal(): Promise<void> {
