@@ -46,6 +46,8 @@ export class InlineBudget {
   readonly capacity = new DatabaseCapacity()
   /** The size of this agent's batches in the inline lane. The lane keeps it up to date. */
   bytesInFlight = 0
+  /** The last time that the allowance applied to one of this agent's producers. */
+  #chargedAtMs = Number.NEGATIVE_INFINITY
   readonly #state: LogState
   readonly #options: InlineOptions
   readonly #cluster = {
@@ -80,12 +82,12 @@ export class InlineBudget {
     return usage < 1 / 4 ? 0 : 2 ** (8 * usage - 2)
   }
 
-  /** Returns the usage of a limit, where 1 starts to divert producers. It is 0 if the limit is not set, or turns inline writes off. */
+  /** Returns the usage of a limit, where 1 starts to divert producers. It is 0 if the limit turns inline writes off, or applies to none of this agent's producers. */
   usageOf(limit: "budget" | "allowance", nowMs: number): number {
     const { ceiling, allowance } = inlineRatesOf(this.#state.configsOf(ALL_BROKERS))
     if (ceiling === 0 || this.#options.inlineBytesPerSecond === 0) return 0
     if (limit === "budget") return this.#usage(nowMs) / produceLimits.inlineContendedUsage
-    if (allowance === 0) return 0
+    if (allowance === 0 || nowMs - this.#chargedAtMs > produceLimits.inlineResumedAfterMs) return 0
     return this.#cluster.hourlyBytes.perSecond(nowMs) / allowance / produceLimits.inlineContendedUsage
   }
 
@@ -125,6 +127,7 @@ export class InlineBudget {
   #compareWithShare(producer: Producer, mode: BudgetMode, nowMs: number): void {
     const { ceiling, allowance } = inlineRatesOf(this.#state.configsOf(ALL_BROKERS))
     const isCharged = mode === "auto" && producer.offered.perSecond(nowMs) > produceLimits.smallProducerRate
+    if (isCharged) this.#chargedAtMs = nowMs
     const ofAllowance = isCharged ? usageOf(this.#cluster.hourlyBytes.perSecond(nowMs), allowance) : 0
     const ofBudget = this.#usage(nowMs)
     const share = ceiling * shareAt(Math.max(ofAllowance, ofBudget))

@@ -86,6 +86,7 @@ it("an allowance limits large automatic producers in the long run, and neither s
   assert.isAbove(agents[0].usageOf("allowance", 1_800_000)!, 1)
   assert.closeTo(small!.rate, 20 * KiB, 1)
   assert.closeTo(offer([3 * MiB], 600, "always")[0]!.rate, 3 * MiB, KiB)
+  assert.equal(agents[0].usageOf("allowance", 2_400_000), 0)
   assert.closeTo(offer([0, 0, 20 * KiB], 10, "auto")[2]!.rate, 20 * KiB, 1)
 })
 
