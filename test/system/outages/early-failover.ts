@@ -57,6 +57,28 @@ const TRAPS: Record<string, Trap> = {
     await healNetwork()
   },
 
+  // The standbys then wait for the rest of the record, in a segment that the new primary has not reached.
+  "the primary fails within a WAL record, at the end of a segment": async (primary, near, far) => {
+    const holds = async (region: Region, condition: string) =>
+      (await sql(urlOf(region), `SELECT WHERE ${condition}`)).length > 0
+    const [start] = await sql(urlOf(primary), "SELECT pg_current_wal_lsn() AS lsn")
+    void sql(urlOf(primary), "SELECT pg_logical_emit_message(true, 'load', repeat('x', 512 << 20))").catch(
+      () => undefined
+    )
+    // While the record is being written, the primary flushes and sends only whole segments.
+    await until("the record has begun", () =>
+      holds(primary, `pg_current_wal_flush_lsn() - '${start!["lsn"]}' > 1 << 20`)
+    )
+    await signalMatching(primary, "SIGSTOP", /^postgres: .* meridian .* SELECT/)
+    const [end] = await sql(urlOf(primary), "SELECT pg_current_wal_flush_lsn() AS lsn")
+    assert.match(String(end!["lsn"]), /00000$/)
+    for (const region of [near, far])
+      await until(`${region} has those segments`, () => holds(region, `pg_last_wal_receive_lsn() = '${end!["lsn"]}'`))
+    await cluster.machineOf(hostOf(primary)).powerOff()
+    await untilCommit((region) => region !== primary)
+    await cluster.machineOf(hostOf(primary)).powerOn()
+  },
+
   "a primary that only one standby has lost stays": async (primary, near) => {
     await withoutRelease(async () => {
       await dropPackets([primary], [near])

@@ -13,7 +13,7 @@ from unittest import mock
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).parents[3] / "terraform/modules/postgres-config/node"))
 sys.modules["node"] = mock.Mock(REGION="b", ADDRESSES={name: name for name in "abc"}, CONFIG={"scope": "test"})
-sys.modules["psycopg2"] = mock.MagicMock()
+sys.modules["psycopg2"] = mock.MagicMock(Error=OSError)
 
 import early_failover
 import pre_promote
@@ -106,6 +106,17 @@ class Release(unittest.TestCase):
             {RELEASE: {"leader": "c", "position": 1}},
         ]:
             self.assertEqual(watch(2, changes=changes), set(), changes)
+
+
+class Unblocking(unittest.TestCase):
+    def test_a_primary_advances_its_wal_once_for_a_standby_at_the_end_of_a_segment(self):
+        for is_standby, position, expected in [(False, 3 << 20, [3 << 20]), (False, 100, []), (True, 3 << 20, [])]:
+            servers = {"b": make_server("b", State(is_standby, 90, None, [])), "c": make_server("c", State(True, position, None, []))}
+            with mock.patch.multiple(early_failover, connect=mock.DEFAULT, query=mock.DEFAULT) as mocks:
+                watcher = early_failover.Watcher(servers)
+                watcher.unblock_standbys()
+                watcher.unblock_standbys()
+            self.assertEqual([call.args[2] for call in mocks["query"].call_args_list], expected)
 
 
 class Promotion(unittest.TestCase):

@@ -4,11 +4,14 @@ Every node runs this watcher. A release is safe at any time, because pre_promote
 The rules here only avoid needless failovers. docs/internals/decisions/0066-early-failover.md has the argument.
 """
 
+import contextlib
 import time
+
+import psycopg2
 
 from cluster_keys import QUIET_SECONDS, RELEASE, Keys, call_etcd, delete, put, read_keys
 from node import ADDRESSES, REGION
-from servers import WATCHER, Server, format_verdict
+from servers import WATCHER, Server, connect, format_verdict, query
 
 # A standby has lost the primary when it has received neither WAL nor a response for QUIET_SECONDS. It releases the key a little later,
 # by which time it knows the other standby's verdict. A pause of one second, a retransmission and a round trip take less than this.
@@ -16,6 +19,13 @@ RELEASE_SECONDS = 1.7
 TICK_SECONDS = 0.02
 TICK_SECONDS_MAX = 0.2
 KEYS_SECONDS = 1
+# The size of every WAL segment is a multiple of this.
+SEGMENT_BYTES_MIN = 1 << 20
+ADVANCE_WAL = """
+    DO $$ BEGIN WHILE pg_current_wal_flush_lsn() - '0/0' <= %s LOOP
+        PERFORM pg_logical_emit_message(false, 'meridian', ''), pg_switch_wal();
+    END LOOP; END $$
+"""
 
 
 class Watcher:
@@ -26,12 +36,14 @@ class Watcher:
         self.last_sign: object = None
         self.silent_seconds = 0.0
         self.obstacle: str | None = None
+        self.advanced_to = 0
 
     def tick(self) -> None:
         now = time.monotonic()
         # If this process was paused, it could not have heard the primary, so that time does not count.
         self.silent_seconds += min(now - self.ticked_at, TICK_SECONDS_MAX)
         self.ticked_at = now
+        self.unblock_standbys()
         position = self.find_position_of_loss()
         self.servers[REGION].session_name = WATCHER if position is None else format_verdict(position)
         if self.silent_seconds >= RELEASE_SECONDS and (other := self.find_position_of_other_loss()) is not None:
@@ -72,6 +84,19 @@ class Watcher:
             print(f"both standbys have lost the primary in {self.keys.leader}, but its lease must expire: {obstacle}", flush=True)
         self.obstacle = obstacle
         time.sleep(TICK_SECONDS_MAX)
+
+    def unblock_standbys(self) -> None:
+        """Advances a new primary's WAL beyond a standby whose WAL ends with a segment, possibly within a record.
+
+        The new timeline begins before that record, but the standby keeps requesting the next segment. The primary would never reach it,
+        because its commits wait for the standby.
+        """
+        states = [server.state() for server in self.servers.values()] if self.is_primary(REGION) else []
+        ends = [state.position for state in states if state and state.is_standby and state.position % SEGMENT_BYTES_MIN == 0]
+        if ends and max(ends) > self.advanced_to:
+            with contextlib.suppress(psycopg2.Error), contextlib.closing(connect(REGION)) as connection:
+                query(connection, ADVANCE_WAL, max(ends))
+                self.advanced_to = max(ends)
 
     def end_cool_down(self) -> None:
         """The record of a release prevents the next one. It stays for two leases, and until the holder of the leader key is a primary."""

@@ -63,9 +63,7 @@ bootstrap:
         max_slot_wal_keep_size: "${wal_mib}MB"
         # This is enough for 60 agents (docs/reference/databases.md#connections).
         max_connections: 1000
-  # A standby that follows a new primary receives the current WAL segment twice from its start, before it confirms a commit. Between regions,
-  # the default of 16 MiB adds up to two seconds to a failover.
-  initdb: [data-checksums, { encoding: UTF8 }, { locale: C }, { wal-segsize: "1" }]
+  initdb: [data-checksums, { encoding: UTF8 }, { locale: C }]
   post_bootstrap: /opt/meridian/create_database.sh
 
 patroni:
