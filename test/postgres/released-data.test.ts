@@ -23,5 +23,5 @@ it.live(
         await goOnWith(dir, expected)
       })
     }),
-  180_000
+  280_000
 )

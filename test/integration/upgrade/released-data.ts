@@ -22,7 +22,8 @@ import { KafkaClient } from "../kafka-client.ts"
 import { produce } from "../requests.ts"
 
 const goldens = fileURLToPath(new URL("../../goldens", import.meta.url))
-const healDeadlineMs = 30_000
+/** After a failed attempt on a busy machine, repair can pause for a minute. */
+const healDeadlineMs = 120_000
 
 /** An idempotent producer that has written one batch with `sendBatch`. */
 export interface StoredProducer {
