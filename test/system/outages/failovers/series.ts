@@ -67,7 +67,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 }
 
 const chosen = process.env["MERIDIAN_TEST_FAULTS"]?.split(",") ?? Object.keys(FAULTS)
-const faults = [...Array.from({ length: plan.count }, () => ["kill", "freeze", "cut"]).flat(), "burst"]
+const faults = ["burst", ...Array.from({ length: plan.count }, () => ["kill", "freeze", "cut"]).flat()]
 const rounds: Round[] = []
 let nextFaultAtMs = 0
 for (const fault of faults.filter((name) => chosen.includes(name))) rounds.push(await runRound(fault))
@@ -76,6 +76,8 @@ writeFileSync(join(plan.dir, "result.json"), JSON.stringify(rounds))
 for (const line of formatTable(rounds)) say(line)
 for (const line of findMissedTargets(rounds)) say(`target missed: ${line}`)
 await deployment.untilHealthy()
+// kcat exits if an agent closes its connections in order to send it back to its region.
+await sleep(RETURN_MS)
 const late = rounds.filter(({ database }) => longestMs([database]) >= LEASE_MS)
 const problems = [
   ...(await cluster.finish()),
