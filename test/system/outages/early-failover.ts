@@ -67,13 +67,15 @@ const TRAPS: Record<string, Trap> = {
     )
     // While the record is being written, the primary flushes and sends only whole segments.
     await until("the record has begun", () =>
-      holds(primary, `pg_current_wal_flush_lsn() - '${start!["lsn"]}' > 1 << 20`)
+      holds(primary, `pg_current_wal_flush_lsn() - '${String(start!["lsn"])}' > 1 << 20`)
     )
     await signalMatching(primary, "SIGSTOP", /^postgres: .* meridian .* SELECT/)
     const [end] = await sql(urlOf(primary), "SELECT pg_current_wal_flush_lsn() AS lsn")
     assert.match(String(end!["lsn"]), /00000$/)
     for (const region of [near, far])
-      await until(`${region} has those segments`, () => holds(region, `pg_last_wal_receive_lsn() = '${end!["lsn"]}'`))
+      await until(`${region} has those segments`, () =>
+        holds(region, `pg_last_wal_receive_lsn() = '${String(end!["lsn"])}'`)
+      )
     await cluster.machineOf(hostOf(primary)).powerOff()
     await untilCommit((region) => region !== primary)
     await cluster.machineOf(hostOf(primary)).powerOn()
