@@ -1,5 +1,6 @@
 /** The disasters of `swarm`, and the steps that docs/disasters.md and docs/reference/recovery.md prescribe after them. */
 import { Effect } from "effect"
+import { type Uuid } from "#core/model/uuid.ts"
 import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
@@ -53,14 +54,16 @@ export const loseRegion = (swarm: Swarm): void => {
   swarm.pass(random.between(0, 1_000))
   const seq = model.configuredSeq
   // The forecast is about the topics that exist. An operator can still undelete a pinned topic afterwards.
-  const records = model.stored().flatMap(({ record, topicId }) => (model.state.topicById(topicId) ? [record] : []))
+  const exists = ({ topicId }: { readonly topicId: Uuid }): boolean => model.state.topicById(topicId) !== undefined
+  const stored = model.stored().filter(exists)
   const isCurrent = model.isAppliedEverywhere(seq)
   swarm.complete(
     "the forecast",
     Effect.fnUntraced(function* (user) {
       const forecast = (yield* send<ClusterStatus>(user, "status"))?.ifRegionLost.find((each) => each.region === region)
       if (forecast?.reads.extent !== "all" || !isCurrent || model.configuredSeq !== seq) return
-      losses.declaredSafe = new Set(records)
+      // A topic may have been deleted while the request was on its way.
+      losses.declaredSafe = new Set(stored.filter(exists).map(({ record }) => record))
       swarm.count("claims that all records survive a region")
     })
   )
