@@ -35,6 +35,8 @@ const PROGRAMS = {
   postgres: /postgres(:|\0-D)/,
   watcher: /early_failover\.py/
 }
+const IS_ETCD_LEADER =
+  "status = call_etcd('maintenance/status', {}); print(status.get('leader') == status['header']['member_id'])"
 const OPTIONS = { deadlineMs: 30_000 }
 const say = (line: string): void => console.log(`${new Date().toISOString().slice(11, 23)} ${line}`)
 
@@ -131,7 +133,7 @@ const TRAPS: Record<string, Trap> = {
   // Its Patroni still votes, but sees no change of the leader key, and so keeps it pointed at the old primary.
   "a standby confirms commits of the old primary after the election": async (primary, near, far) => {
     await signal(far, "SIGSTOP", "etcd")
-    await until("etcd has a leader", async () => (await onNode(near, "print(keys is not None)")) === "True")
+    await until("etcd's leader is at the other standby", async () => (await onNode(near, IS_ETCD_LEADER)) === "True")
     const elected = untilLogged("may still run")
     await signal(primary, "SIGSTOP", "postgres", "patroni")
     // The watcher beside the frozen etcd member gives no verdict.
@@ -190,9 +192,7 @@ let primary = await untilQuorum()
 for (const [name, trap] of selected) {
   await onNode(primary, "keys.change([], [delete(RELEASE)])")
   await until("etcd's leader is in another region", async () => {
-    const isLeader =
-      "status = call_etcd('maintenance/status', {}); print(status['leader'] == status['header']['member_id'])"
-    return (await onNode(primary, isLeader)) === "False"
+    return (await onNode(primary, IS_ETCD_LEADER)) === "False"
   })
   await untilCommit((region) => region === primary)
   const [near, far] = REGIONS.filter((region) => region !== primary) as [Region, Region]

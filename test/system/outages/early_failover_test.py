@@ -108,6 +108,21 @@ class Release(unittest.TestCase):
             self.assertEqual(watch(2, changes=changes), set(), changes)
 
 
+class EtcdLeader(unittest.TestCase):
+    def test_it_moves_only_to_a_healthy_member(self):
+        responses = {
+            "maintenance/status": {"leader": "b", "header": {"member_id": "b"}},
+            "cluster/member/list": {"members": [{"ID": name, "name": name} for name in "abc"]},
+        }
+        etcd = mock.Mock(side_effect=lambda path, _: responses.get(path, {}))
+        health = lambda address, *_: None if address == "a" else {"health": "true"}
+        watcher = early_failover.Watcher({name: make_server(name, LOST) for name in "abc"})
+        watcher.keys = make_keys({"leader": "b"})
+        with mock.patch.multiple(early_failover, call_etcd=etcd, request=health):
+            watcher.move_etcd_leader()
+        self.assertEqual([call.args[1] for call in etcd.call_args_list if "transfer" in call.args[0]], [{"targetID": "c"}])
+
+
 class Unblocking(unittest.TestCase):
     def test_a_primary_advances_its_wal_once_for_a_standby_at_the_end_of_a_segment(self):
         for is_standby, position, expected in [(False, 3 << 20, [3 << 20]), (False, 100, []), (True, 3 << 20, [])]:
