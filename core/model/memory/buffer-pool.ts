@@ -119,13 +119,15 @@ export class BufferPool {
     allocatedBytes: 0,
     /** The number of ordinary buffers that were returned because the pool was full. */
     overflows: 0,
-    /** The number of allocations that the garbage collector ended. */
-    leaks: 0
+    /** The number of allocations that the garbage collector ended, and their size. */
+    leaks: 0,
+    leakedBytes: 0
   }
   readonly #slabs: Array<Slab> = []
   readonly #allocations = new WeakMap<ArrayBufferLike, Allocation>()
   readonly #leaks = new FinalizationRegistry<Allocation>((allocation) => {
     this.counters.leaks++
+    this.counters.leakedBytes += allocation.size
     this.watcher?.onLeak?.(allocation.origin)
     this.#end(allocation)
   })

@@ -21,6 +21,7 @@ import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type Transport } from "#core/ports/network.ts"
 import { useManualTimers } from "../../support/manual-timers.ts"
+import { unreleasedBytes } from "../../support/unreleased-bytes.ts"
 
 /** Starts the call. The fiber returns the time at which the call ended, even if it failed. */
 const start = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<Fiber.Fiber<number>> =>
@@ -114,13 +115,13 @@ describe("an emulated bucket", () => {
 
   it.effect("retains the pooled chunks of a PUT that is on its way, and releases them after an interruption", () =>
     Effect.gen(function* () {
-      const before = bufferPool.counters.allocatedBytes
+      const before = unreleasedBytes()
       const chunk = bufferPool.allocate(POOLED_BYTES_MIN)
       const put = yield* start(delayedBucket(MemoryBucket.make({ bucket: "far" }), 40).put("key", [chunk]))
       bufferPool.release(chunk)
-      assert.isAbove(bufferPool.counters.allocatedBytes, before)
+      assert.isAbove(unreleasedBytes(), before)
       yield* Fiber.interrupt(put)
-      assert.strictEqual(bufferPool.counters.allocatedBytes, before)
+      assert.strictEqual(unreleasedBytes(), before)
     })
   )
 })
@@ -164,16 +165,16 @@ describe("an emulated connection", () => {
 
   it("closes at once when it is destroyed, and releases the chunks that are on their way", () => {
     const { transport, far, events, note } = connect()
-    const before = bufferPool.counters.allocatedBytes
+    const before = unreleasedBytes()
     const chunk = bufferPool.allocate(POOLED_BYTES_MIN)
     transport.write([chunk], () => note("taken"))
     bufferPool.release(chunk)
-    assert.isAbove(bufferPool.counters.allocatedBytes, before)
+    assert.isAbove(unreleasedBytes(), before)
     far.send(Buffer.from("response"))
     transport.destroy()
     vi.advanceTimersByTime(100)
     assert.deepStrictEqual(events, ["taken at 0", "closed at 0"])
-    assert.strictEqual(bufferPool.counters.allocatedBytes, before)
+    assert.strictEqual(unreleasedBytes(), before)
   })
 
   it("has the TLS session of the real connection, by which agents authenticate each other", () => {

@@ -61,6 +61,7 @@ it("reclaims a forgotten buffer when no view of it is left, and not before", asy
   pool.allocate(32 * KiB)
   await until("the garbage collector", () => (collect(), pool.counters.leaks > 0))
   assert.deepEqual([pool.counters.leaks, pool.counters.allocatedBytes], [1, pool.pinnedBytesOf(view)])
+  assert.isAbove(pool.counters.leakedBytes, 0)
 })
 
 it("always allocates the lowest free range that fits", () => {

@@ -13,6 +13,7 @@ import { DECLINED } from "#core/produce/produced-batch.ts"
 import { isMirroredId } from "#core/segment/segment-id.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { BATCH, offsetsOf, pending, setUp, TOPIC } from "./buffer-world.ts"
+import { unreleasedBytes } from "../../support/unreleased-bytes.ts"
 
 const LOGS = "b".repeat(32)
 const ofLogs = (...args) => ({ ...pending(...args), topicId: LOGS })
@@ -96,7 +97,7 @@ it.effect("a held batch is refused if its producer's earlier batch fails in the 
 
 it.effect("a held batch keeps its pooled bytes, and releases them when it is written or the agent stops", () =>
   Effect.gen(function* () {
-    const before = bufferPool.counters.allocatedBytes
+    const before = unreleasedBytes()
     yield* Effect.gen(function* () {
       const { append, place, settle, sets, write, commit } = yield* twoPlacements
       for (const placement of ["quorum", "local:eu", "quorum"]) {
@@ -109,7 +110,7 @@ it.effect("a held batch keeps its pooled bytes, and releases them when it is wri
       yield* Effect.all([settle, write(0), commit(0)])
       assert.deepEqual(sets(), ["quorum", "local=eu"])
     }).pipe(Effect.scoped)
-    assert.equal(bufferPool.counters.allocatedBytes, before)
+    assert.equal(unreleasedBytes(), before)
   })
 )
 

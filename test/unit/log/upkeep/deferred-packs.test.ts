@@ -25,6 +25,7 @@ import {
   transactionOf
 } from "../features/inline/inline-builders.ts"
 import { idOf, NOW_MS, settle, TOPIC } from "../log-builders.ts"
+import { unreleasedBytes } from "../../../support/unreleased-bytes.ts"
 
 /** Returns a log state whose only runs are in index pages, and refer to a deferred pack. */
 const stateWithDeferredPack = () => {
@@ -46,7 +47,7 @@ describe("a deferred pack", () => {
       const restored = createLogState(0)
       restoreLogState(restored, encodeCheckpoint(state))
       assert.equal(digest(restored), digest(state))
-      const { allocatedBytes } = bufferPool.counters
+      const allocatedBytes = unreleasedBytes()
       const buckets = {
         write: () => Effect.die("nothing is written"),
         read: () => Effect.succeed(Buffer.from("bucket"))
@@ -61,7 +62,7 @@ describe("a deferred pack", () => {
       assert.include(bytes.toString(), "inline")
       bufferPool.release(bytes)
       assert.equal((yield* Effect.flip(read(restored, () => false)))._tag, "SegmentUnreadable")
-      assert.equal(bufferPool.counters.allocatedBytes, allocatedBytes)
+      assert.equal(unreleasedBytes(), allocatedBytes)
       confirm()
       assert.equal((yield* read(state)).toString(), "bucket")
     })

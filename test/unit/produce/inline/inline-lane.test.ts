@@ -17,6 +17,7 @@ import { produceLimits } from "#core/produce/limits.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { BATCH, DEFAULTS, pending, type SetUp, setUp, TOPIC } from "../buffer-world.ts"
+import { unreleasedBytes } from "../../../support/unreleased-bytes.ts"
 
 const started = Effect.fnUntraced(function* (options: SetUp = {}) {
   const world = yield* setUp(options)
@@ -61,7 +62,7 @@ describe("the inline lane", () => {
         const { send, commit, commits, write, kinds } = yield* started({
           results: ["declined", "declined"]
         })
-        const allocatedBytes = bufferPool.counters.allocatedBytes
+        const allocatedBytes = unreleasedBytes()
         const pooled = { ...sequenced(0), batch: bufferPool.allocate(32_768).fill(1) }
         const outcomes = yield* send(pooled, sequenced(1), sequenced(2))
         bufferPool.release(pooled.batch)
@@ -77,7 +78,7 @@ describe("the inline lane", () => {
         assert.equal(run.crc, crc32c(Buffer.concat([Buffer.alloc(32_768, 1), BATCH, BATCH])))
         yield* commit(2)
         assert.deepEqual(outcomes.map(resultOf), ["accepted", "accepted", "accepted"])
-        assert.equal(bufferPool.counters.allocatedBytes, allocatedBytes)
+        assert.equal(unreleasedBytes(), allocatedBytes)
       })
   )
 

@@ -8,6 +8,7 @@ import { writeToRegion } from "#core/produce/async-path.ts"
 import { limits } from "#core/model/limits.ts"
 import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { holds, makeAddress, makeWorld, missingBuckets, timed, type World } from "./quorum-world.ts"
+import { unreleasedBytes } from "../../../support/unreleased-bytes.ts"
 
 const BYTES = Buffer.alloc(1_000, 7)
 
@@ -93,14 +94,14 @@ describe("an async write", () => {
       recover()
       delay(world, 10, 50)
       fill(world, 1)
-      const { allocatedBytes } = bufferPool.counters
+      const allocatedBytes = unreleasedBytes()
       const pooled = bufferPool.allocate(100_000).fill(7)
       const { result, address } = yield* start(world, pooled)
       yield* TestClock.adjust(10)
       bufferPool.release(pooled)
       assert.lengthOf((yield* timed(result().quorum)).exit.value, 2)
       assert.isTrue(yield* holds(world.buckets[2], segmentKey(address), Buffer.alloc(100_000, 7)))
-      assert.strictEqual(bufferPool.counters.allocatedBytes, allocatedBytes)
+      assert.strictEqual(unreleasedBytes(), allocatedBytes)
     })
   )
 })

@@ -4,13 +4,13 @@
  */
 import { Effect } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { forwardLimits } from "#replication/mirror/forward/limits.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { makeForwardWorld, NO_PRODUCER, PRODUCER } from "./forward-world.ts"
+import { unreleasedBytes } from "../../../../support/unreleased-bytes.ts"
 
 const NOT_SENT = "NOT_ENOUGH_REPLICAS"
 const UNCONFIRMED = "NOT_ENOUGH_REPLICAS_AFTER_APPEND"
@@ -263,14 +263,14 @@ describe("a promotion", () => {
   it.effect("keeps a partition's order if an earlier request also waits for another partition", () =>
     Effect.gen(function* () {
       const { produce, pass, outcomes, mirror } = yield* withKnownProducer
-      const { allocatedBytes } = bufferPool.counters
+      const allocatedBytes = unreleasedBytes()
       mirror.hold()
       produce(1, { andPartition: 1 })
       produce(2)
       mirror.promote()
       yield* pass(forwardCheckMs)
       assert.deepStrictEqual(outcomes, ["accepted 1", "accepted 2"])
-      assert.strictEqual(bufferPool.counters.allocatedBytes, allocatedBytes)
+      assert.strictEqual(unreleasedBytes(), allocatedBytes)
     })
   )
 
