@@ -115,10 +115,9 @@ class EtcdLeader(unittest.TestCase):
             "cluster/member/list": {"members": [{"ID": name, "name": name} for name in "abc"]},
         }
         etcd = mock.Mock(side_effect=lambda path, _: responses.get(path, {}))
-        health = lambda address, *_: None if address == "a" else {"health": "true"}
         watcher = early_failover.Watcher({name: make_server(name, LOST) for name in "abc"})
         watcher.keys = make_keys({"leader": "b"})
-        with mock.patch.multiple(early_failover, call_etcd=etcd, request=health):
+        with mock.patch.multiple(early_failover, call_etcd=etcd, is_etcd_healthy=lambda address: address != "a"):
             watcher.move_etcd_leader()
         self.assertEqual([call.args[1] for call in etcd.call_args_list if "transfer" in call.args[0]], [{"targetID": "c"}])
 

@@ -10,7 +10,7 @@ import time
 import psycopg2
 
 from cluster_keys import QUIET_SECONDS, RELEASE, Keys, call_etcd, delete, put, read_keys
-from node import ADDRESSES, REGION, request
+from node import ADDRESSES, REGION, is_etcd_healthy
 from servers import WATCHER, Server, connect, format_verdict, query
 
 # A standby has lost the primary when it has received neither WAL nor a response for QUIET_SECONDS. It releases the key a little later,
@@ -113,8 +113,9 @@ class Watcher:
         if status is None or status.get("leader") != status["header"]["member_id"]:
             return
         for member in (call_etcd("cluster/member/list", {}) or {}).get("members", []):
+            address = ADDRESSES.get(member.get("name"))
             # etcd drops all writes during a transfer, and one to a member that is down lasts until an election would.
-            if member["ID"] == status["leader"] or not is_etcd_healthy(member.get("name")):
+            if member["ID"] == status["leader"] or address is None or not is_etcd_healthy(address):
                 continue
             if call_etcd("maintenance/transfer-leadership", {"targetID": member["ID"]}) is not None:
                 print(f"moved etcd's leader to {member['name']}, away from the primary", flush=True)
@@ -123,10 +124,6 @@ class Watcher:
     def is_primary(self, region: str | None) -> bool:
         state = self.servers[region].state() if region in self.servers else None
         return state is not None and not state.is_standby
-
-
-def is_etcd_healthy(region: str | None) -> bool:
-    return region in ADDRESSES and (request(ADDRESSES[region], "etcd", "/health") or {}).get("health") == "true"
 
 
 def release_leader_key(keys: Keys, position: int) -> bool:

@@ -38,3 +38,8 @@ def request(address: str, service: str, path: str, body: dict | None = None, met
         connection.close()
     print(f"request for {path} to {service} at {address} failed: {problem}", flush=True)
     return None
+
+
+def is_etcd_healthy(address: str) -> bool:
+    """A healthy member responds, and is part of a majority."""
+    return (request(address, "etcd", "/health") or {}).get("health") == "true"

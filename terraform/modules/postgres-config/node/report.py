@@ -12,7 +12,7 @@ from pathlib import Path
 
 import boto3
 
-from node import ADDRESSES, CONFIG, PATHS, REGION, request
+from node import ADDRESSES, CONFIG, PATHS, REGION, is_etcd_healthy, request
 
 # With these limits, a batch is smaller than the 1 MiB that CloudWatch accepts. Older lines remain in the journal.
 LINES_MAX = 1000
@@ -32,7 +32,7 @@ def is_healthy(address: str) -> bool:
     """
     server = request(address, "patroni", "/patroni") or {}
     is_working = server.get("state") == "running" and (server["role"] == "primary" or server.get("replication_state") == "streaming")
-    return is_working and (request(address, "etcd", "/health") or {}).get("health") == "true"
+    return is_working and is_etcd_healthy(address)
 
 
 def measure_disk_percent() -> int:
