@@ -11,7 +11,7 @@ export const MEMBERSHIP_SETTINGS = {
     defaultValue: limits.logPollIntervalMs,
     min: 1,
     max: 10_000,
-    doc: "How often an agent polls the commit log for entries that other agents have appended."
+    doc: "How often an agent polls the commit log while it gets no entries from a sequencer. Otherwise it polls at most once a second."
   }),
   pipelineDepth: integer({
     name: "log.pipeline.depth",

@@ -250,8 +250,8 @@ export const logLimits = {
   /** How long the sequencer sends no log updates to an agent after an update to that agent has failed. */
   updateRetryMs: 1_000,
   /**
-   * While the sequencer's updates are arriving, an agent polls the database only every `logPollUpdatedMs`. The agent
-   * polls faster once it has received no update for `logUpdateStaleMs`.
+   * While the sequencer's updates are arriving, an agent polls the database only every `logPollUpdatedMs`, and so does
+   * the sequencer. The agent polls faster once it has received no update for `logUpdateStaleMs`.
    */
   logPollUpdatedMs: 1_000,
   logUpdateStaleMs: 1_000,

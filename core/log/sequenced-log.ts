@@ -195,6 +195,7 @@ const make = Effect.fnUntraced(function* (
   })
   yield* trackStateLimits(tail.state, stateLimits)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)
+  tail.isWriter = () => sequencer.isProgressing
   const common = { tail, sequencer, peers, clock }
   const submitter = new Submitter(common)
   const inlineSubmitter = new Submitter(common)

@@ -99,6 +99,8 @@ export class LogTail {
   private ahead: ReadonlyArray<LogRow> = []
   private rowsPerRead: number = portLimits.logRowsPerRead
   private mayPollBeSkipped = (): boolean => false
+  /** Whether this agent appends the rows itself. It then polls only to notice that it has been deposed. */
+  isWriter = (): boolean => false
   private readonly listeners = new Set<AppliedListener>()
   private readonly barriers = new Set<BarrierWait>()
   private readonly pollSoon = Latch.makeUnsafe()
@@ -514,7 +516,8 @@ export class LogTail {
   }
 
   private pauseMs(): number {
-    return this.isReceivingUpdates() ? Math.max(this.pollIntervalMs, logLimits.logPollUpdatedMs) : this.pollIntervalMs
+    const isSupplied = this.isReceivingUpdates() || this.isWriter()
+    return isSupplied ? Math.max(this.pollIntervalMs, logLimits.logPollUpdatedMs) : this.pollIntervalMs
   }
 
   private readonly report: Effect.Effect<void> = Effect.suspend(() =>
