@@ -208,8 +208,16 @@ interface ParsedDocument {
   readonly problems: ReadonlyArray<Problem>
 }
 
+/** An agent reads its topology file every few seconds, and the text has rarely changed. */
+let lastParsed: { readonly text: string; readonly parsed: ParsedDocument } | undefined
+
 /** Parses YAML 1.2, or JSON, which is a subset of it. */
 export const parseDocument = (text: string): ParsedDocument => {
+  if (lastParsed?.text !== text) lastParsed = { text, parsed: parseNewDocument(text) }
+  return lastParsed.parsed
+}
+
+const parseNewDocument = (text: string): ParsedDocument => {
   const failed = (message: string): ParsedDocument => ({ document: undefined, problems: [{ path: "", message }] })
   if (Buffer.byteLength(text) > regionLimits.topologyBytesMax) {
     return failed(`the file is larger than ${regionLimits.topologyBytesMax} bytes`)
