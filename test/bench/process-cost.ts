@@ -14,6 +14,22 @@ export function cpuSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond
 }
 
+export const childrenOf = (pid: number): number[] =>
+  (readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? []).map(Number)
+
+/** Returns the CPU time of a process and of its children, including those that have exited. */
+export function familyCpuSeconds(pid: number): number {
+  const running = childrenOf(pid).map((child) => {
+    try {
+      return cpuSeconds(child)
+    } catch {
+      // The child has just exited, so its time is in its parent's fields.
+      return 0
+    }
+  })
+  return sum(running) + sum(readStat(pid).slice(11, 15).map(Number)) / ticksPerSecond
+}
+
 export const residentMiB = (pid: number): number => statusMiB(pid, "VmRSS")
 export const peakResidentMiB = (pid: number): number => statusMiB(pid, "VmHWM")
 

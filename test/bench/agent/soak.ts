@@ -17,7 +17,7 @@ import {
 } from "../../system/worker-threads/loaded-cluster.ts"
 import { ALL_FAULTS, ALL_WORK } from "../../system/worker-threads/thread-faults.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures, median, recordBytes, rounded } from "../benchmark.ts"
-import { type ProductionAgent } from "../throughput/production-agent.ts"
+import { type ProductionAgent } from "../../system/worker-threads/production-agent.ts"
 
 const MEMORY_BYTES = 2 * GiB
 const SETTINGS = [

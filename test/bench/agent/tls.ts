@@ -1,8 +1,4 @@
-/**
- * Measures what TLS costs. First, a storm of 1,000 new TLS connections with SCRAM hits an agent and a Kafka node, as in
- * returning-clients.ts. Then the production case of `produce-consume` runs with a TLS client and with a plaintext
- * client. Its batches are not compressed, so that encryption is as large a part of the work as it can be.
- */
+/** Measures a storm of 1,000 new TLS connections with SCRAM on an agent and a Kafka node, as in returning-clients.ts. */
 import { join } from "node:path"
 import { Credentials } from "../../compat/security/credentials.ts"
 import { type SecuredBroker, addressOf, createUser } from "../../compat/security/secured-broker.ts"
@@ -10,29 +6,11 @@ import { startSecuredKafka } from "../../compat/security/secured-kafka.ts"
 import { type SecuredPlayground, startSecuredPlayground } from "../../compat/security/secured-playground.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures, rounded } from "../benchmark.ts"
 import { comeBack, measureStorm } from "./returning-clients.ts"
-import { produceConsume } from "../throughput/produce-consume.ts"
 
 const OPEN = { "allow.everyone.if.no.acl.found": "true" }
 const USER = "alice"
-/** This many uncompressed records fit in the agent's cache. */
-const RECORDS = 150_000
 
-export const tls: Benchmark = {
-  ...produceConsume,
-  name: "tls",
-  needsKafka: true,
-  run: async (options) => {
-    const storm = await measureStorms(options)
-    const throughput = {
-      ...options.throughput,
-      records: options.throughput?.records ?? (options.quick ? 10_000 : RECORDS)
-    }
-    return {
-      ...(await produceConsume.run({ ...options, throughput, cases: ["production-none", "plaintext-none"] })),
-      storm
-    }
-  }
-}
+export const tls: Benchmark = { name: "tls", needsKafka: true, run: measureStorms }
 
 async function measureStorms({ dir, quick }: BenchmarkOptions): Promise<Figures> {
   await using started = new AsyncDisposableStack()

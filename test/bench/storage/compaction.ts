@@ -34,7 +34,7 @@ export const compaction: Benchmark = {
         keys
       )
     }
-    if (throughput.kafkaNodes?.length !== 0) figures["kafka"] = await ofKafka(join(dir, "kafka"), keys)
+    if (throughput.isWithoutKafka !== true) figures["kafka"] = await ofKafka(join(dir, "kafka"), keys)
     printTable([
       [`${keys} keys`, "seconds", "records a second", "CPU s", "main thread s", "more resident MiB"],
       ...Object.entries(figures).map(([name, each]) => [name, ...Object.values(each).map(String)])

@@ -13,8 +13,7 @@ import { startS3Sink } from "../../peers/object-stores/s3-sink/s3-sink.ts"
 import { agentAt } from "../../system/cluster-agent.ts"
 import { freePorts, limitsEnv, sources } from "../../system/harness.ts"
 import { until } from "../../support/until.ts"
-import { type Build } from "../throughput/builds.ts"
-import { agentBelow, launcherArguments } from "../throughput/production-agent.ts"
+import { agentBelow, type Build, launcherArguments } from "../throughput/builds.ts"
 import { agentArguments } from "../../support/agent-process.ts"
 
 /** An HTTPS bucket delays each request by `delayMs`. */

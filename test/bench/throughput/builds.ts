@@ -1,9 +1,11 @@
 /** The versions of Meridian that a run measures: the working tree, and the commits that `--commit` names. */
 import { globSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
+import { pathToFileURL } from "node:url"
 import { run } from "../../peers/child-process.ts"
 import { releasedSources } from "../../peers/released-meridian.ts"
 import { build, bundle } from "../../system/harness.ts"
+import { childrenOf } from "../process-cost.ts"
 
 export interface Build {
   readonly name: string
@@ -43,3 +45,14 @@ export async function prepareBuilds(revisions: readonly string[], given: readonl
 }
 
 const flagsOf = (settings: readonly string[]): string[] => settings.flatMap((each) => ["--setting", each])
+
+/** Runs the build's own launcher as an installed package does, so that the agent gets that build's Node flags. */
+export function launcherArguments({ root }: Build, args: readonly string[]): string[] {
+  const launcher = pathToFileURL(join(root, "bin", "launcher", "program.mjs")).href
+  const script = `const { runProgram } = await import(${JSON.stringify(launcher)})
+    process.exitCode = await runProgram(${JSON.stringify(root)}, ${JSON.stringify(args)})`
+  return ["--input-type=module", "--eval", script]
+}
+
+/** Returns the launcher's child process, or the launcher itself if it has replaced itself with the agent. */
+export const agentBelow = (pid: number): number => childrenOf(pid)[0] ?? pid

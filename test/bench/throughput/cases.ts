@@ -1,24 +1,23 @@
 /** The cases of `produce-consume`, and the plan of a run that its flags select. */
 import { MiB } from "#core/model/byte-units.ts"
-import { type Codec, type LoadFlags } from "../../peers/load/load.ts"
-import { type BenchmarkOptions } from "../benchmark.ts"
+import { type LoadFlags } from "../../peers/load/load.ts"
+import { type BenchmarkOptions, selectByName } from "../benchmark.ts"
 import { type Build, prepareBuilds } from "./builds.ts"
+
+/** With `s3`, the agents have their default settings, MinIO and PostgreSQL. Otherwise they resemble a playground. */
+export type Storage = "s3" | "directories"
 
 export interface Case {
   readonly name: string
+  readonly storage: Storage
   readonly partitions: number
+  /** The number of regions that each have one producer and one consumer group. */
+  readonly regions: 1 | 3
   readonly producer: LoadFlags["produce"]
-}
-
-/** A case of random records, in which a playground is compared with Kafka. */
-export interface ComparisonCase extends Case {
-  readonly batches: "defaults" | "large-batches"
-}
-
-/** A case of JSON records, for one agent with three HTTPS buckets. */
-export interface ProductionCase extends Case {
-  readonly codec: Codec
-  readonly hasTls: boolean
+  /** The records of a turn. */
+  readonly records: number
+  /** The records per second of all producers. If it is set, the groups read while the producers write. */
+  readonly rate?: number
 }
 
 export interface Plan {
@@ -26,13 +25,9 @@ export interface Plan {
   readonly quick: boolean
   /** The working tree comes first. */
   readonly builds: readonly Build[]
-  /** The sizes of the Kafka clusters. */
-  readonly kafkaNodes: readonly number[]
-  readonly comparisons: readonly ComparisonCase[]
-  readonly productions: readonly ProductionCase[]
-  readonly records: number
-  /** If it is undefined, a case has three rounds, or fewer if its share of the time is used up. */
-  readonly rounds: number | undefined
+  readonly hasKafka: boolean
+  readonly cases: readonly Case[]
+  readonly rounds: number
   readonly profileDir: string | undefined
 }
 
@@ -40,53 +35,46 @@ export interface Plan {
 const SMALL_BATCHES = { batchBytes: 16_384, linger: "5ms", bufferedBytes: 32 * MiB } as const
 const LARGE_BATCHES = { batchBytes: 1_000_000, linger: "25ms", bufferedBytes: 128 * MiB } as const
 
-export const SMALL_BATCH_CASE: ComparisonCase = {
-  name: "4-partitions",
-  partitions: 4,
-  batches: "defaults",
-  producer: SMALL_BATCHES
-}
+const jsonCase = (name: string, codec: "lz4" | "zstd"): Case => ({
+  name: `${name}-${codec}`,
+  storage: "s3",
+  partitions: 12,
+  regions: 3,
+  producer: { ...LARGE_BATCHES, codec, payload: "json" },
+  records: 600_000
+})
 
-const COMPARISONS: readonly ComparisonCase[] = [
-  SMALL_BATCH_CASE,
-  { name: "12-partitions", partitions: 12, batches: "large-batches", producer: LARGE_BATCHES },
-  { name: "100-partitions", partitions: 100, batches: "large-batches", producer: LARGE_BATCHES }
+const randomCase = (partitions: number, producer: Case["producer"], records: number): Case => ({
+  name: `${partitions}-partitions`,
+  storage: "directories",
+  partitions,
+  regions: 1,
+  producer,
+  records
+})
+
+export const CASES: readonly Case[] = [
+  ...(["lz4", "zstd"] as const).flatMap((codec) => [
+    { ...jsonCase("steady", codec), rate: 60_000 },
+    jsonCase("backlog", codec)
+  ]),
+  randomCase(4, SMALL_BATCHES, 100_000),
+  randomCase(12, LARGE_BATCHES, 300_000),
+  randomCase(100, LARGE_BATCHES, 300_000)
 ]
 
-/** Four clients keep enough compressed bytes in flight to fill segments without waiting for the flush interval. */
-const PRODUCTIONS: readonly ProductionCase[] = (["zstd", "lz4", "gzip", "snappy", "none"] as const).flatMap((codec) =>
-  [true, false].map((hasTls) => ({
-    name: `${hasTls ? "production" : "plaintext"}-${codec}`,
-    partitions: 12,
-    codec,
-    hasTls,
-    producer: { ...LARGE_BATCHES, bufferedBytes: 192 * MiB, clients: 4, codec, payload: "json" } as const
-  }))
-)
-
-const DEFAULT_CASES = [...COMPARISONS.map(({ name }) => name), "production-zstd", "production-lz4", "plaintext-zstd"]
-const QUICK_CASES = ["12-partitions", "production-zstd", "plaintext-zstd"]
-
-export const CASE_NAMES = [...COMPARISONS, ...PRODUCTIONS].map(({ name }) => name)
+const QUICK_CASES = ["steady-zstd", "12-partitions"]
 
 export async function makePlan({ dir, quick, cases, throughput = {} }: BenchmarkOptions): Promise<Plan> {
-  const names = cases?.flatMap(casesSelectedBy) ?? (quick ? QUICK_CASES : DEFAULT_CASES)
+  const records = throughput.records ?? (quick ? 30_000 : undefined)
+  const selected = selectByName("case", CASES, cases ?? (quick ? QUICK_CASES : undefined))
   return {
     dir,
     quick,
     builds: await prepareBuilds(throughput.commits ?? [], throughput.settings ?? []),
-    kafkaNodes: throughput.kafkaNodes ?? (quick ? [1] : [1, 3]),
-    comparisons: COMPARISONS.filter(({ name }) => names.includes(name)),
-    productions: PRODUCTIONS.filter(({ name }) => names.includes(name)),
-    records: throughput.records ?? (quick ? 20_000 : 300_000),
-    rounds: throughput.rounds ?? (quick ? 1 : undefined),
+    hasKafka: throughput.isWithoutKafka !== true,
+    cases: selected.map((each) => ({ ...each, records: records ?? each.records })),
+    rounds: throughput.rounds ?? (quick ? 1 : 3),
     profileDir: throughput.profileDir
   }
-}
-
-/** A whole name selects any case. The start of a name selects among the default cases. */
-function casesSelectedBy(given: string): readonly string[] {
-  const selected = CASE_NAMES.includes(given) ? [given] : DEFAULT_CASES.filter((name) => name.startsWith(given))
-  if (selected.length === 0) throw new Error(`--case ${given} selects no case: use one of ${CASE_NAMES.join(", ")}`)
-  return selected
 }

@@ -3,7 +3,7 @@ import { resolve } from "node:path"
 import { isInstalled } from "../../peers/child-process.ts"
 
 export interface ThroughputOptions {
-  readonly kafkaNodes?: readonly number[] | undefined
+  readonly isWithoutKafka?: boolean | undefined
   readonly commits?: readonly string[] | undefined
   /** Each has the form `NAME=VALUE`. */
   readonly settings?: readonly string[] | undefined
@@ -13,7 +13,7 @@ export interface ThroughputOptions {
 }
 
 export const THROUGHPUT_FLAGS = {
-  kafka: { type: "string" },
+  "no-kafka": { type: "boolean" },
   commit: { type: "string", multiple: true },
   setting: { type: "string", multiple: true },
   records: { type: "string" },
@@ -22,26 +22,27 @@ export const THROUGHPUT_FLAGS = {
 } as const
 
 export const THROUGHPUT_USAGE = `flags of \`produce-consume\` (\`merge\` accepts --commit, --setting and --profile, and \`compaction\` all but --rounds and --profile):
-  --kafka NODES         the Kafka clusters to compare with: none, 1, 3 or 1,3 (default: 1,3)
+  --no-kafka            measures only Meridian
   --commit REV          also measures the build of this commit (repeatable)
   --setting NAME=VALUE  a setting for the agents of every build that has it (repeatable)
-  --records N           the records in each turn (default: 300000)
-  --rounds N            the measured rounds (default: 3, or fewer to end within five minutes)
+  --records N           the records in each turn (default: depends on the case)
+  --rounds N            the measured rounds (default: 3)
   --profile DIR         profiles the agents in the first round with Linux perf, and writes the profiles to DIR`
 
 type Values = Partial<
-  Record<"kafka" | "records" | "rounds" | "profile", string> & Record<"commit" | "setting", string[]>
+  Record<"no-kafka", boolean> &
+    Record<"records" | "rounds" | "profile", string> &
+    Record<"commit" | "setting", string[]>
 >
 
 /** Throws an error that names the invalid flag. */
-export function parseThroughputFlags({ kafka, commit, setting, records, rounds, profile }: Values): ThroughputOptions {
-  if (kafka !== undefined && !["none", "1", "3", "1,3"].includes(kafka))
-    throw new Error("--kafka must be none, 1, 3 or 1,3")
+export function parseThroughputFlags(values: Values): ThroughputOptions {
+  const { commit, setting, records, rounds, profile } = values
   const malformed = setting?.find((each) => !/^[^=]+=/.test(each))
   if (malformed !== undefined) throw new Error(`--setting ${malformed} must have the form NAME=VALUE`)
   if (profile !== undefined && !isInstalled("perf")) throw new Error("--profile needs perf: apt-get install linux-perf")
   return {
-    kafkaNodes: kafka === "none" ? [] : kafka?.split(",").map(Number),
+    isWithoutKafka: values["no-kafka"],
     commits: commit,
     settings: setting,
     records: parseCount("--records", records, 3_000_000),

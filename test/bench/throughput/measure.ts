@@ -1,81 +1,118 @@
-/** Measures one step of a turn: what the client reports, and what the servers' processes used in the meantime. */
+/** Measures one turn: what the clients report, and what the servers' processes used in the meantime. */
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
-import { type LoadReport, type LoadTarget, runLoad } from "../../peers/load/load.ts"
+import { run } from "../../peers/child-process.ts"
+import { type LoadReport, runLoad } from "../../peers/load/load.ts"
 import { exactMedian } from "../benchmark.ts"
-import { peakResidentMiB, resetPeakResident, startUsageMeter, type Usage } from "../process-cost.ts"
+import { familyCpuSeconds, startUsageMeter, type Usage } from "../process-cost.ts"
 import { WORKING_TREE } from "./builds.ts"
 import { type Case, type Plan } from "./cases.ts"
 import { printProfile, profilerCommand } from "./profile.ts"
+import { type Side } from "./sides.ts"
 
-export type Step = "produce" | "consume" | "consume-cold" | "consume-warm"
+/** The step `both` produces and consumes at the same time. */
+export type Step = "produce" | "consume" | "both"
 
 export interface Sample extends Usage {
   readonly case: string
   readonly side: string
   readonly step: Step
-  readonly load: LoadReport
-  /** The highest peak of any one process during the step. */
-  readonly peakRssMiB: number
-  /** The bytes that were written to the buckets or read from them, if the buckets count them. */
-  readonly bucketBytes?: number
+  /** The MB of the turn's Produce requests, after compression. They count once, however many groups read them. */
+  readonly megabytes: number
+  readonly seconds: number
+  readonly clientMs: number
+  readonly requests: number
+  readonly bucketMs: number
+  readonly databaseMs: number
 }
 
-export interface Turn {
-  readonly case: Case
-  readonly side: string
-  readonly target: LoadTarget
-  readonly pids: readonly number[]
-  readonly records: number
-  /** Measured rounds count from 1. The rounds of the warm-up have lower numbers. */
-  readonly round: number
-}
+/** Work that follows the last response, such as the write of the third copy, belongs to the step. */
+const SETTLE_MS = 200
+const DIRTY_KIB_MAX = 512 * 1024
 
-/** Work that follows the last response, such as the PUT to the third bucket, belongs to the step. */
-const SETTLE_MS = 100
-const ROUNDS = 3
+let topics = 0
 
-export async function measureStep(plan: Plan, turn: Turn, step: Step): Promise<Sample> {
-  const { target, pids, records, side } = turn
-  const isProfiled = plan.profileDir !== undefined && side === WORKING_TREE && turn.round === 1
-  const profile = isProfiled ? `${plan.profileDir}/${turn.case.name}-${step}` : undefined
-  const wrapper = profile === undefined ? [] : profilerCommand(profile, pids)
-  for (const pid of pids) resetPeakResident(pid)
-  const readUsage = startUsageMeter(pids)
-  const load =
-    step === "produce"
-      ? await runLoad("produce", { ...target, ...turn.case.producer, records }, wrapper)
-      : await runLoad("consume", { ...target, records }, wrapper)
-  await sleep(SETTLE_MS)
-  const usage = { ...readUsage(), peakRssMiB: Math.max(...pids.map(peakResidentMiB)) }
-  if (profile !== undefined) await printProfile(profile, load.wireBytes)
-  return { case: turn.case.name, side, step, load, ...usage }
-}
+/** Writes a new topic, reads it, and deletes it. Measured rounds count from 1. */
+export async function takeTurn(plan: Plan, each: Case, side: Side, round: number): Promise<Sample[]> {
+  await writeBackDirtyPages(plan.dir)
+  const topic = `bench-${topics++}`
+  const targets = side.brokers.slice(0, each.regions).map((brokers) => ({ brokers, topic, caFile: side.caFile }))
+  const share = Math.ceil(each.records / each.regions)
+  const producer = { ...each.producer, records: share, rate: (each.rate ?? 0) / each.regions }
+  let megabytes = 0
 
-/**
- * Runs the plan's rounds and returns their number. Unless the plan fixes it, a round starts only if it fits in the
- * time.
- */
-export async function runRounds(plan: Plan, endMs: number, run: (round: number) => Promise<void>): Promise<number> {
-  for (let round = 1; ; round++) {
-    const startedMs = performance.now()
-    await run(round)
-    const nextEndMs = 2 * performance.now() - startedMs
-    if (round === (plan.rounds ?? ROUNDS) || (plan.rounds === undefined && nextEndMs > endMs)) return round
+  const produce = async (wrapper: readonly string[]): Promise<LoadReport[]> => {
+    const reports = await Promise.all(
+      targets.map((to, at) => runLoad("produce", { ...to, ...producer }, at ? [] : wrapper))
+    )
+    megabytes = sumOf(reports, ({ wireBytes }) => wireBytes) / 1e6
+    return reports
   }
+  const consume = (wrapper: readonly string[]): Promise<LoadReport[]> =>
+    Promise.all(
+      targets.map((from, at) =>
+        runLoad("consume", { ...from, group: `${topic}-${at}`, records: share * each.regions }, at ? [] : wrapper)
+      )
+    )
+  const both: typeof consume = async (wrapper) => (await Promise.all([produce([]), consume(wrapper)])).flat()
+
+  const measure = async (step: Step, runClients: typeof consume): Promise<Sample> => {
+    const isProfiled = plan.profileDir !== undefined && side.name === WORKING_TREE && round === 1
+    const profile = isProfiled ? join(plan.profileDir, `${each.name}-${step}`) : undefined
+    const [readUsage, readBuckets, readDatabase] = [
+      startUsageMeter(side.pids),
+      startMeter(side.bucketPid),
+      startMeter(side.databasePid)
+    ]
+    const reports = await runClients(profile === undefined ? [] : profilerCommand(profile, side.pids))
+    await sleep(SETTLE_MS)
+    const usage = { ...readUsage(), bucketMs: readBuckets(), databaseMs: readDatabase() }
+    if (profile !== undefined) await printProfile(profile, megabytes * 1e6)
+    const clients = {
+      seconds: Math.max(...reports.map(({ seconds }) => seconds)),
+      clientMs: sumOf(reports, ({ cpuSeconds }) => cpuSeconds * 1_000),
+      requests: sumOf(reports, ({ requests }) => requests.count)
+    }
+    return { case: each.name, side: side.name, step, megabytes, ...usage, ...clients }
+  }
+
+  await runLoad("create", { ...targets[0]!, partitions: each.partitions })
+  const samples =
+    each.rate === undefined
+      ? [await measure("produce", produce), await measure("consume", consume)]
+      : [await measure("both", both)]
+  await runLoad("delete", targets[0]!)
+  return samples
 }
+
+/** Returns a function that reports the CPU time in ms that a server and its children have used since this call. */
+function startMeter(pid: number | undefined): () => number {
+  const readMs = (): number => (pid === undefined ? 0 : familyCpuSeconds(pid) * 1_000)
+  const beforeMs = readMs()
+  return () => readMs() - beforeMs
+}
+
+/** Otherwise the kernel would start to write the files of earlier turns to disk in the middle of this one. */
+async function writeBackDirtyPages(dir: string): Promise<void> {
+  const dirtyKiB = Number(/^Dirty:\s+(\d+)/m.exec(readFileSync("/proc/meminfo", "utf8"))![1])
+  if (dirtyKiB > DIRTY_KIB_MAX) await run("sync", ["--file-system", dir], { deadlineMs: 120_000 })
+}
+
+export const sumOf = <T>(items: readonly T[], valueOf: (item: T) => number): number =>
+  items.reduce((total, item) => total + valueOf(item), 0)
 
 export type Figure = (sample: Sample) => number
 
-export const megabytesPerSecond: Figure = ({ load }) => load.megabytesPerSecond
-export const cpuMsPerMegabyte: Figure = ({ cpuMs, load }) => (cpuMs * 1e6) / load.bytes
-export const cpuMsPerWireMegabyte: Figure = ({ cpuMs, load }) => (cpuMs * 1e6) / load.wireBytes
-export const mainThreadPercent: Figure = ({ mainThreadMs, cpuMs }) => (100 * mainThreadMs) / cpuMs
+/** The JVM's compiler threads are left out, because they would be idle on a broker that has run for hours. */
+export const cpuMsPerMegabyte: Figure = ({ cpuMs, compilerMs, megabytes }) => (cpuMs - compilerMs) / megabytes
 
 export type Selection = Pick<Sample, "case" | "side" | "step">
 
-export const select = (samples: readonly Sample[], wanted: Selection): Sample[] =>
-  samples.filter((each) => each.case === wanted.case && each.side === wanted.side && each.step === wanted.step)
-
 /** Returns the median over the rounds, or NaN if the selection was not measured. */
 export const medianOf = (samples: readonly Sample[], wanted: Selection, figure: Figure): number =>
-  exactMedian(select(samples, wanted).map(figure))
+  exactMedian(
+    samples
+      .filter((each) => each.case === wanted.case && each.side === wanted.side && each.step === wanted.step)
+      .map(figure)
+  )

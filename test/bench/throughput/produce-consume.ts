@@ -1,51 +1,66 @@
 /**
- * Measures throughput and the servers' CPU time for each MB, with a client that leaves most of the CPU to the servers.
+ * Measures the CPU time that three agents and three Kafka brokers need for the same job.
  *
- * comparison.ts compares a playground with one and with three Kafka nodes. production.ts measures one agent with TLS,
- * compressed batches and HTTPS buckets. test/bench/README.md describes the method, the flags and the columns.
+ * The sides run at the same time, and take turns. Kafka runs through all cases, because its JIT compiler needs long to
+ * warm up. test/bench/README.md describes the method, the flags and the columns.
  */
 import { kafkaMissing } from "../../peers/apache-kafka/installation.ts"
+import { micromambaMissing } from "../../peers/conda-programs.ts"
 import { franzGoMissing } from "../../peers/franz-go/franz-go.ts"
 import { installLoad } from "../../peers/load/load.ts"
+import { postgresMissing } from "../../peers/postgres/postgres.ts"
 import { type Benchmark } from "../benchmark.ts"
-import { CASE_NAMES, makePlan, type Plan } from "./cases.ts"
-import { measureComparisons, measureThreeNodes } from "./comparison.ts"
-import { measureProduction } from "./production.ts"
-import { figuresOf, ratiosOf } from "./report.ts"
+import { type Case, CASES, makePlan, type Plan } from "./cases.ts"
+import { type Sample, sumOf, takeTurn } from "./measure.ts"
+import { figuresOf, printSamples } from "./report.ts"
+import { type Side, startKafkaSide, startMeridianSide } from "./sides.ts"
 import { printTargets } from "./targets.ts"
 
-/** Cases have fewer rounds if the run would otherwise take longer than this. */
-const RUN_MS = 275_000
-/** These parts of the time are reserved for the later phases. */
-const PRODUCTION_MS = 65_000
-const THREE_NODES_MS = 55_000
+/** A side is warm when a turn needs at least this share of the previous turn's CPU time, including the compilers. */
+const WARM_SHARE = 0.9
+const WARM_UP_TURNS_MAX = 6
 
 export const produceConsume: Benchmark = {
   name: "produce-consume",
   // Without Kafka, the benchmark still measures Meridian.
   needsKafka: false,
-  missing: franzGoMissing,
+  missing: async () => micromambaMissing() ?? postgresMissing() ?? (await franzGoMissing()),
   run: async (options) => {
     if (options.cases?.includes("list")) {
-      console.log(`  ${CASE_NAMES.join("\n  ")}`)
+      for (const { name } of CASES) console.log(`  ${name}`)
       return {}
     }
-    const plan = await withoutMissingKafka(await makePlan(options))
+    const plan = await makePlan(options)
     await installLoad()
-    console.log(`  Each turn has ${plan.records} records of 1 KiB. With merge.delay.ms=0, agents do not merge.`)
     for (const { name, flags } of plan.builds) console.log(`  ${name}: ${flags.join(" ")}`)
-    const endMs = performance.now() + RUN_MS
-    const productionEndMs = endMs - (plan.comparisons.length > 0 && plan.kafkaNodes.includes(3) ? THREE_NODES_MS : 0)
-    const samples = await measureComparisons(plan, productionEndMs - (plan.productions.length > 0 ? PRODUCTION_MS : 0))
-    samples.push(...(await measureProduction(plan, productionEndMs)))
-    samples.push(...(await measureThreeNodes(plan, samples, endMs)))
-    return { ...ratiosOf(samples, plan), rows: figuresOf(samples), targets: printTargets(samples, plan) }
+    const missing = plan.hasKafka ? await kafkaMissing() : "--no-kafka was given"
+    if (missing !== undefined) console.log(`  Kafka is left out: ${missing}`)
+    await using kafka = missing === undefined ? await startKafkaSide(plan) : undefined
+    const samples: Sample[] = []
+    for (const [storage, cases] of Map.groupBy(plan.cases, (each) => each.storage)) {
+      await using started = new AsyncDisposableStack()
+      const sides = kafka === undefined ? [] : [kafka]
+      for (const build of plan.builds) sides.push(started.use(await startMeridianSide(plan, build, storage)))
+      for (const each of cases) samples.push(...(await measureCase(plan, each, sides)))
+    }
+    return { rows: figuresOf(samples), targets: printTargets(samples, plan) }
   }
 }
 
-async function withoutMissingKafka(plan: Plan): Promise<Plan> {
-  const missing = plan.comparisons.length > 0 && plan.kafkaNodes.length > 0 ? await kafkaMissing() : undefined
-  if (missing === undefined) return plan
-  console.log(`  Kafka is left out: ${missing}`)
-  return { ...plan, kafkaNodes: [] }
+async function measureCase(plan: Plan, each: Case, sides: readonly Side[]): Promise<Sample[]> {
+  for (const side of sides) await warmUp(plan, each, side)
+  const samples: Sample[] = []
+  for (let round = 1; round <= plan.rounds; round++)
+    for (const side of sides) samples.push(...(await takeTurn(plan, each, side, round)))
+  printSamples(samples, plan.rounds)
+  return samples
+}
+
+async function warmUp(plan: Plan, each: Case, side: Side): Promise<void> {
+  let previousMs = Infinity
+  for (let turn = 0; turn < (plan.quick ? 0 : WARM_UP_TURNS_MAX); turn++) {
+    const usedMs = sumOf(await takeTurn(plan, each, side, 0), ({ cpuMs }) => cpuMs)
+    if (usedMs >= WARM_SHARE * previousMs) return
+    previousMs = usedMs
+  }
 }

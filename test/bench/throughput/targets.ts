@@ -1,89 +1,41 @@
-/**
- * The performance targets that this benchmark can check. Each is a ratio within one run, and a median over the cases.
- */
-import { exactMedian, type Figures, printTable, rounded } from "../benchmark.ts"
+/** The performance targets that this benchmark checks. Each is a ratio of CPU times within one run. */
+import { type Figures, printTable, rounded } from "../benchmark.ts"
 import { WORKING_TREE } from "./builds.ts"
-import { type Case, type Plan } from "./cases.ts"
-import {
-  cpuMsPerMegabyte,
-  type Figure,
-  mainThreadPercent,
-  medianOf,
-  megabytesPerSecond,
-  type Sample,
-  type Selection,
-  type Step
-} from "./measure.ts"
-import { kafkaSide, shown } from "./report.ts"
+import { type Plan } from "./cases.ts"
+import { cpuMsPerMegabyte, medianOf, type Sample, type Step, sumOf } from "./measure.ts"
+import { shown } from "./report.ts"
+import { KAFKA } from "./sides.ts"
 
-interface Target {
-  readonly name: string
-  readonly bound: readonly ["at least" | "at most", number]
-  readonly cases: readonly Case[]
-  readonly step: Step
-  readonly figure: Figure
-  /**
-   * Selects the baseline row, whose figure divides the working tree's. Without it, the bound applies to the figure
-   * itself.
-   */
-  readonly beside?: (row: Selection) => Selection
-}
+type Target = readonly [name: string, measured: number, max: number]
 
-const PRODUCTION_STEPS = ["produce", "consume-cold", "consume-warm"] as const
-
-const onSide = (side: string) => (row: Selection) => ({ ...row, side })
-const inPlaintext = (row: Selection): Selection => ({ ...row, case: row.case.replace("production", "plaintext") })
-
-function targetsOf({ comparisons, productions }: Plan): Target[] {
-  const rate = { cases: comparisons, figure: megabytesPerSecond, beside: onSide(kafkaSide(1)) }
-  const large = comparisons.filter(({ batches }) => batches === "large-batches")
-  const cpu = { ...rate, cases: large, figure: cpuMsPerMegabyte }
-  const inProduction = (target: Omit<Target, "cases" | "step">): Target[] =>
-    PRODUCTION_STEPS.map((step) => ({ ...target, step, cases: productions.filter(({ hasTls }) => hasTls) }))
-  return [
-    { ...rate, step: "produce", name: "MB/s beside one Kafka node", bound: ["at least", 1] },
-    { ...rate, step: "consume", name: "MB/s beside one Kafka node", bound: ["at least", 1] },
-    {
-      ...rate,
-      step: "produce",
-      name: "MB/s beside three Kafka nodes",
-      bound: ["at least", 3],
-      beside: onSide(kafkaSide(3))
-    },
-    { ...cpu, step: "produce", name: "CPU per MB beside Kafka, large batches", bound: ["at most", 1.3] },
-    { ...cpu, step: "consume", name: "CPU per MB beside Kafka, large batches", bound: ["at most", 2.5] },
-    ...inProduction({
-      name: "TLS MB/s beside plaintext",
-      bound: ["at least", 0.85],
-      figure: megabytesPerSecond,
-      beside: inPlaintext
-    }),
-    ...inProduction({ name: "production CPU on the main thread, %", bound: ["at most", 20], figure: mainThreadPercent })
-  ]
-}
-
-/** Prints the targets for which the run has samples, and counts the others. */
-export function printTargets(samples: readonly Sample[], plan: Plan): Figures {
-  const all = targetsOf(plan).map((target) => ({ ...target, value: valueOf(samples, target) }))
-  const measured = all.filter(({ value }) => !Number.isNaN(value))
-  const rows = measured.map(({ name, step, bound: [relation, limit], value }) => {
-    const isMet = relation === "at least" ? value >= limit : value <= limit
-    return [`${name}: ${step}`, `${relation} ${limit}`, shown(value, 2), isMet ? "met" : "MISSED"]
-  })
+/** Prints the targets for which the run has samples. */
+export function printTargets(samples: readonly Sample[], { cases }: Plan): Figures {
+  const cpuOf = (name: string, side: string, steps: readonly Step[]): number =>
+    sumOf(steps, (step) => medianOf(samples, { case: name, side, step }, cpuMsPerMegabyte))
+  const besideKafka = (name: string, steps: readonly Step[]): number =>
+    cpuOf(name, WORKING_TREE, steps) / cpuOf(name, KAFKA, steps)
+  const producing = (name: string): number => cpuOf(name, WORKING_TREE, ["produce"])
+  const targets = [
+    ...cases.map(({ name, storage, rate }): Target =>
+      storage === "s3"
+        ? [`${name}: the whole job, beside Kafka`, besideKafka(name, rate ? ["both"] : ["produce", "consume"]), 0.5]
+        : [`${name}: consuming, beside Kafka`, besideKafka(name, ["consume"]), 0.6]
+    ),
+    [
+      "producing 16 KiB batches, beside 1 MB batches",
+      producing("4-partitions") / producing("12-partitions"),
+      8 / 3
+    ] as const
+  ].filter(([, measured]) => !Number.isNaN(measured))
   console.log()
-  if (rows.length > 0) printTable([["medians over the cases", "target", "measured", ""], ...rows])
-  const others = [...new Set(all.filter((each) => !measured.includes(each)).map(({ name }) => name))]
-  if (others.length > 0) console.log(`  Not measured in this run: ${others.join("; ")}.`)
-  console.log("  The benchmarks `merge`, `latency` and `memory` check the other targets.")
-  return Object.fromEntries(measured.map(({ name, step, value }) => [`${name}: ${step}`, rounded(value)]))
-}
-
-function valueOf(samples: readonly Sample[], { cases, step, figure, beside }: Target): number {
-  const values = cases
-    .map(({ name }) => {
-      const row = { case: name, step, side: WORKING_TREE }
-      return medianOf(samples, row, figure) / (beside === undefined ? 1 : medianOf(samples, beside(row), figure))
-    })
-    .filter((value) => !Number.isNaN(value))
-  return exactMedian(values)
+  printTable([
+    ["CPU time", "measured", "at most", ""],
+    ...targets.map(([name, measured, max]) => [
+      name,
+      shown(measured, 2),
+      shown(max, 2),
+      measured <= max ? "met" : "MISSED"
+    ])
+  ])
+  return Object.fromEntries(targets.map(([name, measured]) => [name, rounded(measured)]))
 }

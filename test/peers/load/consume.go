@@ -1,4 +1,4 @@
-// The consume command. It reads all partitions from offset 0, without a group, and verifies each record.
+// The consume command. It reads all partitions from offset 0, and verifies each record.
 package main
 
 import (
@@ -22,23 +22,32 @@ type consumer struct {
 func consumeCommand(flags *flag.FlagSet) func(*options) any {
 	expected := flags.Int64("records", -1, "fail unless the topic has exactly this many records")
 	follow := flags.Bool("follow", false, "read new records until SIGTERM, and then read to the end")
+	group := flags.String("group", "", "read as the only member of this new group, until -records have arrived")
 	partitionBytes := flags.Int("partition-bytes", 1<<20, "max.partition.fetch.bytes")
 	return func(o *options) any {
 		c := &consumer{meter: meter{apiKey: kmsg.Fetch.Int16()}, verifier: verifier{}}
-		c.client = o.connect(
-			kgo.FetchMaxPartitionBytes(int32(*partitionBytes)),
-			kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-			kgo.WithHooks(&c.meter),
-			kgo.WithPools(&pools{}),
-		)
+		own := []kgo.Opt{kgo.FetchMaxPartitionBytes(int32(*partitionBytes)), kgo.WithHooks(&c.meter), kgo.WithPools(&pools{})}
+		if *group == "" {
+			c.client = o.connect(append(own, kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
+		} else {
+			c.client = o.connect(append(own, kgo.ConsumerGroup(*group))...)
+		}
 		ends := o.endOffsets(c.client)
 		c.positions = make([]int64, len(ends))
-		starts := map[int32]kgo.Offset{}
-		for partition := range ends {
-			starts[int32(partition)] = kgo.NewOffset().At(0)
-		}
 		c.meter.start(o.stall)
-		c.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{o.topic: starts})
+		if *group == "" {
+			starts := map[int32]kgo.Offset{}
+			for partition := range ends {
+				starts[int32(partition)] = kgo.NewOffset().At(0)
+			}
+			c.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{o.topic: starts})
+		} else {
+			defer c.client.Close()
+			c.client.AddConsumeTopics(o.topic)
+			for c.meter.records.Load() < *expected {
+				c.poll(context.Background())
+			}
+		}
 		if *follow {
 			for o.stopped.Err() == nil {
 				c.poll(o.stopped)

@@ -43,7 +43,12 @@ export interface LoadFlags {
     readonly codec?: Codec
     readonly payload?: "random" | "json"
   }
-  readonly consume: { readonly records?: number; readonly follow?: boolean; readonly partitionBytes?: number }
+  readonly consume: {
+    readonly records?: number
+    readonly group?: string
+    readonly follow?: boolean
+    readonly partitionBytes?: number
+  }
 }
 
 /** The result of `produce` and `consume`. It does not include the time that the client needs to start and connect. */

@@ -60,6 +60,8 @@ export interface PostgresServerProcess {
   /** Returns the URL of a database on this server, including the user and password. */
   readonly url: (database?: string) => string
   readonly certificateFile: string
+  /** The main process of a running server. */
+  readonly pid: () => number
   readonly isRunning: () => boolean
   /**
    * Signals all of the server's processes. Otherwise the backends would keep running briefly after the main process is
@@ -112,6 +114,7 @@ export async function startPostgres(options: PostgresOptions): Promise<PostgresS
     folder,
     url: (database = "postgres") => urlOf(server, database),
     certificateFile: join(folder, certificateName),
+    pid: () => server.running!.pid,
     isRunning: () => server.running?.isRunning() ?? false,
     signalAll: (signal) => signalAll(server, signal),
     kill: (signal) => end(server, signal),

@@ -5,7 +5,7 @@
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
 import { prepareBuilds } from "../../bench/throughput/builds.ts"
-import { type ProductionAgent, startProductionAgent } from "../../bench/throughput/production-agent.ts"
+import { type ProductionAgent, startProductionAgent } from "./production-agent.ts"
 import { type LoadFlags, type LoadTarget, startLoad } from "../../peers/load/load.ts"
 import { until } from "../../support/until.ts"
 import { type Metrics } from "../cluster-agent.ts"
@@ -51,7 +51,7 @@ export async function startLoadedCluster(
   return {
     agents,
     faults,
-    target: agents[0]!.target("orders", true),
+    target: agents[0]!.target("orders"),
     [Symbol.asyncDispose]: () => owned.disposeAsync()
   }
 }

@@ -6,7 +6,7 @@
  */
 import { strict as assert } from "node:assert"
 import { MiB } from "#core/model/byte-units.ts"
-import { type ProductionAgent } from "../../bench/throughput/production-agent.ts"
+import { type ProductionAgent } from "./production-agent.ts"
 import { type LoadTarget, runLoad } from "../../peers/load/load.ts"
 import { until } from "../../support/until.ts"
 import { type Context, type SystemTest } from "../system-test.ts"

@@ -1,17 +1,16 @@
 /** One agent as it runs in production: started by its launcher, with a TLS listener and three S3 buckets over HTTPS. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { pathToFileURL } from "node:url"
 import { MiB } from "#core/model/byte-units.ts"
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
-import { type Running, start, stop } from "../../peers/child-process.ts"
+import { start, stop } from "../../peers/child-process.ts"
 import { type LoadTarget } from "../../peers/load/load.ts"
 import { type S3Sink, startS3Sink } from "../../peers/object-stores/s3-sink/s3-sink.ts"
-import { type Agent, agentAt } from "../../system/cluster-agent.ts"
-import { freePorts } from "../../system/harness.ts"
+import { type Agent, agentAt } from "../cluster-agent.ts"
+import { freePorts } from "../harness.ts"
 import { until } from "../../support/until.ts"
-import { type Build } from "./builds.ts"
+import { agentBelow, type Build, launcherArguments } from "../../bench/throughput/builds.ts"
 import { agentArguments } from "../../support/agent-process.ts"
 
 export interface ProductionAgent extends AsyncDisposable {
@@ -19,9 +18,7 @@ export interface ProductionAgent extends AsyncDisposable {
   readonly sink: S3Sink
   readonly pid: () => number
   readonly metrics: Agent["metrics"]
-  readonly target: (topic: string, hasTls: boolean) => LoadTarget
-  /** Replaces the process, which empties the cache. */
-  readonly restart: () => Promise<void>
+  readonly target: (topic: string) => LoadTarget
 }
 
 const READY_DEADLINE_MS = 60_000
@@ -52,17 +49,14 @@ export async function startProductionAgent(
   const place = { config: topologyFile, region: PLAYGROUND_REGIONS[0], ...(sharedSink && { name: build.name }) }
   const args = agentArguments({ ...place, peerPort, httpPort, more: build.flags })
   const env = { ...environment, NODE_EXTRA_CA_CERTS: caFile, SINK_SECRET: "unchecked" }
-  const launch = (): Running => start(process.execPath, launcherArguments(build, args), { cwd: dir, env, logFile })
-  let launcher = launch()
+  const launcher = start(process.execPath, launcherArguments(build, args), { cwd: dir, env, logFile })
   started.defer(() => stop(launcher))
   const pid = (): number => agentBelow(launcher.pid)
   const { http, metrics } = agentAt({ name: build.name, region: 0, httpPort, pid })
-  const untilReady = () =>
-    until(`the agent is ready (see ${logFile})`, READY_DEADLINE_MS, async () => {
-      if (!launcher.isRunning()) throw new Error(`the agent exited:\n${readFileSync(logFile, "utf8").slice(-2_000)}`)
-      return (await http("/ready")).status === 200
-    })
-  await untilReady()
+  await until(`the agent is ready (see ${logFile})`, READY_DEADLINE_MS, async () => {
+    if (!launcher.isRunning()) throw new Error(`the agent exited:\n${readFileSync(logFile, "utf8").slice(-2_000)}`)
+    return (await http("/ready")).status === 200
+  })
 
   const owned = started.move()
   return {
@@ -70,13 +64,7 @@ export async function startProductionAgent(
     sink,
     pid,
     metrics,
-    target: (topic, hasTls) =>
-      hasTls ? { topic, brokers: `127.0.0.1:${tlsPort}`, caFile } : { topic, brokers: `127.0.0.1:${port}` },
-    restart: async () => {
-      await stop(launcher)
-      launcher = launch()
-      await untilReady()
-    },
+    target: (topic) => ({ topic, brokers: `127.0.0.1:${tlsPort}`, caFile }),
     [Symbol.asyncDispose]: () => owned.disposeAsync()
   }
 }
@@ -98,15 +86,3 @@ const topologyOf = (endpoint: string, port: number, tlsPort: number) => ({
   security: { tls: { certificate: "agent.pem", key: "agent.pem" } },
   settings: { "cache.bytes": CACHE_BYTES, "inline.bytes.per.second": 0 }
 })
-
-/** Runs the build's own launcher as an installed package does, so that the agent gets that build's Node flags. */
-export function launcherArguments({ root }: Build, args: readonly string[]): string[] {
-  const launcher = pathToFileURL(join(root, "bin", "launcher", "program.mjs")).href
-  const script = `const { runProgram } = await import(${JSON.stringify(launcher)})
-    process.exitCode = await runProgram(${JSON.stringify(root)}, ${JSON.stringify(args)})`
-  return ["--input-type=module", "--eval", script]
-}
-
-/** Returns the launcher's child process, or the launcher itself if it has replaced itself with the agent. */
-export const agentBelow = (pid: number): number =>
-  Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"), 10) || pid
