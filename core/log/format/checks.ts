@@ -52,9 +52,10 @@ export const assertIdentity = ({ producerId, producerEpoch }: ProducerIdentity):
   )
 }
 
-export const assertOwner = (owner = 0): void => {
-  assert(Number.isInteger(owner) && owner >= 0 && owner < 256 ** OWNER_BYTES, "an owner must fit into 48 bits")
-}
+const OWNERS = 256 ** OWNER_BYTES
+
+export const assertOwner = (owner = 0): void =>
+  assert(Number.isInteger(owner) && owner >= 0 && owner < OWNERS, "an owner must fit into 48 bits")
 
 /**
  * Returns whether the time is in the supported range, in which the difference between two times is an exact integer.

@@ -40,39 +40,36 @@ const writeCommitResult = (writer: EntryWriter, { runs }: CommitSegmentResult, c
   const appendTimeMs = appendTimeOf(command, runs)
   writer.varint(appendTimeMs + 1)
   writer.varint(runs.length)
-  for (const [index, results] of runs.entries()) {
+  runs.forEach((results, index) => {
     const run = command.runs[index]!
-    const baseOffset = results.find(({ result: batchResult }) => batchResult === "accepted")?.baseOffset ?? -1
+    const { timestampType, batches } = run
+    const baseOffset = results.find(isAccepted)?.baseOffset ?? -1
     const excluded = excludedOf(results)
-    const read = resultsOfRun(
-      { timestampType: run.timestampType, batches: run.batches, baseOffset, excluded },
-      appendTimeMs
-    )
+    const read = resultsOfRun({ timestampType, batches, baseOffset, excluded }, appendTimeMs)
     const problem = areSame(read, results) ? runProblem(run, baseOffset, excluded) : "the batches differ"
     if (problem !== undefined) misfit(`run ${index}: ${problem}`)
     writer.varint(baseOffset + 1)
     writeExcluded(writer, excluded)
-  }
+  })
 }
 
-const isTimeCarried = (run: RunSummary, baseOffset: number): boolean =>
-  run.timestampType === "append" && baseOffset >= 0
+const isAccepted = ({ result }: BatchCommitResult): boolean => result === "accepted"
 
 /** Returns the append time, which is the same for all LogAppendTime batches, or -1 if there are none. */
 const appendTimeOf = (command: CommitBatches, runs: CommitSegmentResult["runs"]): number => {
-  for (const [index, run] of command.runs.entries()) {
-    const accepted = runs[index]!.find(({ result: batchResult }) => batchResult === "accepted")
-    if (accepted === undefined || !isTimeCarried(run, accepted.baseOffset)) continue
-    return accepted.appendTimeMs >= 0 ? accepted.appendTimeMs : misfit("a LogAppendTime batch has no append time")
-  }
-  return -1
+  const timed = runs.find(
+    (results, index) => command.runs[index]!.timestampType === "append" && results.some(isAccepted)
+  )
+  if (timed === undefined) return -1
+  const { appendTimeMs } = timed.find(isAccepted)!
+  return appendTimeMs >= 0 ? appendTimeMs : misfit("a LogAppendTime batch has no append time")
 }
 
 const excludedOf = (results: ReadonlyArray<BatchCommitResult>): ReadonlyArray<ExcludedBatch> => {
   const excluded: Array<ExcludedBatch> = []
-  for (const [index, { result: batchResult, baseOffset, appendTimeMs }] of results.entries()) {
-    if (batchResult !== "accepted") excluded.push({ index, result: batchResult, baseOffset, appendTimeMs })
-  }
+  results.forEach(({ result, baseOffset, appendTimeMs }, index) => {
+    if (result !== "accepted") excluded.push({ index, result, baseOffset, appendTimeMs })
+  })
   return excluded
 }
 
@@ -93,7 +90,7 @@ const readCommitResult = (reader: EntryReader, command: CommitBatches): CommitSe
     const excluded = readExcluded(reader, run.batches.length)
     const problem = runProblem(run, baseOffset, excluded)
     if (problem !== undefined) reader.fail(problem)
-    isCarried ||= isTimeCarried(run, baseOffset)
+    isCarried ||= run.timestampType === "append" && baseOffset >= 0
     return resultsOfRun({ timestampType: run.timestampType, batches: run.batches, baseOffset, excluded }, appendTimeMs)
   })
   const hasTime = appendTimeMs >= 0

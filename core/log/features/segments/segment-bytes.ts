@@ -93,43 +93,36 @@ export const readCommit = (reader: EntryReader): CommitSegment => {
 }
 
 export const readRunSummaries = (reader: EntryReader, createdAtMs: number): ReadonlyArray<RunSummary> => {
-  const runs: Array<RunSummary> = []
+  /** The topics that have been read so far. */
   const topicIds: Array<Uuid> = []
   let endBefore = 0
-  for (let left = reader.count("runs", RUN_BYTES_MIN); left > 0; left -= 1) {
-    const run = readRunSummary(reader, topicIds, { endBefore, createdAtMs })
-    endBefore = run.byteOffset + run.byteLength
-    runs.push(run)
+  const readRun = (): RunSummary => {
+    const topic = reader.varint("run's topic")
+    if (topic > topicIds.length) reader.fail(`run's topic ${topic} is not one of ${topicIds.length}`)
+    if (topic === topicIds.length) topicIds.push(reader.uuid("run's topic id"))
+    const topicId = topicIds[topic]!
+    const partition = reader.varint("run's partition")
+    const byteOffset = endBefore + reader.signed("run's byte offset")
+    const byteLength = reader.varint("run's byte length")
+    endBefore = byteOffset + byteLength
+    const crc = reader.u32("run's crc")
+    const flags = reader.u8("run's flags")
+    if ((flags & ~(RUN_APPEND_TIME | RUN_COPIED | RUN_FORWARDED | RUN_CARRIED)) !== 0)
+      reader.fail(`run's flags ${flags} are unknown to this release`)
+    const timestampType = (flags & RUN_APPEND_TIME) === 0 ? "create" : "append"
+    const batches = readBatches(reader, createdAtMs)
+    const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches } as const
+    if ((flags & (RUN_COPIED | RUN_CARRIED)) === RUN_CARRIED) {
+      const step = carryStepField.read(reader, [])
+      return {
+        ...run,
+        carried: (flags & RUN_FORWARDED) === 0 ? step : { ...step, sequences: readForwarded(reader, 0) }
+      }
+    }
+    if ((flags & RUN_COPIED) === 0) return run
+    return { ...run, copied: readCopied(reader, (flags & RUN_FORWARDED) !== 0) }
   }
-  return runs
-}
-
-const readRunSummary = (
-  reader: EntryReader,
-  /** The topics that have been read so far. A new topic is appended. */
-  topicIds: Array<Uuid>,
-  before: { readonly endBefore: number; readonly createdAtMs: number }
-): RunSummary => {
-  const topic = reader.varint("run's topic")
-  if (topic > topicIds.length) reader.fail(`run's topic ${topic} is not one of ${topicIds.length}`)
-  if (topic === topicIds.length) topicIds.push(reader.uuid("run's topic id"))
-  const topicId = topicIds[topic]!
-  const partition = reader.varint("run's partition")
-  const byteOffset = before.endBefore + reader.signed("run's byte offset")
-  const byteLength = reader.varint("run's byte length")
-  const crc = reader.u32("run's crc")
-  const flags = reader.u8("run's flags")
-  if ((flags & ~(RUN_APPEND_TIME | RUN_COPIED | RUN_FORWARDED | RUN_CARRIED)) !== 0)
-    reader.fail(`run's flags ${flags} are unknown to this release`)
-  const timestampType = (flags & RUN_APPEND_TIME) === 0 ? "create" : "append"
-  const batches = readBatches(reader, before.createdAtMs)
-  const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches } as const
-  if ((flags & (RUN_COPIED | RUN_CARRIED)) === RUN_CARRIED) {
-    const step = carryStepField.read(reader, [])
-    return { ...run, carried: (flags & RUN_FORWARDED) === 0 ? step : { ...step, sequences: readForwarded(reader, 0) } }
-  }
-  if ((flags & RUN_COPIED) === 0) return run
-  return { ...run, copied: readCopied(reader, (flags & RUN_FORWARDED) !== 0) }
+  return reader.list("runs", RUN_BYTES_MIN, readRun)
 }
 
 const FLAG_APPEND_TIME = 1
@@ -220,36 +213,26 @@ export const readCommittedRuns = (
   createdAtMs: number,
   topicIds: ReadonlyArray<Uuid>
 ): Array<CommittedRun> => {
-  const runs: Array<CommittedRun> = []
   let endBefore = 0
-  for (let left = reader.count("runs", 10); left > 0; left -= 1) {
-    const run = readCommittedRun(reader, topicIds, { endBefore, createdAtMs })
-    endBefore = run.byteOffset + run.byteLength
-    runs.push(run)
+  const readRun = (): CommittedRun => {
+    const topicId = readRef(reader, topicIds, "run's topic")
+    const partition = reader.varint("run's partition")
+    const byteOffset = endBefore + reader.signed("run's byte offset")
+    if (byteOffset < 0) reader.fail("run's byte offset is below zero")
+    const byteLength = reader.varint("run's byte length")
+    endBefore = byteOffset + byteLength
+    const crc = reader.u32("run's crc")
+    const flags = reader.u8("run's flags")
+    if ((flags & ~FLAGS_KNOWN) !== 0) reader.fail(`run's flags ${flags} are unknown to this release`)
+    const timestampType: CommittedRun["timestampType"] = (flags & FLAG_APPEND_TIME) === 0 ? "create" : "append"
+    const baseOffset = reader.varint("run's base offset") - 1
+    const batches = readBatches(reader, createdAtMs)
+    const excluded = (flags & FLAG_EXCLUDED) === 0 ? [] : readExcluded(reader, batches.length)
+    const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches, baseOffset, excluded }
+    if ((flags & (FLAG_COPIED | FLAG_FORWARDED)) === FLAG_FORWARDED)
+      return { ...run, carriedSequences: readForwarded(reader, baseOffset) }
+    if ((flags & FLAG_COPIED) === 0) return run
+    return { ...run, copied: readCopied(reader, (flags & FLAG_FORWARDED) !== 0) }
   }
-  return runs
-}
-
-const readCommittedRun = (
-  reader: EntryReader,
-  topicIds: ReadonlyArray<Uuid>,
-  before: { readonly endBefore: number; readonly createdAtMs: number }
-): CommittedRun => {
-  const topicId = readRef(reader, topicIds, "run's topic")
-  const partition = reader.varint("run's partition")
-  const byteOffset = before.endBefore + reader.signed("run's byte offset")
-  if (byteOffset < 0) reader.fail("run's byte offset is below zero")
-  const byteLength = reader.varint("run's byte length")
-  const crc = reader.u32("run's crc")
-  const flags = reader.u8("run's flags")
-  if ((flags & ~FLAGS_KNOWN) !== 0) reader.fail(`run's flags ${flags} are unknown to this release`)
-  const timestampType = (flags & FLAG_APPEND_TIME) === 0 ? "create" : "append"
-  const baseOffset = reader.varint("run's base offset") - 1
-  const batches = readBatches(reader, before.createdAtMs)
-  const excluded = (flags & FLAG_EXCLUDED) === 0 ? [] : readExcluded(reader, batches.length)
-  const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches, baseOffset, excluded } as const
-  if ((flags & (FLAG_COPIED | FLAG_FORWARDED)) === FLAG_FORWARDED)
-    return { ...run, carriedSequences: readForwarded(reader, baseOffset) }
-  if ((flags & FLAG_COPIED) === 0) return run
-  return { ...run, copied: readCopied(reader, (flags & FLAG_FORWARDED) !== 0) }
+  return reader.list("runs", 10, readRun)
 }
