@@ -54,6 +54,16 @@ const WRITE_SETTINGS = {
       "How many segments an agent may close early for producers that are blocked on them, in percent of the rate " +
       "that flush.interval.ms and put.budget.per.second allow. These segments cost additional PUTs."
   }),
+  flushRunsPerSecond: integer({
+    name: "flush.runs.per.second",
+    unit: "count",
+    defaultValue: 50_000,
+    min: 1,
+    max: 10_000_000,
+    doc:
+      "While the cluster commits more runs per second than this, agents write segments less often, which makes fewer " +
+      "runs. At 1.5 times this rate, they write one per second, except for full segments and those of flush.early.percent."
+  }),
   inlineBytesPerSecond: integer({
     name: "inline.bytes.per.second",
     unit: "bytes",

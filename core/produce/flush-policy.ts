@@ -1,5 +1,7 @@
 /** The rules that delay or hasten a segment which is not full [pure] (docs/internals/decisions/0002). */
+import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
+import { RateMeter } from "#core/model/rate-meter.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { produceLimits } from "./limits.ts"
 
@@ -36,6 +38,27 @@ export class PutBudget {
   /** Takes a token. It must be called for each segment, whether or not the segment is full. */
   take(nowMs: number): void {
     this.#bucket?.takeAvailable(1, nowMs)
+  }
+}
+
+/**
+ * Lengthens the time between segments while the whole cluster commits too many runs. A busy partition makes one run in
+ * each segment, so fewer segments mean less work for the sequencer and for every agent that applies the log.
+ *
+ * All agents see the same log, so they derive the same interval without exchanging a message. The interval rises with
+ * the excess, and the rate of runs falls with the interval, until the two balance.
+ */
+export class RunPace {
+  readonly #runs = new RateMeter(produceLimits.runRateHorizonMs)
+
+  noteApplied({ effects }: Pick<AppliedEntry, "effects">, nowMs: number): void {
+    for (const effect of effects) if (effect.kind === "segment-committed") this.#runs.add(effect.runs.length, nowMs)
+  }
+
+  /** Returns the minimum time between two segments that are not full. It is 0 up to `runsPerSecond`. */
+  intervalMs(runsPerSecond: number, nowMs: number): number {
+    const excess = Math.max(0, this.#runs.perSecond(nowMs) / runsPerSecond - 1)
+    return produceLimits.pacedIntervalMaxMs * Math.min(1, excess / produceLimits.runRateExcessMax)
   }
 }
 

@@ -86,6 +86,11 @@ export const produceLimits = {
   earlyBudgetSavedMs: 60_000,
   /** A segment is closed early only if that saves this fraction of the time between two regular segments. */
   earlyGainMin: 0.2,
+  /** The flush interval grows to this time when the rate of runs exceeds `flush.runs.per.second` by this fraction. */
+  pacedIntervalMaxMs: 1_000,
+  runRateExcessMax: 0.5,
+  /** That rate is averaged over this time. With a time of only a few intervals, the interval would oscillate. */
+  runRateHorizonMs: 10_000,
   /** The number of times of each step that an agent keeps (write-times.ts). */
   writeTimesKept: 32,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */

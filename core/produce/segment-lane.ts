@@ -25,12 +25,13 @@ import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services
 import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
 import { ruleOf } from "./outcome-rules.ts"
 import { COMMIT_STEP } from "./write-times.ts"
-import { EarlyFlushBudget, type FlushRates, GroupFlush, PutBudget } from "./flush-policy.ts"
+import { EarlyFlushBudget, type FlushRates, GroupFlush, PutBudget, RunPace } from "./flush-policy.ts"
 import { type SealedSegment, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export interface SegmentLaneOptions extends FlushRates {
+  readonly flushRunsPerSecond: number
   readonly segmentBytes: number
   /** How many segments may be in the process of being written or committed at once. */
   readonly segmentsInFlight: number
@@ -75,7 +76,7 @@ export class SegmentLane implements Lane {
   readonly append: Lane["append"] = (batches) => append(this, batches)
   /** The flusher, which must run for as long as the lane is used. */
   readonly run: Effect.Effect<never> = Effect.ensuring(
-    flushForever(this),
+    Effect.scoped(flushForever(this)),
     Effect.sync(() => this.unconfirmed.forEach(releaseBody))
   )
   /** The number of segments that are being written or committed. */
@@ -179,9 +180,12 @@ const take = (lane: SegmentLane): OpenSegment => {
 }
 
 const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
-  const { options, notEmpty, slotFree } = lane
+  const { services, options, notEmpty, slotFree } = lane
   const budget = new PutBudget(options.putBudgetPerSecond)
   const earlyBudget = new EarlyFlushBudget(options, yield* monotonicMs)
+  const pace = new RunPace()
+  const stopPacing = services.log.onApplied((entry) => pace.noteApplied(entry, monotonicMsOf(services.clock)))
+  yield* Effect.addFinalizer(() => Effect.sync(stopPacing))
   let flushedAtMs = Number.NEGATIVE_INFINITY
   let previous: Turn = Deferred.makeUnsafe()
   Deferred.doneUnsafe(previous, Effect.void)
@@ -191,21 +195,23 @@ const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
     const nowMs = yield* monotonicMs
     const intervalLeftMs = flushedAtMs + options.flushIntervalMs - nowMs
     const budgetWaitMs = budget.waitMs(nowMs)
-    const waitMs = Math.max(intervalLeftMs, budgetWaitMs)
+    const paceLeftMs = flushedAtMs + pace.intervalMs(options.flushRunsPerSecond, nowMs) - nowMs
+    const waitMs = Math.max(intervalLeftMs, budgetWaitMs, paceLeftMs)
     const closing = waitMs > 0 ? yield* awaitClosing(lane, earlyBudget, { waitMs, nowMs }) : "regular"
     if (waitMs <= 0 && options.flushIntervalMs === 0) yield* awaitGroup(lane, nowMs)
-    if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) lane.services.metrics.counters.putBudgetWaits++
+    if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) services.metrics.counters.putBudgetWaits++
+    if (paceLeftMs > Math.max(intervalLeftMs, budgetWaitMs)) services.metrics.counters.runRateWaits++
     // Requests that arrive in the same turn of the event loop join the same segment.
     yield* Effect.yieldNow
     flushedAtMs = yield* monotonicMs
     if (closing === "regular") budget.take(flushedAtMs)
-    else lane.services.metrics.counters.segmentsClosedEarly++
+    else services.metrics.counters.segmentsClosedEarly++
     lane.inFlight++
     if (lane.inFlight >= options.segmentsInFlight) slotFree.closeUnsafe()
     const segment = take(lane)
     lane.group.segmentClosed()
     lane.unconfirmed.add(segment)
-    yield* Effect.forkIn(flushInOrder(lane, segment, previous), lane.services.scope, { startImmediately: true })
+    yield* Effect.forkIn(flushInOrder(lane, segment, previous), services.scope, { startImmediately: true })
     previous = segment.submitted
   }
 })

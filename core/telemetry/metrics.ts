@@ -127,6 +127,7 @@ export const COUNTERS = {
     "{segment}",
     "Segments that were closed early for a blocked producer (`flush.early.percent`)."
   ),
+  runRateWaits: spec("meridian_run_rate_waits", "{segment}", "Segments that `flush.runs.per.second` delayed."),
   putBudgetWaits: spec(
     "meridian_put_budget_waits",
     "{segment}",

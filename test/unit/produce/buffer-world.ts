@@ -60,6 +60,7 @@ export const DEFAULTS = {
   flushIntervalMs: 250,
   putBudgetPerSecond: 0,
   flushEarlyPercent: 0,
+  flushRunsPerSecond: 50_000,
   segmentsInFlight: 4,
   inlineBytesPerSecond: 1_000_000,
   inlineBatchesPerSecond: 1_000,
@@ -94,6 +95,7 @@ export const setUp = (options: SetUp) =>
       read: () => Effect.die("not read")
     })
     const state = Object.assign(createLogState(0), { storedTopicById, topicById, formatLevel: 5 })
+    const listeners = new Set<Parameters<CommitLog["Service"]["onApplied"]>[0]>()
     const log = Layer.succeed(CommitLog, {
       submit: ((command: CommitSegment) =>
         Effect.suspend(() => {
@@ -114,7 +116,7 @@ export const setUp = (options: SetUp) =>
       databaseMs: () => LOG_TIME_MS,
       steadyMs: () => LOG_TIME_MS,
       lease: options.lease ?? { isValid: () => true, renew: Effect.void },
-      onApplied: () => () => {}
+      onApplied: (listener) => (listeners.add(listener), () => void listeners.delete(listener))
     })
     const entropy = Layer.succeed(Entropy, { uuid: () => (++ids).toString(16).padStart(32, "0") })
     /** The ids of the segments that were copied into the read cache. */
@@ -148,7 +150,7 @@ export const setUp = (options: SetUp) =>
       commit: step((index) => Deferred.succeed(commits[index]!.done, undefined))
     }
     const committedIds = () => commits.map(({ command }) => command.segmentId)
-    const seen = { state, configs, writes, kept, commits, committedIds }
+    const seen = { state, configs, writes, kept, commits, committedIds, listeners }
     return { ...seen, ...steps, append, place, makeInline, buffer, settle, settleNow, written }
   })
 
