@@ -30,6 +30,7 @@ import { peerBytes } from "./reads/peer-bytes.ts"
 import { returningClients } from "./agent/returning-clients.ts"
 import { scale } from "./scale/scale.ts"
 import { scaleCosts } from "./scale/measure-costs.ts"
+import { runCosts } from "./scale/run-costs.ts"
 import { shareGroups } from "./shares/share-groups.ts"
 import { soak } from "./agent/soak.ts"
 import { takeover } from "./log/takeover.ts"
@@ -70,6 +71,7 @@ const benchmarks: readonly Benchmark[] = [
   agentGroups,
   scale,
   scaleCosts,
+  runCosts,
   soak,
   ...microBenchmarks()
 ]
@@ -82,12 +84,12 @@ async function main(): Promise<number> {
     `  --old-mib N  \`merge\` catches up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and does nothing else`,
     `  --backup-minutes N  \`recovery\` and \`rebuild\` restore this many minutes of data, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    that data has N segments for each second, at most ${segmentRateMax} (default: 12 and 4)`,
-    "  --case NAME  `scale`, `scale-costs`, `produce-consume`, `placement-latency`, `untuned`, `share-groups`, `merge` and `rebuild` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    "  --case NAME  `scale`, `scale-costs`, `run-costs`, `produce-consume`, `placement-latency`, `untuned`, `share-groups`, `merge` and `rebuild` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
     "  --side NAME  `untuned` measures only on kafka, stretched, home or remote, and `placement-latency` on namespaces (its default) or playground (repeatable)",
     "  --seconds N  each measurement of `untuned` or `bill` takes N seconds (default: 20 and 60). `untuned` also accepts --setting",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
-    `  names        ${known.join(", ")} (default: all except bill and soak)\n`,
+    `  names        ${known.join(", ")} (default: all except bill, run-costs and soak)\n`,
     THROUGHPUT_USAGE
   ].join("\n")
   const given = readArguments()

@@ -45,6 +45,7 @@ export class Cluster {
   /** How often each warning and error was logged. */
   readonly warnings = new Map<string, number>()
   readonly counters = {
+    segments: 0,
     runs: 0,
     servedBytes: 0,
     peerBytes: 0,

@@ -1,7 +1,8 @@
 /**
- * Every cost and delay that the simulation assumes. Real code needs no entry here, because it is charged the CPU time
- * that it takes (thread.ts).
+ * Every cost and delay that the simulation assumes. Except for `COMMIT_COSTS`, real code needs no entry here, because
+ * it is charged the CPU time that it takes (thread.ts).
  */
+import { batchCountOf, type CommitSegment } from "#core/log/features/segments/format.ts"
 import { MiB } from "#core/model/byte-units.ts"
 
 /** The CPU time of an agent's main thread, in milliseconds. */
@@ -52,6 +53,32 @@ export const AGENT_COSTS = {
     merge: { mebibyteMs: 1.5, requestMs: 0.064, runMs: 0.018 }
   }
 } as const satisfies Record<string, AgentCosts>
+
+/** The CPU time of an agent's main thread for the commit of a segment, in microseconds. */
+interface CommitCost {
+  readonly segmentMicros: number
+  /** A run with one batch, in a cluster with few and with many partitions. Other sizes are interpolated. */
+  readonly runMicros: readonly [few: number, many: number]
+  readonly furtherBatchMicros: number
+}
+
+const PARTITIONS = { few: 12_000, many: 100_000 }
+
+/**
+ * Measured on real agents with `npm run bench -- run-costs` (run-costs.ts), on an Intel Xeon with Node 26.15, at a
+ * load average of 20 to 30. The costs include everything else that the agents did meanwhile, so they are upper limits.
+ */
+export const COMMIT_COSTS = {
+  sequencer: { segmentMicros: 1_200, runMicros: [6.4, 19], furtherBatchMicros: 3.6 },
+  follower: { segmentMicros: 950, runMicros: [3.1, 9.6], furtherBatchMicros: 1 }
+} as const satisfies Record<string, CommitCost>
+
+export const commitMsOf = (cost: CommitCost, segment: Pick<CommitSegment, "runs">, partitions: number): number => {
+  const runs = segment.runs.length
+  const [few, many] = cost.runMicros
+  const runMicros = few + ((many - few) * Math.max(0, partitions - PARTITIONS.few)) / (PARTITIONS.many - PARTITIONS.few)
+  return (cost.segmentMicros + runMicros * runs + cost.furtherBatchMicros * (batchCountOf(segment) - runs)) / 1_000
+}
 
 /** The part of `merge` that builds the outputs. With directories, the main thread does nothing else after reading. */
 export const BUILD_COST: UnitCost = {

@@ -31,7 +31,7 @@ const IDLE_AGENT_BYTES = 210 * MiB
 
 const simulate = (scenario: Scenario, onProgress: (seconds: number) => void): Outcome => {
   changeLimits(limitsOf(scenario))
-  const simulation = new Simulation(scenario, () => (scenario.realCodeFactor ?? 1) * realCpuMeter())
+  const simulation = new Simulation(scenario, realCpuMeter)
   const timeline = recordTimeline(simulation, onProgress)
   const { database, settings, warnings } = simulation.cluster
   const missingRuns = Math.max(...timeline.map(({ residentRuns }) => residentRuns)) - simulation.log.state.residentRuns

@@ -2,10 +2,12 @@
  * A model of the producers and of an agent's open segment.
  *
  * Each region has idempotent producers that send one batch to every partition in turn, in a random but fixed order, to
- * their leader of the partition in that region. An agent closes a segment at the flush interval or when it is full, and stays
- * within its limits on segments and bytes in flight. Producers never give up. Batches that an agent cannot accept yet
+ * their leader of the partition in that region. An agent closes a segment when it is full, or at the flush interval,
+ * which the product's `RunPace` may lengthen. It stays within its limits on segments and bytes in flight. Producers never give up. Batches that an agent cannot accept yet
  * wait, and are the producers' backlog.
  */
+import { BASE_MIN } from "#core/log/state/producer-id-ranges.ts"
+import { RunPace } from "#core/produce/flush-policy.ts"
 import { assert } from "#core/model/assert.ts"
 import { authoredIdOf } from "#core/segment/segment-id.ts"
 import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
@@ -48,12 +50,20 @@ export class Producers {
   private readonly cluster: Cluster
   private readonly log: SharedLog
   private readonly writers: ReadonlyMap<Agent, SegmentWriter>
-  private producerIds = 0
+  private readonly pace = new RunPace()
+  private producerIds = BASE_MIN
 
   constructor(cluster: Cluster, log: SharedLog) {
     this.cluster = cluster
     this.log = log
     this.writers = new Map(cluster.agents.map((agent) => [agent, new SegmentWriter(cluster, agent, this)]))
+    log.onApplied((entry) => this.pace.noteApplied(entry, cluster.world.nowMs))
+  }
+
+  /** The time between two segments that are not full. */
+  get intervalMs(): number {
+    const { settings, world } = this.cluster
+    return Math.max(settings.flushIntervalMs, this.pace.intervalMs(settings.flushRunsPerSecond, world.nowMs))
   }
 
   /** Connects the producers of a region to the agents that now serve them. */
@@ -82,6 +92,7 @@ export class Producers {
   }
 
   commit(agent: Agent, segment: CommitSegment, done: () => void): void {
+    this.cluster.counters.segments += 1
     this.cluster.counters.runs += segment.runs.length
     this.log.submit(agent, "producing", segment, (result) => {
       const isAccepted = result?.runs.every((batches) => batches.every((batch) => batch.result === "accepted"))
@@ -135,7 +146,7 @@ class SegmentWriter {
   /** Closes a segment if there is room for one, and schedules the next. */
   private readonly flush = (): void => {
     const { world, settings, scenario } = this.cluster
-    const { segmentBytes, segmentsInFlight, requestBytesInFlight, flushIntervalMs } = settings
+    const { segmentBytes, segmentsInFlight, requestBytesInFlight } = settings
     this.isWaitingForRoom =
       this.inFlight.segments >= segmentsInFlight || this.inFlight.bytes + segmentBytes > requestBytesInFlight
     if (this.isWaitingForRoom || !this.agent.thread.isAlive) return
@@ -144,7 +155,8 @@ class SegmentWriter {
     const batches = this.streams.flatMap((stream) => take(stream, Math.ceil(this.waitingIn(stream) * share)))
     if (batches.length > 0) this.write(batches)
     const batchesPerMs = this.streams.reduce((sum, stream) => sum + stream.batchesPerMs, 0)
-    world.after(Math.min(flushIntervalMs, (batchesMax - this.waitingBatches()) / batchesPerMs), undefined, this.flush)
+    const untilFullMs = (batchesMax - this.waitingBatches()) / batchesPerMs
+    world.after(Math.min(this.producers.intervalMs, untilFullMs), undefined, this.flush)
   }
 
   private write(batches: ReadonlyArray<Batch>): void {

@@ -55,6 +55,7 @@ const reportPhase = ({ judged }: Scenario, name: string, snapshots: ReadonlyArra
     isKeepingUp: Number(wall === undefined),
     acknowledgedMegabytes: rounded(rate(({ acknowledgedBytes }) => acknowledgedBytes) / 1e6, 0),
     stallMs: rounded(stallMs, 0),
+    segments: rounded(counted("segments"), 0),
     runs: rounded(counted("runs"), 0),
     sequencerThread: rounded(sequencer.total),
     busiestThread: rounded(busiest.total),
@@ -82,7 +83,10 @@ const reportPhase = ({ judged }: Scenario, name: string, snapshots: ReadonlyArra
   line(`  ${name}`, `seconds ${first.seconds} to ${last.seconds}: ${result}`)
   line("    producers", `${count(figures.acknowledgedMegabytes)} MB/s, the longest stall is ${figures.stallMs} ms`)
   line("    backlogs", `peak in seconds of load (growth): ${peaks.join(", ")}`)
-  line("    sequencer", `${count(figures.runs)} runs/s, ${threadText(sequencer)}`)
+  line(
+    "    sequencer",
+    `${count(figures.runs)} runs/s in ${count(figures.segments)} segments, ${threadText(sequencer)}`
+  )
   line("    busiest", threadText(busiest))
   line(
     "    database",

@@ -34,8 +34,11 @@ export interface Scenario {
   readonly hasSequencerRole: boolean
   readonly memoryBytes: number
   readonly costs: keyof typeof AGENT_COSTS
-  /** The real code is charged this multiple of the CPU time that it takes in the simulation. The default is 1. */
-  readonly realCodeFactor?: number
+  /**
+   * Whether the commits of segments are charged `COMMIT_COSTS`. With many runs, the time that they take in the simulation
+   * would mislead, because they share its heap and its CPU caches with the whole cluster.
+   */
+  readonly hasMeasuredCommits?: boolean
   readonly periods: Periods
   readonly seconds: number
   /** The backlogs fill during this time, so only the time after it is judged. */
@@ -125,15 +128,15 @@ const MANY_BATCHES = {
   youngHeapMiB: undefined,
   agents: 36,
   hasSequencerRole: true,
+  hasMeasuredCommits: true,
   periods: DEFAULT_PERIODS,
   seconds: 80,
   settleSeconds: 24,
   judged: ["producers", "consumers", "resident runs"]
 } as const
 
-/** Every partition gets a batch of 4 KiB from each region in each interval. */
-const busy = (name: string, partitions: number, intervalSeconds: number): Scenario => {
-  const batchBytes = 4 * KiB
+/** Every partition gets a batch from each region in each interval. */
+const busy = (name: string, partitions: number, intervalSeconds: number, batchBytes = 4 * KiB): Scenario => {
   return {
     ...MANY_BATCHES,
     name,
@@ -198,14 +201,24 @@ const lossWith = (agents: number): Scenario => ({
   lossAtSeconds: 100
 })
 
-/**
- * In the simulation, the real code shares its heap and its CPU caches with the whole cluster and the database. With
- * many batches, it then takes two to three times as long as in the benchmark `runs`. These scenarios charge half of
- * that time.
- */
-const HALVED = [...BUSY, PURGE].map((scenario): Scenario => {
-  return { ...scenario, name: `half-${scenario.name}`, realCodeFactor: 0.5 }
-})
+/** Three regions write to every partition in every flush interval, and all settings have their defaults. */
+const CONTINUOUS: Scenario = {
+  ...busy("continuous-12k", 12_000, 0.25, KiB),
+  agents: 48,
+  costs: "threads",
+  seconds: 72,
+  settleSeconds: 32
+}
+
+/** A short merge delay lets the first merge run several times under that load. */
+const CONTINUOUS_MERGING: Scenario = {
+  ...CONTINUOUS,
+  name: "merging-12k",
+  periods: { ...DEFAULT_PERIODS, mergeDelay: 10 },
+  seconds: 120,
+  settleSeconds: 60,
+  judged: USUAL.judged
+}
 
 /** With few partitions and small batches, a run has several batches, unless they go to different agents. */
 const FEW_PARTITIONS = {
@@ -227,7 +240,8 @@ export const EXTRA_SCENARIOS: ReadonlyArray<Scenario> = [
   ...SPREAD,
   ...MATRIX.filter(({ bytesPerSecond }) => bytesPerSecond > GB),
   ...BUSY,
-  ...HALVED,
+  CONTINUOUS,
+  CONTINUOUS_MERGING,
   { ...HOUR, name: "hour-36", agents: 36, costs: "directory", fanOut: 3 },
   { ...HOUR, name: "hour-72" },
   ...[36, 60, 72].map(lossWith),

@@ -5,6 +5,10 @@
  * Applying every entry on every agent would take most of the simulation's own CPU time. All agents therefore share the
  * sequencer's log state, and each of them is charged the time that applying the entry took. They send their commands as
  * bytes, and resend the unanswered ones to a new sequencer.
+ *
+ * With `hasMeasuredCommits`, the commit of a segment is charged the costs of real agents (costs.ts). The sequencer pays
+ * them in one turn, before it returns the entry's results, so the turns that receive, decide and apply such commits are
+ * free. An entry that also has other commands is charged its time in the simulation in addition.
  */
 import { Context, Effect, Layer } from "effect"
 import { CommitLog, unavailable } from "#core/log/commit-log.ts"
@@ -22,13 +26,15 @@ import { TaskServer } from "#core/log/upkeep/task-server.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { EPOCH_MS } from "../../simulation/engine/world.ts"
+import { sumOf } from "./backlogs.ts"
 import { type Agent, type Cluster } from "./cluster.ts"
-import { costOf, MESSAGE_COST } from "./costs.ts"
+import { COMMIT_COSTS, commitMsOf, costOf, MESSAGE_COST } from "./costs.ts"
 import { REGIONS, roundTripMs } from "./regions.ts"
 import { type Activity, Thread } from "./thread.ts"
 
 interface Pending {
   readonly agent: Agent
+  readonly command: SentCommand
   readonly bytes: Buffer
   readonly onReply: (reply: SubmitReply) => void
 }
@@ -44,6 +50,8 @@ export class SharedLog {
   acting: Acting | undefined
   private readonly cluster: Cluster
   private followed!: Followed.FollowedLog["Service"]
+  /** True if a command without a measured cost has reached the sequencer since its last entry. */
+  private hasOtherCommands = false
   private readonly pending = new Set<Pending>()
   private readonly taskServers = new Map<Agent, TaskServer>()
   private readonly listeners = new Map<Agent, Set<(applied: AppliedEntry) => void>>()
@@ -90,6 +98,12 @@ export class SharedLog {
     }
     const store = cluster.database.storeOf(agent, "sequencing")
     const writer = new SlotWriter({ store, entropy: cluster, tail: this.followed.tail })
+    const reserve = writer.reserve.bind(writer)
+    writer.reserve = (...args) => {
+      if (cluster.scenario.hasMeasuredCommits && !this.hasOtherCommands) agent.thread.chargeInstead(0)
+      this.hasOtherCommands = false
+      return reserve(...args)
+    }
     const { flush } = cluster.scenario.periods
     const indexFlusher = flush === undefined ? {} : { maxMs: flush * 1_000 }
     const { retentionCheckMs } = cluster.settings
@@ -114,7 +128,7 @@ export class SharedLog {
     thread.run(activity, () => {
       const onReply = (reply: SubmitReply): void =>
         thread.run(activity, () => done(reply.kind === "result" ? decodeResult(command, reply.result) : undefined))
-      const pending = { agent, bytes: encodeCommand(command), onReply }
+      const pending = { agent, command, bytes: encodeCommand(command), onReply }
       this.pending.add(pending)
       thread.send(() => this.deliver(pending))
     })
@@ -149,9 +163,9 @@ export class SharedLog {
 
   private deliver(pending: Pending): void {
     const { acting } = this
-    const { agent, bytes } = pending
+    const { agent, command, bytes } = pending
     if (acting === undefined || !agent.thread.isAlive) return
-    const { world, counters } = this.cluster
+    const { world, counters, scenario } = this.cluster
     const { thread } = acting.agent
     const oneWayMs = roundTripMs(agent.region, acting.agent.region) / 2
     const respond = (reply: SubmitReply): void => {
@@ -161,16 +175,22 @@ export class SharedLog {
     const stream = { region: agent.region, isRefused: false, waiting: 0, onClose: () => () => {} }
     const submitted = acting.server.submit({ command: bytes, epoch: 0 }, stream)
     counters.logPeerBytes += bytes.length
-    world.after(oneWayMs, undefined, () => {
-      thread.work("sequencing", costOf(MESSAGE_COST, bytes.length, 2, 0))
-      thread.run("sequencing", () => acting.run(Effect.map(submitted, (reply) => thread.send(() => respond(reply)))))
-    })
+    const receive = (): void => {
+      if (scenario.hasMeasuredCommits && command.kind === "commit-segment") {
+        thread.chargeInstead(0)
+      } else {
+        this.hasOtherCommands = true
+        thread.work("sequencing", costOf(MESSAGE_COST, bytes.length, 2, 0))
+      }
+      acting.run(Effect.map(submitted, (reply) => thread.send(() => respond(reply))))
+    }
+    world.after(oneWayMs, undefined, () => thread.run("sequencing", receive))
   }
 
-  /** Measures how long the sequencer takes to apply each row, and charges that time to all other agents. */
+  /** Charges all other agents for each row that the sequencer applies. */
   private shareAppliedRows(): void {
     const { tail } = this.followed
-    const { world, machine } = this.cluster
+    const { world, machine, scenario } = this.cluster
     const applyRows = tail.applyRows.bind(tail)
     let entries: Array<AppliedEntry> = []
     tail.onApplied((applied) => void entries.push(applied))
@@ -180,7 +200,18 @@ export class SharedLog {
       const [applied, sequencer] = [entries, this.acting?.agent]
       entries = []
       if (applied.length === 0) return
-      const costMs = machine.cpuMs() - startMs + costOf(MESSAGE_COST, rows.at(-1)!.entry.length, 1, 0)
+      const ownMs = machine.cpuMs() - startMs + costOf(MESSAGE_COST, rows.at(-1)!.entry.length, 1, 0)
+      const effects = applied.flatMap((entry) => entry.effects).filter(({ kind }) => kind !== "time-passed")
+      const segments = scenario.hasMeasuredCommits
+        ? effects.filter((effect) => effect.kind === "segment-committed")
+        : []
+      const measuredMs = (role: keyof typeof COMMIT_COSTS): number =>
+        sumOf(segments, (segment) => commitMsOf(COMMIT_COSTS[role], segment, scenario.partitions))
+      const hasOnlySegments = segments.length > 0 && segments.length === effects.length
+      if (hasOnlySegments) sequencer?.thread.chargeInstead(0)
+      const charge = (): void => sequencer?.thread.chargeInstead(measuredMs("sequencer"))
+      if (segments.length > 0) sequencer?.thread.run("sequencing", charge)
+      const costMs = measuredMs("follower") + (hasOnlySegments ? 0 : ownMs)
       world.after(0, undefined, () => {
         for (const agent of this.cluster.members) {
           agent.thread.work("applying", agent === sequencer ? 0 : costMs, () => this.notify(agent, applied))

@@ -3,7 +3,7 @@
  * waits in a queue.
  *
  * There are two kinds of work. The product's real code runs in *turns*, and each turn keeps the thread busy for the CPU
- * time that it really took. Modelled work, such as validating a producer's bytes, has only a cost (costs.ts). Each
+ * time that it really took, unless its cost was measured on a real agent (`chargeInstead`). Modelled work, such as validating a producer's bytes, has only a cost (costs.ts). Each
  * activity's modelled work runs in order and in short slices, which alternate with all other work as in Node's event
  * loop.
  */
@@ -47,6 +47,7 @@ export class Thread {
   private readonly steps: Array<() => number> = []
   private readonly jobs = new Map<Activity, Array<Job>>(ACTIVITIES.map((activity) => [activity, []]))
   private readonly outbox: Array<() => void> = []
+  private turnCostMs: number | undefined
 
   constructor(machine: Machine) {
     this.machine = machine
@@ -56,9 +57,15 @@ export class Thread {
   run(activity: Activity, code: () => void): void {
     this.enqueue(() => {
       const startMs = this.machine.cpuMs()
+      this.turnCostMs = undefined
       code()
-      return this.account(activity, this.machine.cpuMs() - startMs)
+      return this.account(activity, this.turnCostMs ?? this.machine.cpuMs() - startMs)
     })
+  }
+
+  /** Charges the current turn this cost, in place of the CPU time that it takes in the simulation. */
+  chargeInstead(costMs: number): void {
+    this.turnCostMs = (this.turnCostMs ?? 0) + costMs
   }
 
   /** Adds modelled work, and calls `done` when the thread has finished it. */

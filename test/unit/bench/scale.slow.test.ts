@@ -3,6 +3,7 @@
  * code is charged no CPU time here, so the results do not depend on the machine.
  */
 import { assert, describe, it } from "@effect/vitest"
+import { COMMIT_COSTS } from "../../bench/scale/costs.ts"
 import { type Scenario, TINY } from "../../bench/scale/scenarios.ts"
 import { limitsOf, Simulation } from "../../bench/scale/simulation.ts"
 import { recordTimeline } from "../../bench/scale/timeline.ts"
@@ -38,6 +39,13 @@ describe("the scale benchmark", () => {
     const { timeline, verdict } = simulate({ agents: 3, bytesPerSecond: 10e9 })
     assert.isBelow(timeline.at(-1)!.seconds, 24)
     assert.match(verdict.wall!, /another agent's thread, mostly producing.*growing: producers/)
+  })
+
+  it("charges the sequencer the measured cost of each commit", () => {
+    const { verdict, timeline } = simulate({ seconds: 8, settleSeconds: 0, judged: [], hasMeasuredCommits: true })
+    const { segmentMicros } = COMMIT_COSTS.sequencer
+    const expected = (timeline.at(-1)!.counters.segments * segmentMicros) / 8e6
+    assert.isAbove(verdict.sequencer.byActivity.sequencing, expected)
   })
 
   it("reports the stall of the producers while the database fails over", () => {
