@@ -12,9 +12,10 @@ import { DeleteAcls } from "#core/protocol/api/31-delete-acls.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { encodeAcl } from "#core/security/rules/acl-codes.ts"
-import { type Acl, type AclFilter, matchesFilter } from "#core/security/rules/acl.ts"
+import { type Acl, type AclFilter, matchesFilter, WILDCARD } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { auditAcls } from "#core/security/authorization/change-audit.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { ACLS_UNCONFIRMED, filterOf, NO_AUTHORIZER } from "#core/security/requests/acl-requests.ts"
 import { defineHandler, onCluster } from "../handler.ts"
@@ -30,14 +31,26 @@ const refused = (outcome: Outcome, { filters }: Request) => ({
   filterResults: filters.map(() => ({ ...outcome, matchingAcls: [] }))
 })
 
-/** Returns a lookup of the ACLs with a filter's resource name or with its principal, whichever are fewer. It keeps their order. */
+const INDEXED = ["resourceName", "principal", "host"] as const
+const sizeOf = (lists: ReadonlyArray<ReadonlyArray<number>>): number => sumOf(lists, ({ length }) => length)
+
+/** Returns a lookup of the ACLs with a filter's resource name, principal or host, whichever are fewest. It keeps their order. */
 const indexCandidates = (all: ReadonlyArray<Acl>): ((filter: AclFilter) => ReadonlyArray<Acl>) => {
-  const byName = Map.groupBy(all, ({ resourceName }) => resourceName)
-  const byPrincipal = Map.groupBy(all, ({ principal }) => principal)
-  return ({ resourceName, patternType, principal }) => {
-    const named = resourceName === null || patternType === "Match" ? all : (byName.get(resourceName) ?? [])
-    const owned = principal === null ? all : (byPrincipal.get(principal) ?? [])
-    return named.length < owned.length ? named : owned
+  const indexes = INDEXED.map((field) => [field, Map.groupBy(all.keys(), (at) => all[at]![field])] as const)
+  const prefixLengths = [
+    ...new Set(all.flatMap((acl) => (acl.patternType === "Prefixed" ? acl.resourceName.length : [])))
+  ]
+  const patternsOf = (name: string) => new Set([name, WILDCARD, ...prefixLengths.map((end) => name.slice(0, end))])
+  return (filter) => {
+    const choices = indexes.flatMap(([field, index]) => {
+      const wanted = filter[field]
+      if (wanted === null) return []
+      const keys = field === "resourceName" && filter.patternType === "Match" ? patternsOf(wanted) : [wanted]
+      return [Array.from(keys, (key) => index.get(key) ?? [])]
+    })
+    const [fewest] = choices.toSorted((left, right) => sizeOf(left) - sizeOf(right))
+    const positions = fewest?.flat().toSorted((left, right) => left - right)
+    return positions?.map((at) => all[at]!) ?? all
   }
 }
 

@@ -64,4 +64,20 @@ describe("the filters of DeleteAcls", () => {
       assert.isAtMost(reads, acls.length + filters.length)
     })
   )
+
+  it.effect.each([
+    { kind: "MATCH", filterAt: (index: number) => filterFor(`topic-${index}.orders`, null, MATCH) },
+    { kind: "a host", filterAt: (index: number) => ({ ...filterFor(null, null, ANY), hostFilter: `10.0.0.${index}` }) }
+  ])("take work in proportion to their matches if they have only $kind", ({ filterAt }) =>
+    Effect.gen(function* () {
+      let reads = 0
+      const acls = Array.from({ length: 250 }, (_, index): Acl => {
+        const acl = { ...aclOf(`topic-${index}.`, "", "Prefixed"), host: `10.0.0.${index}` }
+        return Object.defineProperty(acl, "principal", { get: () => (reads++, "User:a") })
+      })
+      const filters = Array.from({ length: 100 }, (_, index) => filterAt(index))
+      assert.lengthOf((yield* findMatches(acls, { filters }))!.flat(), filters.length)
+      assert.isAtMost(reads, acls.length + filters.length)
+    })
+  )
 })
