@@ -39,11 +39,8 @@ interface Options {
   readonly certainty: Certainty
   readonly listener: string
   readonly access: Access
-  /**
-   * Caches the result for resources that override no config, because all such resources have the same result. The key
-   * is the resource type and the requested config names.
-   */
-  readonly plain: Map<string, Result>
+  /** The results by resource type, requested config names and overrides. Most resources differ in none of these. */
+  readonly results: Map<string, Result>
 }
 
 const failed = ({ resourceType, resourceName }: Resource, errorCode: number, text: string): Result => ({
@@ -72,23 +69,16 @@ const found = (
 const keysOf = ({ configurationKeys }: Resource): ReadonlyArray<string> | null =>
   configurationKeys === null || configurationKeys.length === 0 ? null : configurationKeys
 
-/**
- * Describes a resource. `own` holds the resource's config overrides. If there are none, the cached result is reused.
- */
+/** Describes a resource whose config overrides are `own`. */
 const foundWith = (
   resource: Resource,
   own: ReadonlyMap<string, string>,
   options: Options,
   describeAll: () => ReadonlyArray<ConfigDescription>
 ): Result => {
-  if (own.size > 0) return found(resource, describeAll(), options)
-  const key = JSON.stringify([resource.resourceType, keysOf(resource)])
-  const { resourceType, resourceName } = resource
-  const known = options.plain.get(key)
-  if (known !== undefined) return { ...known, resourceType, resourceName }
-  const first = found(resource, describeAll(), options)
-  options.plain.set(key, first)
-  return first
+  const key = JSON.stringify([resource.resourceType, keysOf(resource), ...own])
+  const result = options.results.getOrInsertComputed(key, () => found(resource, describeAll(), options))
+  return { ...result, resourceName: resource.resourceName }
 }
 
 const describeTopic = (services: AgentServices, resource: Resource, options: Options): Result => {
@@ -191,7 +181,7 @@ export const describeConfigs = defineHandler(DescribeConfigs, PER_RESOURCE, (ser
       certainty: yield* confirmState(services.log),
       listener,
       access,
-      plain: new Map()
+      results: new Map()
     }
     const results: Array<Result> = []
     for (const resource of distinct(request.resources)) {
