@@ -151,7 +151,11 @@ interface State {
 
 const make = Effect.gen(function* () {
   const log = yield* CommitLog
-  const store = yield* MetadataStore
+  const database = yield* MetadataStore
+  const calls = yield* Semaphore.make(fetchLimits.indexPageCallsInFlight)
+  const store: Pick<typeof database, "readIndexPages"> = {
+    readIndexPages: (ranges, purpose) => calls.withPermit(database.readIndexPages(ranges, purpose))
+  }
   const scope = yield* Effect.scope
   const state: State = {
     archived: yield* ArchivedPages,

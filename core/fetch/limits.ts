@@ -9,9 +9,9 @@ export const fetchLimits = {
   stalledBlocksMax: 16_384,
   /** The memory that a decoded page of 256 runs takes. */
   fullIndexPageBytes: 80 * KiB,
-  /** The most concurrent calls that read pages by offset. They leave one connection of their pool free for barriers. */
+  /** The most concurrent calls that read or search pages. They leave one connection of their pool free for barriers. */
   indexPageCallsInFlight: 3,
-  /** The most concurrent calls that search pages by timestamp. With two, one slow call does not delay all searches. */
+  /** How many of those calls may search pages by timestamp. With two, one slow call does not delay all searches. */
   searchCallsInFlight: 2,
   /** After an index page read gets no response from the database, other reads fail immediately for this long. */
   indexPageFailFastMs: 1_000,

@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Exit, Fiber, Layer } from "effect"
 import { TestClock } from "effect/testing"
+import { POOL_SIZES } from "#backends/metadata/call-classes.ts"
 import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { FetchResponseBudget, type ResponseShare } from "#core/fetch/response-budget.ts"
 import { type PlannedFetch, planFetch } from "#core/fetch/fetch-plan.ts"
@@ -131,11 +132,12 @@ const setUp = (options: { readonly isGone?: boolean; readonly firstPage?: IndexP
         page ? [page] : []
       )
     const store = {
-      readIndexPages: (ranges: ReadonlyArray<IndexPageRange>, purpose: string) => {
-        assert.equal(purpose, "request")
-        calls.push(ranges.length)
-        return Effect.forEach(ranges, readRange, { concurrency: "unbounded" })
-      }
+      readIndexPages: (ranges: ReadonlyArray<IndexPageRange>, purpose: string) =>
+        Effect.suspend(() => {
+          assert.equal(purpose, "request")
+          calls.push(ranges.length)
+          return Effect.forEach(ranges, readRange, { concurrency: "unbounded" })
+        })
     } as unknown as MetadataStore["Service"]
     let barriers = 0
     let onBarrier = (): void => {}
@@ -413,6 +415,23 @@ describe("a fetch", () => {
       const { fetchIndexPagesMax } = fetchLimits
       const { calls, served } = yield* planLagging(300, 2)
       assert.deepStrictEqual([calls, served], [[fetchIndexPagesMax, 300 - fetchIndexPagesMax], 300])
+    })
+  )
+
+  it.effect("leaves a connection for barriers while it also searches by timestamp", () =>
+    Effect.gen(function* () {
+      const { pages, calls, settle, start, answer } = yield* setUp()
+      for (let partition = 0; partition < POOL_SIZES.request; partition++) {
+        const { state, dropTo } = makePartition(RUNS, partition)
+        dropTo(30)
+        yield* start(pages.load(state, 0))
+        yield* start(pages.largest(state, 0))
+        yield* settle
+      }
+      assert.lengthOf(calls, POOL_SIZES.request - 1)
+      yield* answer(0, undefined)
+      yield* settle
+      assert.lengthOf(calls, POOL_SIZES.request)
     })
   )
 
