@@ -7,7 +7,7 @@ import { type GroupApi, type GroupClient } from "#core/groups/coordinator/group-
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, type Handler, PER_RESOURCE, type RequiredPermission } from "../handler.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
 import { type Operation, groupResource } from "#core/security/rules/acl.ts"
 import { type Access } from "#core/security/authorization/access.ts"
@@ -94,6 +94,17 @@ export const describingHandler = <const A extends Api, Group extends DescribedGr
       }
     })
   )
+
+/** Returns the result for a consumer group or a share group that cannot be described. */
+export const undescribed = (groupId: string, outcome: Outcome) => ({
+  ...outcome,
+  groupId,
+  groupState: "",
+  groupEpoch: 0,
+  assignmentEpoch: 0,
+  assignorName: "",
+  members: []
+})
 
 /**
  * Sets the client's authorized operations in a group's description. The coordinator reports every operation as

@@ -10,7 +10,7 @@ import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { describeConsumerGroup } from "#core/groups/rules/consumer/consumer-views.ts"
 import { ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-describe.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { describingHandler, withOperations } from "../groups/group-handler.ts"
+import { describingHandler, undescribed, withOperations } from "../groups/group-handler.ts"
 import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/rules/operation-set.ts"
 import { topicResource } from "#core/security/rules/acl.ts"
 
@@ -38,17 +38,8 @@ export const consumerGroupDescribeApi = defineGroupApi({
     (errorCode) => ({ groups: groupIds.map((groupId) => refused(groupId, errorCode)) })
 })
 
-const refused = (groupId: string, errorCode: number): Described => ({
-  errorCode,
-  errorMessage: null,
-  groupId,
-  groupState: "",
-  groupEpoch: 0,
-  assignmentEpoch: 0,
-  assignorName: "",
-  members: [],
-  authorizedOperations: AUTHORIZED_OPERATIONS_UNKNOWN
-})
+const refused = (groupId: string, errorCode: number): Described =>
+  undescribed(groupId, { errorCode, errorMessage: null })
 
 const assignedTopicsOf = ({ members }: Described): ReadonlySet<string> =>
   new Set(

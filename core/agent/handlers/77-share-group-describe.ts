@@ -5,13 +5,13 @@ import { type ShareGroup } from "#core/log/features/shares/format.ts"
 import { shareGroupStateOf } from "#core/log/features/shares/share-table.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { ShareGroupDescribe } from "#core/protocol/api/77-share-group-describe.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { LOG_UNAVAILABLE, SHARE_OUTCOMES } from "#core/groups/shares/share-errors.ts"
 import { partitionsUpTo } from "#core/groups/shares/share-members.ts"
-import { withOperations } from "../groups/group-handler.ts"
+import { undescribed, withOperations } from "../groups/group-handler.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
@@ -24,13 +24,13 @@ export const shareGroupDescribe = defineHandler(
     (request, _context, access) =>
       Effect.map(confirmState(log), (certainty) => ({
         groups: [...new Set(request.groupIds)].map((groupId) => {
-          if (!access.authorize("Describe", groupResource(groupId))) return refused(groupId, GROUP_DENIED)
+          if (!access.authorize("Describe", groupResource(groupId))) return undescribed(groupId, GROUP_DENIED)
           if (groupId === "")
-            return refused(groupId, refusal(errorCodes.INVALID_GROUP_ID, "GroupId must not be empty."))
-          if (certainty === "unconfirmed") return refused(groupId, LOG_UNAVAILABLE)
+            return undescribed(groupId, refusal(errorCodes.INVALID_GROUP_ID, "GroupId must not be empty."))
+          if (certainty === "unconfirmed") return undescribed(groupId, LOG_UNAVAILABLE)
           const group = log.state.shares.group(groupId)
           const described =
-            group === undefined ? refused(groupId, SHARE_OUTCOMES.unknown) : describe(log.state, group, access)
+            group === undefined ? undescribed(groupId, SHARE_OUTCOMES.unknown) : describe(log.state, group, access)
           return described.errorCode === errorCodes.NONE ? withOperations(described, request, access) : described
         })
       }))
@@ -42,7 +42,7 @@ const describe = (state: LogState, group: ShareGroup, access: Access): Described
     group.members.flatMap(({ assigned }) => assigned.flatMap(({ topicId }) => state.topicById(topicId) ?? []))
   )
   if (topics.values().some(({ name }) => !access.authorize("Describe", topicResource(name))))
-    return refused(groupId, TOPIC_DENIED)
+    return undescribed(groupId, TOPIC_DENIED)
   const members = group.members.map((member) => ({
     ...member,
     rackId: member.rackId ?? null,
@@ -65,13 +65,3 @@ const describe = (state: LogState, group: ShareGroup, access: Access): Described
     members
   }
 }
-
-const refused = (groupId: string, outcome: Outcome): Described => ({
-  ...outcome,
-  groupId,
-  groupState: "",
-  groupEpoch: 0,
-  assignmentEpoch: 0,
-  assignorName: "",
-  members: []
-})

@@ -13,7 +13,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { decodeSubscription, encodeAssignment, type Subscription } from "#core/protocol/consumer-protocol.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
-import { CONSUMER_PROTOCOL_TYPE, type GroupsUsage } from "../classic-group.ts"
+import { CONSUMER_PROTOCOL_TYPE } from "../classic-group.ts"
 import { hasProtocols, protocolBytes, protocolsOf } from "../group-member.ts"
 import { type GroupEvent, joinRefusal, syncRefusal } from "../group-event.ts"
 import {
@@ -31,22 +31,18 @@ import {
   isSubscribedOf,
   namesBytes,
   replaceMember,
-  findLimitProblem
+  findLimitProblem,
+  type Heartbeat
 } from "./consumer-heartbeat.ts"
 import { type ClassicSide, type ConsumerMember, newConsumer } from "./consumer-member.ts"
-import { type ConsumerGroupSettings, type GroupTopics, type PartitionsOfTopic } from "./consumer-types.ts"
+import { type GroupTopics, type PartitionsOfTopic } from "./consumer-types.ts"
 import { type TopicPartitions } from "./partitions.ts"
 import { reconcile } from "./reconcile.ts"
-import { reassignIfDue, hasOtherTopics, type KnownTopics } from "./target.ts"
+import { reassignIfDue, hasOtherTopics } from "./target.ts"
 
 const MEMBER_ID_FIRST_VERSION = 4
 
-interface ClassicJoin {
-  readonly event: GroupEvent
-  readonly group: ConsumerGroup
-  readonly usage: Readonly<GroupsUsage>
-  readonly known: KnownTopics
-  readonly settings: ConsumerGroupSettings
+interface ClassicJoin extends Omit<Heartbeat, "request"> {
   readonly request: JoinRequest
 }
 

@@ -31,7 +31,7 @@ export interface Problem {
   readonly message: string
 }
 
-interface Heartbeat {
+export interface Heartbeat {
   readonly event: GroupEvent
   readonly group: ConsumerGroup
   readonly usage: Readonly<GroupsUsage>
