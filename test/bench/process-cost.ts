@@ -30,6 +30,12 @@ export function familyCpuSeconds(pid: number): number {
   return sum(running) + sum(readStat(pid).slice(11, 15).map(Number)) / ticksPerSecond
 }
 
+/** Returns the CPU time of this process's children that have exited. */
+export function childrenCpuSeconds(): number {
+  const fields = readStat(process.pid)
+  return (Number(fields[13]) + Number(fields[14])) / ticksPerSecond
+}
+
 export const residentMiB = (pid: number): number => statusMiB(pid, "VmRSS")
 export const peakResidentMiB = (pid: number): number => statusMiB(pid, "VmHWM")
 

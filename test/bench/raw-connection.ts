@@ -7,6 +7,8 @@
  */
 import { connect, type Socket } from "node:net"
 import { connect as connectTls } from "node:tls"
+import { decodeResponse, encodeRequest } from "#core/protocol/frame.ts"
+import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { int16, int32, string } from "../support/big-endian.ts"
 
 export const produceKey = 0
@@ -102,6 +104,29 @@ export class RawConnection {
     this.waiting.length = 0
     for (const reject of this.failures.splice(0)) reject(error)
   }
+}
+
+export async function withConnection<A>(address: string, use: (connection: RawConnection) => Promise<A>): Promise<A> {
+  const connection = await RawConnection.open(address)
+  try {
+    return await use(connection)
+  } finally {
+    connection.close()
+  }
+}
+
+/** Sends a request of any API with Meridian's codecs, which cost more than a prebuilt frame. */
+export async function send<A extends Api>(
+  connection: RawConnection,
+  api: A,
+  version: number,
+  body: RequestInput<A>,
+  clientId = defaultClientId
+): Promise<ResponseOf<A>> {
+  const request = encodeRequest({ api, version, correlationId: 0, clientId, body })
+  const response = await connection.request(Buffer.concat(request.chunks))
+  // The connection has removed the correlation id.
+  return decodeResponse({ api, version, frame: Buffer.concat([Buffer.alloc(4), response]) }).body
 }
 
 /** One Produce request with acks=all; `batches` are whole record batches, one per partition. */

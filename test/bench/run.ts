@@ -14,6 +14,7 @@ import { parseArgs } from "node:util"
 import { pathToFileURL } from "node:url"
 import { kafkaMissing } from "../peers/apache-kafka/installation.ts"
 import { killAll, run } from "../peers/child-process.ts"
+import { apis } from "./apis/apis.ts"
 import { agentGroups } from "./reads/agent-groups.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures } from "./benchmark.ts"
 import { compaction } from "./storage/compaction.ts"
@@ -61,6 +62,7 @@ const benchmarks: readonly Benchmark[] = [
   mirrorLoad,
   mirrorFeed,
   partitions,
+  apis,
   memory,
   compaction,
   idleConnections,
@@ -84,8 +86,8 @@ async function main(): Promise<number> {
     `  --old-mib N  \`merge\` catches up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and does nothing else`,
     `  --backup-minutes N  \`recovery\` and \`rebuild\` restore this many minutes of data, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    that data has N segments for each second, at most ${segmentRateMax} (default: 12 and 4)`,
-    "  --case NAME  `scale`, `scale-costs`, `run-costs`, `produce-consume`, `placement-latency`, `untuned`, `share-groups`, `merge` and `rebuild` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
-    "  --side NAME  `untuned` measures only on kafka, stretched, home or remote, and `placement-latency` on namespaces (its default) or playground (repeatable)",
+    "  --case NAME  `scale`, `scale-costs`, `run-costs`, `produce-consume`, `placement-latency`, `untuned`, `share-groups`, `merge`, `apis` and `rebuild` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    "  --side NAME  `untuned` measures only on kafka, stretched, home or remote, and `placement-latency` on namespaces (its default) or playground, and `apis` on meridian or kafka (repeatable)",
     "  --seconds N  each measurement of `untuned` or `bill` takes N seconds (default: 20 and 60). `untuned` also accepts --setting",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",

@@ -13,10 +13,8 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { decodeResponse, encodeRequest } from "#core/protocol/frame.ts"
-import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { RawConnection } from "../raw-connection.ts"
+import { type RawConnection, send, withConnection } from "../raw-connection.ts"
 
 export interface Shape {
   readonly topics: number
@@ -33,18 +31,6 @@ const FETCH_BYTES_MAX = 16 * 1024 * 1024
 /** A fetch may return only some of its partitions, so it is repeated for the others, at most this often. */
 const FETCH_ROUNDS_MAX = 1_000
 
-async function send<A extends Api>(
-  connection: RawConnection,
-  api: A,
-  version: number,
-  body: RequestInput<A>
-): Promise<ResponseOf<A>> {
-  const request = encodeRequest({ api, version, correlationId: 0, clientId: "bench", body })
-  const response = await connection.request(Buffer.concat(request.chunks))
-  // The connection has removed the correlation id.
-  return decodeResponse({ api, version, frame: Buffer.concat([Buffer.alloc(4), response]) }).body
-}
-
 function assertNoErrors(
   what: string,
   results: ReadonlyArray<{ readonly errorCode: number }>,
@@ -54,15 +40,6 @@ function assertNoErrors(
   const failed = results.find(({ errorCode }) => errorCode !== 0 && errorCode !== acceptedCode)
   assert.equal(failed, undefined, `${what} failed with error ${failed?.errorCode}`)
   assert.equal(results.length, count, `${what} returned ${results.length} of ${count} results`)
-}
-
-async function withConnection<A>(address: string, use: (connection: RawConnection) => Promise<A>): Promise<A> {
-  const connection = await RawConnection.open(address)
-  try {
-    return await use(connection)
-  } finally {
-    connection.close()
-  }
 }
 
 export class PartitionClient {

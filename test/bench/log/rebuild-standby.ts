@@ -7,15 +7,14 @@
  *
  * npm run bench -- rebuild --case standby-10k [--backup-minutes 1440]
  */
-import { once } from "node:events"
 import { mkdirSync, rmSync } from "node:fs"
-import { type AddressInfo, connect, createServer } from "node:net"
 import { join } from "node:path"
 import { Effect } from "effect"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { delay } from "../../peers/child-process.ts"
 import { makeDatabase, sql, startPostgres } from "../../peers/postgres/postgres.ts"
 import { createTopicOf, idOf } from "../../unit/log/log-builders.ts"
+import { startDelayProxy } from "../delay-proxy.ts"
 import { openHistory, writeRecord, writeTopology } from "./aged-start.bench.ts"
 import { measureCommand, PARTITIONS } from "./recovery.bench.ts"
 import { BUCKETS, MINUTE_MS } from "./written-history.ts"
@@ -28,7 +27,6 @@ export const STANDBY_CASES = {
 
 const ROUND_TRIP_MS = 65
 const HOUR_MS = 60 * MINUTE_MS
-const HOST = "127.0.0.1"
 const SETTINGS = { "merge.delay.ms": 0, "flush.interval.ms": 0, "metadata.standby.required": false }
 const SYNC_CHECKS_MAX = 600
 
@@ -64,16 +62,9 @@ async function startDatabase(dir: string, stack: AsyncDisposableStack): Promise<
   stack.defer(primary.stop)
   const url = await makeDatabase(primary.url())
   let delayMs = 0
-  const proxy = createServer({ noDelay: true }, (near) => {
-    const far = connect({ port: primary.port, host: HOST, noDelay: true })
-    for (const [from, to] of [[near, far] as const, [far, near] as const]) {
-      from.on("data", (piece) => setTimeout(() => to.write(piece), delayMs))
-      from.on("close", () => setTimeout(() => to.end(), delayMs)).on("error", () => to.destroy())
-    }
-  })
-  await once(proxy.listen(0, HOST), "listening")
-  stack.defer(() => void proxy.close())
-  const distantUrl = primary.url().replace(`:${primary.port}/`, `:${(proxy.address() as AddressInfo).port}/`)
+  const distantUrl = primary
+    .url()
+    .replace(`:${primary.port}/`, `:${await startDelayProxy(primary.port, () => delayMs, stack)}/`)
   const distant = { ...primary, url: () => distantUrl }
   stack.defer((await startPostgres({ logFile: join(dir, "standby.log"), primary: distant })).stop)
   await sql(url, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()")
