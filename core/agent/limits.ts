@@ -51,11 +51,6 @@ export const agentLimits = {
   barrierWhileRedirectingMs: 1_000,
   /** How long the first request for a coordinator waits for the creation of `__consumer_offsets`. */
   offsetsTopicWaitMs: 2_000,
-  /**
-   * The number of items that one request changes concurrently. Their commands share a log entry and its round trip. The
-   * limit is an eighth of `limits.commandsUnresolved`, so that a large request leaves room for the agent's other commands.
-   */
-  commandsPerRequest: 128,
   /** The total number of partitions that one request may create, as in Kafka. */
   partitionsPerRequestMax: 10_000,
   /**

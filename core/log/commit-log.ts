@@ -3,7 +3,10 @@
  * for it to catch up.
  */
 import { Context, Effect, Latch, Schema } from "effect"
+import { type Budget } from "#core/model/budget.ts"
+import { withReserved } from "#core/runtime/limiting.ts"
 import { type ResultOf, type SubmittableCommand } from "./format/command.ts"
+import { logLimits } from "./limits.ts"
 import { type LogState, type AppliedEntry } from "./state/log-state.ts"
 import { hasRoomFor, NO_LIMITS, type StateLimits, type StateSize } from "./state/state-size.ts"
 
@@ -92,6 +95,18 @@ export const unavailable = (outcome: "definite" | "indefinite", cause: unknown):
 
 export const withOutcome = ({ reason, cause }: CommitLogError, outcome: "definite" | "indefinite"): CommitLogError =>
   new CommitLogError({ reason, outcome, cause })
+
+const IsListItem = Context.Reference<boolean>("meridian/core/log/IsListItem", { defaultValue: () => false })
+
+/** Changes the items of a request concurrently, so that their commands share log entries and round trips. */
+export const changeItems = <A, E>(changes: ReadonlyArray<Effect.Effect<A, E>>): Effect.Effect<Array<A>, E> =>
+  Effect.provideService(Effect.all(changes, { concurrency: logLimits.commandsPerEntry }), IsListItem, true)
+
+/** Makes the commands of `changeItems` wait for the budget, so that they are not refused and leave room for others. */
+export const withItemLimit =
+  (items: Budget, submit: CommitLog["Service"]["submit"]): typeof submit =>
+  (command) =>
+    IsListItem.use((isItem) => (isItem ? withReserved(items, 1, submit(command)) : submit(command)))
 
 /**
  * Waits until the log state meets a condition, which is checked now and after every entry. The wait also ends after

@@ -34,6 +34,8 @@ export const logLimits = {
    */
   commandsPerEntry: 256,
   groupCommandsPerEntry: 2_048,
+  /** The outstanding commands of all list items at an agent. The rest of `limits.commandsUnresolved` is for other commands. */
+  itemCommandsMax: 512,
   /**
    * The time between the INSERTs of entries in flight on a busy log. A command then waits half of it on average.
    * It keeps the rate of entries below `remoteUpdatesPerSecond`.

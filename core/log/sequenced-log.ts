@@ -22,6 +22,7 @@ import {
   expireTransactionalIds
 } from "./upkeep/transaction-expiry.ts"
 import { smallestMemoryOf } from "#core/model/agent-profile.ts"
+import { Budget } from "#core/model/budget.ts"
 import { limits } from "#core/model/limits.ts"
 import { EpochMarker } from "#core/ports/epoch-marker.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
@@ -41,7 +42,7 @@ import { avoidScans, type Barriers } from "./entry-barriers.ts"
 import { logLimits } from "./limits.ts"
 import { makeStateLease, withPinDelay } from "./state-lease.ts"
 import { CommandQueue, type Outcome, SegmentBackPressure } from "./sequencer/command-queue.ts"
-import { CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
+import { CommitLog, type CommitLogError, unavailable, withItemLimit } from "./commit-log.ts"
 import { FollowedLog, guardedLoop } from "./tail/followed-log.ts"
 import { raiseFormat } from "./upkeep/format-raiser.ts"
 import { Broadcaster } from "./sequencer/broadcaster.ts"
@@ -224,10 +225,12 @@ const make = Effect.fnUntraced(function* (
   yield* Effect.forkScoped(guardedLoop(tail, timeouts))
   // This finalizer is added last so that it runs first, because the handover needs the loops above to be still running.
   yield* Effect.addFinalizer(() => failover.leave)
+  const items = new Budget(logLimits.itemCommandsMax)
+  yield* trackLimit("commands", () => Math.max(items.usage, submitter.usage, queue.size / logLimits.commandsQueued))
   return Context.make(CommitLog, {
     ...log,
     stateLimits,
-    submit: withWriteHold(yield* WriteHold, withPinDelay(tail, clock, log.submit))
+    submit: withWriteHold(yield* WriteHold, withPinDelay(tail, clock, withItemLimit(items, log.submit)))
   }).pipe(
     Context.add(SegmentCommits, makeSegmentCommits(segmentSubmitter)),
     Context.add(LogServer, makeLogServer(parts, tasks)),

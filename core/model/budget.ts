@@ -29,6 +29,11 @@ export class Budget {
     return this.#waiters.size
   }
 
+  /** The used part of the budget. All of it counts as used while a reservation waits. */
+  get usage(): number {
+    return this.#waiters.size > 0 ? 1 : this.#held / this.capacity
+  }
+
   /** Whether the amount could be reserved now without exceeding the capacity. */
   hasRoomFor(amount: number): boolean {
     return this.#waiters.size === 0 && this.#held + amount <= this.capacity

@@ -42,7 +42,7 @@ export class RequestBudget {
 
   /** The used part of the fuller of the two pools that produce requests use. */
   get produceUsage(): number {
-    return Math.max(this.#middle.held, this.#large.held) / this.#middle.capacity
+    return Math.max(this.#middle.usage, this.#large.usage)
   }
 
   /** Whether other requests are waiting for the budget that a request of this size and kind uses. */

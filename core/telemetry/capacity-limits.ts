@@ -12,6 +12,8 @@ export interface CapacityLimit {
   readonly title: string
   /** True if the usage changes from moment to moment, so that its average over a minute is reported. */
   readonly isAveraged?: true
+  /** True if clients wait at this limit. Its usage is averaged too, and the status has a problem while it stays reached. */
+  readonly slowsClients?: true
   readonly fix: string
 }
 
@@ -22,25 +24,25 @@ const TABLE = {
   sequencer_thread: {
     scope: "cluster",
     title: "the sequencer's main thread",
-    isAveraged: true,
+    slowsClients: true,
     fix: "run the sequencer on its own agent (--roles sequence), and use larger batches or fewer busy partitions"
   },
   agent_thread: {
     scope: "agent",
     title: "an agent's main thread",
-    isAveraged: true,
+    slowsClients: true,
     fix: "add agents with the same roles to the region, unless the agent is only the sequencer. More cores help only if worker.threads is 0"
   },
   host_cpu: {
     scope: "agent",
     title: "the CPU that an agent gets from its host",
-    isAveraged: true,
+    slowsClients: true,
     fix: "move other processes off the machine, give it more cores, or raise the container's CPU limit"
   },
   worker_threads: {
     scope: "agent",
     title: "an agent's worker threads",
-    isAveraged: true,
+    slowsClients: true,
     fix: "give the agents more cores (and raise worker.threads if it is set), or add agents"
   },
   memory: {
@@ -57,13 +59,13 @@ const TABLE = {
   produce_memory: {
     scope: "agent",
     title: "the memory for produce requests",
-    isAveraged: true,
+    slowsClients: true,
     fix: MORE_MEMORY
   },
   segments_in_flight: {
     scope: "agent",
     title: "the segments in flight",
-    isAveraged: true,
+    slowsClients: true,
     fix: MORE_MEMORY
   },
   segments_at_risk: {
@@ -91,8 +93,20 @@ const TABLE = {
   fetch_memory: {
     scope: "agent",
     title: "the memory for fetch responses",
-    isAveraged: true,
+    slowsClients: true,
     fix: MORE_MEMORY
+  },
+  commands: {
+    scope: "agent",
+    title: "the queue of commands for the log",
+    slowsClients: true,
+    fix: "check the database's write latency, send fewer transactions and administrative changes, or add agents"
+  },
+  client_quotas: {
+    scope: "agent",
+    title: "a client's quota",
+    slowsClients: true,
+    fix: "lower the client's load (meridian clients lists the rates), or raise its quota"
   },
   client_connections: {
     scope: "agent",
@@ -108,7 +122,7 @@ const TABLE = {
   resident_runs: {
     scope: "cluster",
     title: "the runs in memory",
-    isAveraged: true,
+    slowsClients: true,
     fix: "check the database's write latency, give all agents more memory, or raise flush.interval.ms"
   },
   segment_rate: {

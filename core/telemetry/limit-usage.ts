@@ -13,8 +13,12 @@ type ReadUsage = () => number | undefined
 
 /** The number of samples in an average. */
 const SAMPLES_AVERAGED = 60
+/** A limit is saturated once `from` of these samples have had this usage, until fewer than `until` of them have it. */
+const SATURATION = { usage: 0.9, from: 45, until: 30 }
 
 export class LimitUsages {
+  /** The limits that keep slowing clients. */
+  readonly saturated = new Set<LimitName>()
   readonly #tracked = new Map<LimitName, { readonly read: ReadUsage; readonly samples: Array<number> }>()
 
   /** Returns a function that ends the tracking. */
@@ -25,10 +29,13 @@ export class LimitUsages {
 
   sample(isSequencer: boolean): void {
     for (const [name, { read, samples }] of this.#tracked) {
-      const { scope, isAveraged } = CAPACITY_LIMITS[name]
+      const { scope, slowsClients = false, isAveraged = slowsClients } = CAPACITY_LIMITS[name]
       const usage = scope === "agent" || isSequencer ? read() : undefined
       if (usage === undefined || !Number.isFinite(usage)) samples.length = 0
       else if (samples.push(usage) > (isAveraged ? SAMPLES_AVERAGED : 1)) samples.shift()
+      const reached = slowsClients ? samples.filter((each) => each >= SATURATION.usage).length : 0
+      if (reached >= SATURATION.from) this.saturated.add(name)
+      else if (reached < SATURATION.until) this.saturated.delete(name)
     }
   }
 

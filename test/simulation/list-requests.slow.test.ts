@@ -8,15 +8,15 @@ import { measureListRequests } from "./workload/list-requests.ts"
 
 /** A command takes about 220 ms, and a read of the database 80 ms. Each list is long enough to show a low concurrency. */
 it.each([
-  { subject: "topics", size: 512, msMax: 1_700 },
+  { subject: "topics", size: 512, msMax: 1_100 },
   { subject: "configs", size: 128, msMax: 1_300 },
   { subject: "records", size: 200, msMax: 900 },
   { subject: "shares", size: 160, msMax: 1_500 },
   { subject: "transactions", size: 32, msMax: 1_000 }
 ] as const)(
   "every request about $size $subject takes at most $msMax ms",
-  ({ subject, size, msMax }) => {
-    const slow = [...measureListRequests(subject, size)].filter(([, { simulatedMs }]) => simulatedMs > msMax)
+  async ({ subject, size, msMax }) => {
+    const slow = [...(await measureListRequests(subject, size))].filter(([, { simulatedMs }]) => simulatedMs > msMax)
     assert.deepEqual(
       slow.map(([name, { simulatedMs }]) => `${name}: ${Math.round(simulatedMs)} ms`),
       []

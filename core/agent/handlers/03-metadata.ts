@@ -26,7 +26,7 @@
  * clients with the same permissions and routes share a cached response.
  */
 import { Effect, Semaphore } from "effect"
-import { lacksRoomFor } from "#core/log/commit-log.ts"
+import { changeItems, lacksRoomFor } from "#core/log/commit-log.ts"
 import { sizeOfTopic } from "#core/log/state/state-size.ts"
 import { agentLimits } from "../limits.ts"
 import { type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
@@ -150,9 +150,7 @@ const buildTopicResponses = Effect.fnUntraced(function* (
   const certainty = yield* confirmIfMissingOrDenied(services.log, access, "Describe", references)
   const create = services.settings.autoCreateTopics && (context.apiVersion < 4 || request.allowAutoTopicCreation)
   const may = { access, create, certainty, partitionsLeft: agentLimits.partitionsPerRequestMax }
-  const topics = yield* Effect.forEach(references, (reference) => resolveTopic(services, context, reference, may), {
-    concurrency: agentLimits.commandsPerRequest
-  })
+  const topics = yield* changeItems(references.map((reference) => resolveTopic(services, context, reference, may)))
   const topicIds = topics.flatMap((topic) => ("configs" in topic ? [topic.topicId] : []))
   const routes = services.cluster.routesFor(context, topicIds)
   return topics.map((topic) => ("configs" in topic ? described(routes, topic) : topic))

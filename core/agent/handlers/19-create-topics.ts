@@ -12,7 +12,7 @@
  * configs, and then assignments and counts. A name that is listed twice gets a single INVALID_REQUEST.
  */
 import { Effect } from "effect"
-import { lacksRoomFor } from "#core/log/commit-log.ts"
+import { changeItems, lacksRoomFor } from "#core/log/commit-log.ts"
 import { NO_ROOM_FOR_TOPICS, sizeOfTopic } from "#core/log/state/state-size.ts"
 import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
@@ -258,6 +258,6 @@ export const createTopics = defineHandler(CreateTopics, PER_RESOURCE, (services)
         ? Effect.map(create(services, requested, { validateOnly, context }), (response) => shown(response, access))
         : Effect.succeed(refused(name, problem))
     })
-    return { topics: yield* Effect.all(creations, { concurrency: agentLimits.commandsPerRequest }) }
+    return { topics: yield* changeItems(creations) }
   })
 )

@@ -6,11 +6,11 @@
  * segments later. The handler confirms with a log barrier before it reports that a topic does not exist.
  */
 import { Effect } from "effect"
+import { changeItems } from "#core/log/commit-log.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { inSnapshotText } from "../topics/snapshot-holds.ts"
 import { fedBackProblem } from "../topics/mirrored-topics.ts"
@@ -151,10 +151,7 @@ export const deleteTopics = defineHandler(DeleteTopics, PER_RESOURCE, (services)
       context.apiVersion >= 6 ? request.topics : request.topicNames.map(referenceTo)
     // The barrier is needed even if all topics are known, because a name may now belong to a different topic.
     const certainty = yield* confirmState(services.log)
-    const responses = yield* Effect.all(
-      distinct(services, access, references).map((requested) => remove(services, requested, certainty, context)),
-      { concurrency: agentLimits.commandsPerRequest }
-    )
-    return { responses }
+    const deletions = distinct(services, access, references).map((each) => remove(services, each, certainty, context))
+    return { responses: yield* changeItems(deletions) }
   })
 )

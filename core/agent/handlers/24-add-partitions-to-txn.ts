@@ -8,6 +8,7 @@
  * transactional id and the topics, has many transactions, and can verify partitions instead of adding them.
  */
 import { Effect } from "effect"
+import { changeItems } from "#core/log/commit-log.ts"
 import { type Access, FULL_ACCESS } from "#core/security/authorization/access.ts"
 import { ERROR_UNCONFIRMED, errorOfTransactionResult } from "#core/log/kafka-error.ts"
 import { currentProducer } from "#core/log/features/transactions/transaction-rules.ts"
@@ -27,7 +28,6 @@ import {
   repeatedOf
 } from "#core/server/topic-lookup.ts"
 import { confirmIfDenied, confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
-import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
@@ -52,8 +52,8 @@ export const addPartitionsToTxn = defineHandler(AddPartitionsToTxn, PER_RESOURCE
           topicResults
         }))
       )
-      const concurrency = isOrdered ? 1 : agentLimits.commandsPerRequest
-      return { errorCode: errorCodes.NONE, resultsByTransaction: yield* Effect.all(results, { concurrency }) }
+      const resultsByTransaction = yield* isOrdered ? Effect.all(results) : changeItems(results)
+      return { errorCode: errorCodes.NONE, resultsByTransaction }
     }
     const transaction: Transaction = {
       transactionalId: request.v3AndBelowTransactionalId,

@@ -8,6 +8,7 @@
  * A commit marker gets INVALID_REQUEST, because only a producer knows whether its transaction is complete.
  */
 import { Effect } from "effect"
+import { changeItems } from "#core/log/commit-log.ts"
 import { auditChange } from "#core/security/authorization/change-audit.ts"
 import { isValidIdentity } from "#core/log/features/transactions/format.ts"
 import { errorOfAbortMarker } from "#core/log/kafka-error.ts"
@@ -17,7 +18,6 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
-import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 
 type Marker = RequestOf<typeof WriteTxnMarkers>["markers"][number]
@@ -40,7 +40,7 @@ export const writeTxnMarkers = defineHandler(WriteTxnMarkers, PER_RESOURCE, (ser
       }))
     }))
     // The sequencer decides the commands in this order.
-    if (isAllowed) yield* Effect.all(writes, { concurrency: agentLimits.commandsPerRequest, discard: true })
+    if (isAllowed) yield* changeItems(writes)
     return { markers }
   })
 )

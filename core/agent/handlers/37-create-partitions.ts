@@ -6,7 +6,7 @@
  * INVALID_REQUEST.
  */
 import { Effect } from "effect"
-import { lacksRoomFor } from "#core/log/commit-log.ts"
+import { changeItems, lacksRoomFor } from "#core/log/commit-log.ts"
 import { NO_ROOM_FOR_TOPICS } from "#core/log/state/state-size.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
@@ -18,7 +18,6 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { isOwnedHere } from "../topics/mirrored-topics.ts"
 import { brokersProblem } from "../topics/replicas.ts"
-import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { isInBothClusters, mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
@@ -138,6 +137,6 @@ export const createPartitions = defineHandler(CreatePartitions, PER_RESOURCE, (s
       const options = { validateOnly, certainty, actor, isRepeated: repeated.has(name) }
       return Effect.map(grow(services, access, requested, options), (outcome) => ({ name, ...outcome }))
     })
-    return { results: yield* Effect.all(changes, { concurrency: agentLimits.commandsPerRequest }) }
+    return { results: yield* changeItems(changes) }
   })
 )

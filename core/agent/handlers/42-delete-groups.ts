@@ -5,13 +5,13 @@
  * is listed twice gets one result.
  */
 import { Effect } from "effect"
+import { changeItems } from "#core/log/commit-log.ts"
 import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { submitToCoordinator } from "../groups/group-handler.ts"
 import { groupResource } from "#core/security/rules/acl.ts"
 import { authorizeEach } from "#core/security/requests/access-checks.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
-import { agentLimits } from "../limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/security/authorization/change-audit.ts"
@@ -29,7 +29,7 @@ export const deleteGroupsApi = defineGroupApi({
     const deleted = [...new Set(groupsNames)].map((groupId) =>
       Effect.map(remove(groupId), ({ errorCode }) => ({ groupId, errorCode }))
     )
-    return Effect.map(Effect.all(deleted, { concurrency: agentLimits.commandsPerRequest }), (results) => ({ results }))
+    return Effect.map(changeItems(deleted), (results) => ({ results }))
   },
   refusalOf:
     ({ groupsNames }) =>

@@ -5,10 +5,10 @@
  * agent enforces a quota as soon as it has applied the log entry (request-quotas.ts).
  */
 import { Effect } from "effect"
+import { changeItems } from "#core/log/commit-log.ts"
 import { nameOfQuotaEntity, quotaEntityProblem, type QuotaProblem, quotaProblem } from "#core/config/client-quota.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { agentLimits } from "../limits.ts"
 import { type AgentServices, defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
@@ -72,6 +72,6 @@ export const alterClientQuotas = defineHandler(AlterClientQuotas, PERMISSION, (s
         : alter(services, requested, validateOnly ? "validate" : "change", context)
       return Effect.map(outcome, (done) => ({ ...done, entity: requested.entity }))
     })
-    return { entries: yield* Effect.all(alterations, { concurrency: agentLimits.commandsPerRequest }) }
+    return { entries: yield* changeItems(alterations) }
   })
 )

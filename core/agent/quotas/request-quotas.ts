@@ -18,6 +18,7 @@ import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { quotaEntityOf, type QuotaKey, QuotaTable } from "#core/config/client-quota.ts"
 import { limits } from "#core/model/limits.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
+import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { agentLimits } from "../limits.ts"
 
 /** The responses of these APIs count against `consumer_byte_rate`. */
@@ -54,6 +55,8 @@ export const makeRequestQuotas = Effect.fnUntraced(function* (
     return quotas
   }
   const nowMs = (): number => Number(clock.monotonicTimeNanosUnsafe()) / NANOS_PER_MS
+  // The usage is sampled once per second, and most throttle times are shorter than that.
+  yield* trackLimit("client_quotas", () => (quotas.throttledUntilMs > nowMs() - 1_000 ? 1 : 0))
   return {
     begin: (api, requester, requestBytes) =>
       current().isEmpty ? undefined : new Counted(quotas, nowMs, { api, requestBytes, client: clientOf(requester) }),
@@ -157,6 +160,7 @@ interface Client {
  *   excess usage.
  */
 export class ClientQuotas {
+  throttledUntilMs = Number.NEGATIVE_INFINITY
   #tables: Readonly<Record<QuotaKind, QuotaTable>> = buildTables([])
   #isEmpty = true
   /** The cached quota lookups, by user and client id. */
@@ -198,10 +202,10 @@ export class ClientQuotas {
       this.#newest = found.key
       this.#allowances.set(found.key, allowance)
     }
-    return Math.min(
-      allowance.take(amount, nowMs),
-      kind === "request" ? agentLimits.requestThrottleMsMax : agentLimits.throttleMsMax
-    )
+    const throttleMsMax = kind === "request" ? agentLimits.requestThrottleMsMax : agentLimits.throttleMsMax
+    const throttleMs = Math.min(allowance.take(amount, nowMs), throttleMsMax)
+    if (throttleMs > 0) this.throttledUntilMs = Math.max(this.throttledUntilMs, nowMs + throttleMs)
+    return throttleMs
   }
 
   /** Returns the size of the largest fetch response that does not exceed the quota on its own. */

@@ -6,6 +6,7 @@
  * exists.
  */
 import { Effect } from "effect"
+import { changeItems } from "#core/log/commit-log.ts"
 import { brokerConfigsProblem, dynamicConfigByName } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
@@ -13,7 +14,6 @@ import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type AgentServices } from "../handler.ts"
-import { agentLimits } from "../limits.ts"
 import { mirrorConfigProblem } from "./mirrored-topics.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
@@ -85,7 +85,7 @@ export const alterResources = Effect.fnUntraced(function* (
     const outcome = refused ?? (yield* alter(services, alteration, { ...options, certainty }))
     return { ...outcome, resourceType: alteration.resourceType, resourceName: alteration.resourceName }
   })
-  return { responses: yield* Effect.forEach(alterations, respond, { concurrency: agentLimits.commandsPerRequest }) }
+  return { responses: yield* changeItems(alterations.map(respond)) }
 })
 
 const malformed = ({ values }: Alteration): Outcome | undefined => {

@@ -147,6 +147,10 @@ export class Submitter {
     return this.unresolved.length + this.groupCommands.size
   }
 
+  get usage(): number {
+    return (this.unresolved.length + this.unapplied.length) / limits.commandsUnresolved
+  }
+
   /**
    * Submits a command, and returns a function that withdraws it. A caller that passes `copyWriter` commits a segment
    * without a quorum, and must call `settleQuorum` later.
@@ -156,7 +160,7 @@ export class Submitter {
       resume({ error: this.tail.ended })
       return () => {}
     }
-    if (this.unresolved.length + this.unapplied.length >= limits.commandsUnresolved) {
+    if (this.usage >= 1) {
       resume({ error: overloaded() })
       return () => {}
     }

@@ -16,6 +16,14 @@ describe("Budget", () => {
     assert.strictEqual(budget.held, 60)
   })
 
+  it("counts as fully used while a reservation waits", () => {
+    const budget = new Budget(100)
+    budget.tryReserve(60)
+    assert.strictEqual(budget.usage, 0.6)
+    budget.reserve(50, () => {})
+    assert.strictEqual(budget.usage, 1)
+  })
+
   it("grants more than the budget where nothing else is held", () => {
     const budget = new Budget(100)
     assert.isTrue(budget.tryReserve(500))

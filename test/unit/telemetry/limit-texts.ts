@@ -64,6 +64,15 @@ export const LIMIT_TEXTS = {
     value: "`fetch.bytes.in.flight`",
     effect: "Consumers wait"
   },
+  commands: {
+    value: `${count(limits.commandsUnresolved)} of an agent, of which ${count(logLimits.itemCommandsMax)} are for requests with lists, and ${count(logLimits.commandsQueued)} at the sequencer`,
+    effect: "Requests wait, or get a retriable error"
+  },
+  client_quotas: {
+    value:
+      "the [quotas](kafka-compatibility.md#quotas). The usage is the share of the time in which the agent throttles any client",
+    effect: "The client is throttled"
+  },
   client_connections: {
     value: "`max.connections`",
     effect: "New connections are closed"

@@ -38,6 +38,33 @@ describe("the usage of a limit", () => {
   })
 })
 
+describe("a limit that slows clients", () => {
+  const isSaturatedAfter = (
+    name: string,
+    ...phases: ReadonlyArray<readonly [seconds: number, usage: number]>
+  ): boolean =>
+    sampled(
+      name,
+      phases.flatMap(([seconds, usage]) => Array(seconds).fill(usage))
+    ).saturated.has(name)
+
+  it("is saturated if it stays reached, and not by a burst or by a high usage below it", () => {
+    assert.isTrue(isSaturatedAfter("fetch_memory", [45, 1]))
+    assert.isFalse(isSaturatedAfter("fetch_memory", [44, 1]))
+    assert.isFalse(isSaturatedAfter("fetch_memory", [20, 5], [20, 0], [20, 5]))
+    assert.isFalse(isSaturatedAfter("fetch_memory", [600, 0.85]))
+  })
+
+  it("stays saturated during a short pause", () => {
+    assert.isTrue(isSaturatedAfter("commands", [60, 1], [30, 0]))
+    assert.isFalse(isSaturatedAfter("commands", [60, 1], [31, 0]))
+  })
+
+  it("is the only kind that can be saturated", () => {
+    assert.isFalse(isSaturatedAfter("merge_capacity", [60, 1]))
+  })
+})
+
 it("docs/reference/limits.md has the table of limits", () => {
   const rows = Object.entries(CAPACITY_LIMITS).map(([name, { title, fix }]) => {
     const { value, effect } = LIMIT_TEXTS[name]

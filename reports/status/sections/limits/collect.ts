@@ -8,8 +8,11 @@ import { reportsWith } from "#regions/agent-report.ts"
 import { type Collected, defineSection, type StatusSource } from "../../collector.ts"
 import { type LimitsFields, type LimitStatus, section as view } from "./view.ts"
 
-/** The used part of each limit whose usage the agent knows, by name. */
-const LimitsReport = Schema.Struct({ limits: Schema.Record(Schema.String, Schema.Finite) })
+const LimitsReport = Schema.Struct({
+  /** The used part of each limit whose usage the agent knows, by name. */
+  limits: Schema.Record(Schema.String, Schema.Finite),
+  saturatedLimits: Schema.optionalKey(Schema.Array(Schema.String))
+})
 
 export const collect = ({ reports, members, overview }: StatusSource): Collected<LimitsFields> => {
   const known = reportsWith(reports, LimitsReport)
@@ -27,7 +30,12 @@ export const collect = ({ reports, members, overview }: StatusSource): Collected
     .map(limitOf)
     .toSorted((left, right) => (right.usage ?? -1) - (left.usage ?? -1))
   const nearest = all.find(({ usage }) => usage !== null) ?? null
-  return { limits: { nearest, all, agentsUnknown: members.length - known.length } }
+  const problems = all.flatMap(({ name, title, fix }) => {
+    const agent = known.find(({ report }) => report.saturatedLimits?.includes(name))?.name
+    const text = `clients are slowed by ${title} on ${agent}`
+    return agent === undefined ? [] : ({ kind: "limit", name, text, why: fix, since: null } as const)
+  })
+  return { limits: { nearest, all, agentsUnknown: members.length - known.length }, problems }
 }
 
 export const section = defineSection(
@@ -38,7 +46,7 @@ export const section = defineSection(
     yield* (yield* Metrics).observe("limitUsage", () =>
       Object.entries(usages.ratios()).map(([limit, value]) => ({ value, attributes: { limit } }))
     )
-    const report = (): typeof LimitsReport.Type => ({ limits: usages.ratios() })
+    const report = (): typeof LimitsReport.Type => ({ limits: usages.ratios(), saturatedLimits: [...usages.saturated] })
     return { collect, sample: () => usages.sample(isActing()), report }
   })
 )

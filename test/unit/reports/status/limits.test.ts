@@ -55,3 +55,15 @@ describe("the nearest limit", () => {
     assert.match(limitTexts(status)[0]!, /^unknown/)
   })
 })
+
+it("a saturated limit is a problem that names the agent and the fix", () => {
+  const reports = [
+    { name: "older", report: { limits: { fetch_memory: 1 } } },
+    { name: "b", report: { limits: { fetch_memory: 0.9 }, saturatedLimits: ["fetch_memory", "warp_drive"] } }
+  ]
+  const overview = { sequencer: { agent: "b" }, database: { kind: "postgres" } }
+  const text = "clients are slowed by the memory for fetch responses on b"
+  assert.deepStrictEqual(collect({ reports, members: ["older", "b"], overview }).problems, [
+    { kind: "limit", name: "fetch_memory", text, why: CAPACITY_LIMITS.fetch_memory.fix, since: null }
+  ])
+})
