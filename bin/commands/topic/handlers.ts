@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { implement, invalid, unavailable } from "#core/server/cluster-commands.ts"
 import { didYouMean, showValue } from "#core/config/problem.ts"
-import { CommitLog } from "#core/log/commit-log.ts"
+import { changeItems, CommitLog } from "#core/log/commit-log.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { inlineModeOf } from "#core/log/features/inline/inline-mode.ts"
 import { bucketSetOfTopic, isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
@@ -53,7 +53,7 @@ export const topicHandlers = Effect.gen(function* () {
         : page.map(({ kind, name }) =>
             buildVacancyChange(log.state, name!, kind === "retired" ? { kind, name: name! } : FREE)
           )
-      const results = yield* Effect.mapError(Effect.forEach(commands, log.submit, { concurrency: 64 }), unavailable)
+      const results = yield* Effect.mapError(changeItems(commands.map(log.submit)), unavailable)
       if (results.some(({ result }) => result !== "configured"))
         return yield* unavailable("a name has changed meanwhile: run the command again")
       return { names, matched: matched.length }

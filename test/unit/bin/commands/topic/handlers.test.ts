@@ -5,6 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { buildVacancyChange } from "#core/log/features/ownership/reserved-names.ts"
 import { AgentStatus } from "#reports/status/agent-status.ts"
 import { topicHandlers } from "../../../../../bin/commands/topic/handlers.ts"
 import { descriptionText } from "../../../../../bin/commands/topic/topic.ts"
@@ -26,6 +27,27 @@ it.effect("the state of an unlisted topic is unknown if the topic is internal, o
       yield* inTime(log.submit(createTopicOf(name, index + 1)))
       assert.include(yield* inTime(runCommand(handlers, "topic", { action: "describe", name })), { name, state })
     }
+  })
+)
+
+it.effect("the release of 200 names takes one round of commands", () =>
+  Effect.gen(function* () {
+    yield* setClock
+    const { log } = yield* inTime(agentOf(yield* makeWorld))
+    const optOuts = Array.from({ length: 200 }, (_, index) => `old-${index}`).map((name) =>
+      buildVacancyChange(log.state, name, { kind: "free", name, inline: "false" })
+    )
+    yield* inTime(Effect.forEach(optOuts, log.submit, { concurrency: "unbounded" }))
+    const sentAtSeqs = new Set<number>()
+    const submit = (command) =>
+      Effect.suspend(() => (sentAtSeqs.add(log.state.seq), Effect.delay(log.submit(command), 80)))
+    const handlers = yield* topicHandlers.pipe(
+      Effect.provideService(CommitLog, { ...log, submit }),
+      Effect.provideService(AgentStatus, {} as never)
+    )
+    const release = runCommand(handlers, "topic", { action: "release", pattern: "old-*", isDryRun: false })
+    assert.include(yield* inTime(release), { matched: 200 })
+    assert.strictEqual(sentAtSeqs.size, 1)
   })
 )
 
