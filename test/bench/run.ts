@@ -19,6 +19,7 @@ import { agentGroups } from "./reads/agent-groups.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures } from "./benchmark.ts"
 import { compaction } from "./storage/compaction.ts"
 import { idleConnections } from "./agent/idle-connections.ts"
+import { inlineHour } from "./inline-hour/inline-hour.ts"
 import { latency } from "./latency/latency.ts"
 import { memory } from "./agent/memory.ts"
 import { mirrorFeed } from "./mirror/mirror-feed.ts"
@@ -75,6 +76,7 @@ const benchmarks: readonly Benchmark[] = [
   scaleCosts,
   runCosts,
   soak,
+  inlineHour,
   ...microBenchmarks()
 ]
 
@@ -89,9 +91,9 @@ async function main(): Promise<number> {
     "  --case NAME  `scale`, `scale-costs`, `run-costs`, `produce-consume`, `placement-latency`, `untuned`, `share-groups`, `merge`, `apis` and `rebuild` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
     "  --side NAME  `untuned` measures only on kafka, stretched, home or remote, and `placement-latency` on namespaces (its default) or playground, and `apis` on meridian or kafka (repeatable)",
     "  --seconds N  each measurement of `untuned` or `bill` takes N seconds (default: 20 and 60). `untuned` also accepts --setting",
-    "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
+    "  --minutes N  `soak` and `inline-hour` run for N minutes (default: 30 and 60). `soak` also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
-    `  names        ${known.join(", ")} (default: all except bill, run-costs and soak)\n`,
+    `  names        ${known.join(", ")} (default: all except bill, run-costs, soak and inline-hour)\n`,
     THROUGHPUT_USAGE
   ].join("\n")
   const given = readArguments()

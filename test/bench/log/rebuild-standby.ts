@@ -11,10 +11,9 @@ import { mkdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import { delay } from "../../peers/child-process.ts"
-import { makeDatabase, sql, startPostgres } from "../../peers/postgres/postgres.ts"
+import { sql } from "../../peers/postgres/postgres.ts"
 import { createTopicOf, idOf } from "../../unit/log/log-builders.ts"
-import { startDelayProxy } from "../delay-proxy.ts"
+import { startWithDistantStandby } from "../distant-standby.ts"
 import { openHistory, writeRecord, writeTopology } from "./aged-start.bench.ts"
 import { measureCommand, PARTITIONS } from "./recovery.bench.ts"
 import { BUCKETS, MINUTE_MS } from "./written-history.ts"
@@ -25,10 +24,8 @@ export const STANDBY_CASES = {
   "standby-100k": { partitions: 100_000, secondsMax: 600 }
 }
 
-const ROUND_TRIP_MS = 65
 const HOUR_MS = 60 * MINUTE_MS
 const SETTINGS = { "merge.delay.ms": 0, "flush.interval.ms": 0, "metadata.standby.required": false }
-const SYNC_CHECKS_MAX = 600
 
 interface Size {
   readonly partitions: number
@@ -56,28 +53,6 @@ const writeHistory = Effect.fnUntraced(function* (dir: string, { partitions, min
   yield* history.submit({ kind: "raise-format", level: FORMAT_LEVEL })
 })
 
-/** Returns the URL of an empty database. Its servers run until the stack is disposed. */
-async function startDatabase(dir: string, stack: AsyncDisposableStack): Promise<string> {
-  const primary = await startPostgres({ logFile: join(dir, "primary.log") })
-  stack.defer(primary.stop)
-  const url = await makeDatabase(primary.url())
-  let delayMs = 0
-  const distantUrl = primary
-    .url()
-    .replace(`:${primary.port}/`, `:${await startDelayProxy(primary.port, () => delayMs, stack)}/`)
-  const distant = { ...primary, url: () => distantUrl }
-  stack.defer((await startPostgres({ logFile: join(dir, "standby.log"), primary: distant })).stop)
-  await sql(url, "ALTER SYSTEM SET synchronous_standby_names = '*'", "SELECT pg_reload_conf()")
-  for (let checks = 0; checks < SYNC_CHECKS_MAX; checks++) {
-    if ((await sql(url, "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'")).length > 0) {
-      delayMs = ROUND_TRIP_MS / 2
-      return url
-    }
-    await delay(100)
-  }
-  throw new Error(`the standby has not become synchronous: see the logs in ${dir}`)
-}
-
 /** `archive` lets an agent archive the history in the directory. */
 export async function measureWithStandby(dir: string, size: Size, archive: () => Promise<unknown>) {
   mkdirSync(dir)
@@ -86,7 +61,7 @@ export async function measureWithStandby(dir: string, size: Size, archive: () =>
   await archive()
   rmSync(join(dir, BUCKETS[2]), { recursive: true })
   await using stack = new AsyncDisposableStack()
-  const url = await startDatabase(dir, stack)
+  const url = await startWithDistantStandby(dir, stack)
   writeTopology(dir, SETTINGS, url)
   const { cost } = await measureCommand(dir, "rebuild")
   const [counted] = await sql(url, "SELECT count(*) AS pages FROM index_pages")
