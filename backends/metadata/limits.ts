@@ -10,6 +10,16 @@ export const metadataStoreLimits = {
   logBytesPerRead: 16 * MiB,
   /** The maximum total size of the segment lists that one read returns. The first list is always returned. */
   segmentListBytesPerRead: 16 * MiB,
+  /**
+   * The parts of the ring (postgres/body-ring.ts), and how long each accepts entries. Together they outlast the rows
+   * with inline records. The number is a stored format.
+   */
+  postgresRingParts: 16,
+  postgresPartOpenMs: 120_000,
+  /** How long a truncation waits for its lock. Reads of the ring queue behind it meanwhile. */
+  postgresPartLockMs: 100,
+  /** PostgreSQL stores a smaller entry in its row's own page, where it is cheap to delete. */
+  postgresBodyBytesMin: 2_000,
 
   // --- metadata store ------------------------------------------------------------------------------------------------
   /** The maximum number of concurrent calls to one metadata store. Additional calls are rejected. */

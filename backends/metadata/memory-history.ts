@@ -13,6 +13,7 @@ import {
   type ShardNote
 } from "#core/ports/metadata-store.ts"
 import { portLimits } from "#core/ports/limits.ts"
+import { firstWithin } from "./first-within.ts"
 import { metadataStoreLimits } from "./limits.ts"
 
 interface Chunk {
@@ -99,16 +100,11 @@ export class MemoryHistory {
 
   segmentLists(wanted: SegmentListQuery): ReadonlyArray<SegmentList> {
     const { shard, bucketSet, fromMs, beforeMs, after, limit } = wanted
-    const found: Array<SegmentList> = []
-    let bytes = 0
-    for (const list of this.lists.get(`${shard}/${bucketSet}`) ?? []) {
-      if (list.periodMs < fromMs || list.periodMs >= beforeMs) continue
-      if (after !== undefined && compareLists(list, after) <= 0) continue
-      bytes += list.list.length
-      if (found.length === limit || (found.length > 0 && bytes > metadataStoreLimits.segmentListBytesPerRead)) break
-      found.push({ ...list, list: copyBytes(list.list) })
-    }
-    return found
+    const lists = Iterator.from(this.lists.get(`${shard}/${bucketSet}`) ?? [])
+      .filter(({ periodMs }) => periodMs >= fromMs && periodMs < beforeMs)
+      .filter((list) => after === undefined || compareLists(list, after) > 0)
+    const found = firstWithin(lists.take(limit), metadataStoreLimits.segmentListBytesPerRead, ({ list }) => list.length)
+    return found.map((list) => ({ ...list, list: copyBytes(list.list) }))
   }
 
   noteProgress(note: ProgressNote): void {

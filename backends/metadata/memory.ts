@@ -23,6 +23,7 @@ import {
   type RowSpan,
   type StrayRows
 } from "#core/ports/metadata-store.ts"
+import { firstWithin } from "./first-within.ts"
 import { metadataStoreLimits } from "./limits.ts"
 import { MemoryHistory } from "./memory-history.ts"
 import { MemoryPages } from "./memory-pages.ts"
@@ -168,20 +169,15 @@ const insert = (tables: Tables, row: LogRow): "appended" | "taken" => {
   return "appended"
 }
 
-const read = (
-  tables: Tables,
-  options: { readonly shard: number; readonly after: number; readonly limit: number }
-): ReadonlyArray<LogRow> => {
-  const found: Array<LogRow> = []
-  let bytes = 0
-  const rows = rowsOf(tables, options.shard)
-  const first = indexOf(rows, options.after + 1)
-  for (const row of rows.slice(first, first + options.limit)) {
-    bytes += row.entry.length
-    if (found.length > 0 && bytes > metadataStoreLimits.logBytesPerRead) break
-    found.push({ ...row })
-  }
-  return found
+const read = (tables: Tables, { shard, after, limit }: Parameters<MetadataCalls["read"]>[0]): ReadonlyArray<LogRow> => {
+  const rows = rowsOf(tables, shard)
+  const first = indexOf(rows, after + 1)
+  const found = firstWithin(
+    rows.slice(first, first + limit),
+    metadataStoreLimits.logBytesPerRead,
+    (row) => row.entry.length
+  )
+  return found.map((row) => ({ ...row }))
 }
 
 const tailOf = (tables: Tables, shard: number): LogTail => {

@@ -400,9 +400,10 @@ export const logLimits = {
   logRowsKept: 10_000,
   /**
    * Rows with inline records are trimmed after one to two times this long, even if they are among the newest rows. Their
-   * commits must have passed the orphan horizon by then.
+   * commits must have passed the orphan horizon by then. PostgreSQL keeps the records for up to two minutes more, and
+   * the manual promises 30 minutes in all.
    */
-  inlineRowsKeptMs: 900_000,
+  inlineRowsKeptMs: 780_000,
 
   // --- Credentials and ACLs ---
   /** The most rows in each table. A user has one credential per SASL mechanism. */

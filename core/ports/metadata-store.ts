@@ -89,6 +89,11 @@ export interface NewRow extends LogRow {
    * default is the row's predecessor. The anchor is not stored.
    */
   readonly anchor?: RowSpan
+  /**
+   * A hint that the row will be trimmed within half an hour. The store may then keep the entry in a form that is cheap
+   * to delete, and that does not count against portLimits.logBytesPerTrim. Only format level 7 can read that form.
+   */
+  readonly isShortLived?: boolean
 }
 
 /** Rows that can never become part of a log that contains the rows of `anchor`. */

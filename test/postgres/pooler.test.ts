@@ -46,6 +46,23 @@ describe.skipIf(!isPgBouncerInstalled())("a server behind PgBouncer in transacti
     })
   )
 
+  it.live.each(["an agent", "a recovery"])("stores and truncates the entries of %s in the ring", (who) =>
+    Effect.gen(function* () {
+      const { database, url } = yield* pooled
+      const query = (text: string) => Effect.promise(() => sql(database, text))
+      yield* query("ALTER ROLE CURRENT_USER SET default_transaction_isolation = 'serializable'")
+      const { store, prepare, stopAtFailover } = yield* postgres.open(optionsOf(serverOf(url)))
+      yield* prepare({ migrate: "auto" })
+      if (who === "a recovery") yield* stopAtFailover
+      const row = rowOf(1, { entry: Buffer.alloc(10_000, "a") })
+      yield* Effect.forEach([{ ...row, isShortLived: true }, rowOf(2)], store.append)
+      assert.deepEqual(yield* store.read({ shard: 0, after: 0, limit: 1 }), [row])
+      assert.lengthOf(yield* query("SELECT FROM log_bodies"), 1)
+      for (const deleted of [1, 0]) assert.equal(yield* store.trim({ shard: 0, through: 1 }), deleted)
+      assert.isEmpty(yield* query("SELECT FROM log_bodies"))
+    })
+  )
+
   it.live(
     "returns no read of a primary that has restarted as a standby",
     () =>

@@ -8,7 +8,7 @@ import {
 } from "#core/ports/metadata-store.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type StatementResult } from "./connection.ts"
-import { type Operations, rowsOf, type Run } from "./database.ts"
+import { columnsOf, type Operations, rowsOf, type Run } from "./database.ts"
 import { historyStatements } from "./statements.ts"
 import { PostgresFailure } from "./failure.ts"
 
@@ -41,8 +41,7 @@ export const makeBulkPageOperations = () => {
 const readPages = (run: Run, ranges: ReadonlyArray<IndexPageRange>): Promise<StatementResult> =>
   run(
     ranges[0]?.search === undefined ? historyStatements.pagesOfRanges : historyStatements.pagesOfSearches,
-    ranges.map(({ topicId }) => topicId),
-    ranges.map(({ partition }) => partition),
+    ...columnsOf(ranges, "topicId", "partition"),
     ranges.map((range) => (range.search ?? range).fromOffset),
     ranges.map(({ toOffset, search }) =>
       search === undefined ? toOffset : search.kind === "since" ? search.timestampMs : null
@@ -55,9 +54,7 @@ const readPages = (run: Run, ranges: ReadonlyArray<IndexPageRange>): Promise<Sta
 const deletePages = (run: Run, below: ReadonlyArray<PartitionOffset>): Promise<StatementResult> =>
   run(
     historyStatements.deleteIndexPagesBefore,
-    below.map(({ topicId }) => topicId),
-    below.map(({ partition }) => partition),
-    below.map(({ offset }) => offset),
+    ...columnsOf(below, "topicId", "partition", "offset"),
     portLimits.indexPagesPerDelete
   )
 

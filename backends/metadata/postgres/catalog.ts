@@ -2,6 +2,7 @@
  * Lists all statements that the PostgreSQL adapter can send in one dialect [pure]. `meridian metadata` and the SQL lint
  * use the list, and test/lint/sql-subset.ts checks that it is complete.
  */
+import { ringStatements } from "./body-ring.ts"
 import { DIALECTS, type DialectName, sqlOf } from "./dialect.ts"
 import {
   bootstrapStatements,
@@ -58,6 +59,7 @@ export const everyStatement = ({ dialect, database, regionConfig }: CatalogOptio
           readConnections,
           readReplication,
           readStandbyNames,
+          ...Object.values(ringStatements),
           ...Object.values(confirmStatements),
           ...Object.values(transactionStatements)
         ]),

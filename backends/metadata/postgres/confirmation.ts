@@ -15,6 +15,7 @@ import { randomInt } from "node:crypto"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { type RowSpan } from "#core/ports/metadata-store.ts"
+import { ringStatements } from "./body-ring.ts"
 import { type AfterStatement, type Run } from "./database.ts"
 import { type PostgresFailure, refusal } from "./failure.ts"
 import {
@@ -41,6 +42,8 @@ const CONFIRMED_READS: ReadonlySet<Statement> = new Set([
 const CONDITIONAL_WRITES: ReadonlySet<Statement> = new Set([
   logStatements.append,
   guardedAppend,
+  ringStatements.append,
+  ringStatements.guardedAppend,
   logStatements.discard,
   ...Object.values(confirmStatements)
 ])

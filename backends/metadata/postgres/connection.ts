@@ -305,9 +305,11 @@ const query = async (
   const sql = sqlOf(statement, dialect.name)
   const text = isKeyedRead ? withServerKey(sql) : sql
   const sentAtMs = performance.now()
-  const { rows, rowCount } = await client.query<Record<string, unknown>>(
+  const response = await client.query<Record<string, unknown>>(
     statement.isPrepared ? { ...(isPooled ? {} : { name: statement.name }), text, values: [...values] } : text
   )
+  // A text with several commands has one result for each.
+  const { rows, rowCount } = [response].flat().at(-1)!
   const durationMs = performance.now() - sentAtMs
   const serverKey = (rows[0]?.["serverKey"] as string | null | undefined) ?? undefined
   if (!isKeyedRead) return { rows, count: rowCount ?? 0, durationMs, serverKey }

@@ -54,6 +54,11 @@ export class PostgresDatabase {
     this.servers = servers
   }
 
+  /** Returns false until a server has been reached. */
+  is(dialect: DialectName): boolean {
+    return this.servers.facts?.dialect.name === dialect
+  }
+
   call<A>(options: CallOptions, body: Body<A>): Effect.Effect<A, MetadataError> {
     return Effect.promise((signal) => this.perform(options, body, signal)).pipe(
       Effect.flatMap((outcome) => ("error" in outcome ? Effect.fail(outcome.error) : Effect.succeed(outcome.value)))
@@ -137,6 +142,10 @@ export class PostgresDatabase {
 }
 
 export const rowsOf = <Row>({ rows }: StatementResult): ReadonlyArray<Row> => rows as unknown as ReadonlyArray<Row>
+
+/** Returns one array for each field, as the parameters of `unnest`. */
+export const columnsOf = <Row>(rows: ReadonlyArray<Row>, ...names: ReadonlyArray<keyof Row>): Array<Array<unknown>> =>
+  names.map((name) => rows.map((row) => row[name]))
 
 interface Call {
   readonly callClass: CallClass

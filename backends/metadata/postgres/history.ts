@@ -14,11 +14,10 @@ import {
   type IndexPageCursor,
   type IndexPageQuery,
   type SegmentList,
-  type ShardNote,
-  type ShrunkList
+  type ShardNote
 } from "#core/ports/metadata-store.ts"
 import { type StatementResult } from "./connection.ts"
-import { type Operations, rowsOf, type Run } from "./database.ts"
+import { columnsOf, type Operations, rowsOf, type Run } from "./database.ts"
 import { historyStatements } from "./statements.ts"
 
 export const historyOperations = {
@@ -43,15 +42,9 @@ export const historyOperations = {
   },
   writeIndexPages: async (run, pages) => {
     for (const some of splitBySize(pages, ({ page }) => page)) {
-      await run(
-        historyStatements.writeIndexPages,
-        some.map(({ topicId }) => topicId),
-        some.map(({ partition }) => partition),
-        some.map(({ baseOffset }) => baseOffset),
-        some.map(({ nextOffset }) => nextOffset),
-        some.map(({ maxTimestampMs }) => maxTimestampMs),
-        some.map(({ page }) => asBuffer(page))
-      )
+      const columns = columnsOf(some, "topicId", "partition", "baseOffset", "nextOffset", "maxTimestampMs")
+      const bodies = some.map(({ page }) => asBuffer(page))
+      await run(historyStatements.writeIndexPages, ...columns, bodies)
     }
   },
   findIndexPage: async (run, { topicId, partition, query }) =>
@@ -66,28 +59,20 @@ export const historyOperations = {
   },
   shrinkSegmentLists: async (run, changes) => {
     const emptied = changes.filter(({ segmentCount }) => segmentCount === 0)
-    if (emptied.length > 0) await run(historyStatements.deleteSegmentLists, ...conditionColumnsOf(emptied))
+    if (emptied.length > 0)
+      await run(historyStatements.deleteSegmentLists, ...columnsOf(emptied, ...LIST_KEY, "countBefore"))
     const shorter = changes.filter(({ segmentCount }) => segmentCount > 0)
     for (const some of splitBySize(shorter, ({ list }) => list)) {
       await run(
         historyStatements.shrinkSegmentLists,
-        ...conditionColumnsOf(some),
-        some.map(({ segmentCount }) => segmentCount),
-        some.map(({ list }) => asBuffer(list))
+        ...columnsOf(some, ...LIST_KEY, "countBefore"),
+        ...contentsOf(some)
       )
     }
   },
   writeSegmentLists: async (run, lists) => {
     for (const some of splitBySize(lists, ({ list }) => list)) {
-      await run(
-        historyStatements.writeSegmentLists,
-        some.map(({ shard }) => shard),
-        some.map(({ bucketSet }) => bucketSet),
-        some.map(({ periodMs }) => periodMs),
-        some.map(({ throughSeq }) => throughSeq),
-        some.map(({ segmentCount }) => segmentCount),
-        some.map(({ list }) => asBuffer(list))
-      )
+      await run(historyStatements.writeSegmentLists, ...columnsOf(some, ...LIST_KEY), ...contentsOf(some))
     }
   },
   segmentLists: async (run, { shard, bucketSet, fromMs, beforeMs, after, limit }) => {
@@ -140,11 +125,9 @@ export function* splitBySize<Row>(
   if (some.length > 0) yield some
 }
 
-/** Returns the columns that select the stored lists to change: their keys and their expected segment counts. */
-const conditionColumnsOf = (changes: ReadonlyArray<ShrunkList>) => [
-  changes.map(({ shard }) => shard),
-  changes.map(({ bucketSet }) => bucketSet),
-  changes.map(({ periodMs }) => periodMs),
-  changes.map(({ throughSeq }) => throughSeq),
-  changes.map(({ countBefore }) => countBefore)
+const LIST_KEY = ["shard", "bucketSet", "periodMs", "throughSeq"] as const
+
+const contentsOf = (lists: ReadonlyArray<SegmentList>): Array<Array<unknown>> => [
+  lists.map(({ segmentCount }) => segmentCount),
+  lists.map(({ list }) => asBuffer(list))
 ]

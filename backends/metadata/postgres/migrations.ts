@@ -10,7 +10,7 @@
  * key, so that an append writes one row in one place.
  */
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
-import { ENDED, isHeld, session, type Statement } from "./statements.ts"
+import { change, ENDED, isHeld, session, type Statement, write } from "./statements.ts"
 import { type LevelledMigration } from "#backends/metadata/schema-level.ts"
 
 interface Migration extends LevelledMigration {
@@ -192,16 +192,6 @@ export const TABLES: ReadonlyArray<string> = [
   "segment_lists",
   "progress"
 ]
-
-const write = (name: string, sql: string): Statement => ({
-  name,
-  sql: sql.trim().replaceAll(/\s*\n\s*/g, " "),
-  kind: "write",
-  isPrepared: true
-})
-
-/** Schema changes are not prepared, because each runs only once. */
-export const change = (name: string, sql: string): Statement => ({ ...write(name, sql), isPrepared: false })
 
 /**
  * Clauses that are added to CREATE TABLE on CockroachDB, because in a multi-region cluster a later CREATE INDEX or ADD

@@ -6,6 +6,7 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { FORMAT_LEVEL_NOTE } from "#core/ports/format-note.ts"
+import { readRingState, ringStatements } from "./body-ring.ts"
 import { type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNDEFINED_TABLE } from "./failure.ts"
 import { type SchemaSession, withGuard } from "./migration-guard.ts"
@@ -73,6 +74,10 @@ export const migrate = async (session: SchemaSession, options: MigrateOptions): 
       for (const statement of statementsOf(migration)) await change(statement)
       await run(migrationStatements.recordMigration, migration.version, migration.name)
       applied.push(`${migration.version} ${migration.name}`)
+    }
+    if (session.dialect === "postgres" && !(await readRingState(run)).exists) {
+      await change(ringStatements.create)
+      applied.push("log bodies")
     }
     await run(migrationStatements.recordIdentity, session.uuid(), options.cluster)
     return { applied }

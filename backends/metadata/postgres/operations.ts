@@ -22,8 +22,9 @@ import {
   type ProgressNote
 } from "#core/ports/metadata-store.ts"
 import { type AppendGuard } from "./append-guard.ts"
+import { makePartChoice, readBodies, ringStatements, stubOf, truncatingAtEnd } from "./body-ring.ts"
 import { confirmCommits, confirmRows, makeResultConfirmer } from "./confirmation.ts"
-import { type Operations, type PostgresDatabase, rowsOf, type Run } from "./database.ts"
+import { columnsOf, type Operations, type PostgresDatabase, rowsOf, type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { asBuffer, historyOperations, splitBySize } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
@@ -55,7 +56,7 @@ export const makeStore = (
     ...historyOperations,
     ...makeBulkPageOperations(),
     ...transferOperations,
-    clear: makeClear(),
+    clear: truncatingAtEnd(database, makeClear()),
     ...memberOperations,
     ...copyOperations
   }
@@ -74,37 +75,33 @@ export const makeStore = (
 /** Only PostgreSQL reports `hasStandby`. */
 type ReadRow = LogRow & { readonly hasStandby?: boolean }
 
-const logOperations = ({ servers }: PostgresDatabase, guard: AppendGuard) =>
+const logOperations = (database: PostgresDatabase, guard: AppendGuard, choosePart = makePartChoice()) =>
   ({
-    append: (run, row) => append(run, row, guard),
+    append: async (run, row) => append(run, row, guard, database.is("postgres") ? await choosePart(run, row) : null),
     read: async (run, { shard, after, limit }) => {
-      const rows = rowsOf<ReadRow>(
-        await run(logStatements.read, shard, after, limit, metadataStoreLimits.logBytesPerRead)
-      )
+      const found = await run(logStatements.read, shard, after, limit, metadataStoreLimits.logBytesPerRead)
+      const rows = await readBodies(run, rowsOf<ReadRow>(found))
       return rows.map(({ hasStandby, ...row }, index) =>
         hasStandby === true && index === rows.length - 1 ? { ...row, isUnconfirmed: true } : row
       )
     },
     confirm: confirmRows,
     discard: async (run, { shard, anchor, rows }) => {
-      const columns = [rows.map(({ seq }) => seq), rows.map(({ nonce }) => nonce)]
+      const columns = columnsOf(rows, "seq", "nonce")
       await run(logStatements.discard, shard, ...columns, firstSeqOf(anchor), anchor.lastSeq, anchor.nonces)
     },
     // The new primary may be unreachable. But it has taken the standbys with it, so the old one cannot commit.
     verifyPrimary: async (run) => {
-      if (servers.facts?.dialect.name === "cockroachdb") return undefined
-      await servers.survey()
+      if (database.is("cockroachdb")) return undefined
+      await database.servers.survey()
       await confirmCommits(run)
-      return servers.describeSecondPrimary()
+      return database.servers.describeSecondPrimary()
     },
     serverId: async (run) => String((await run(logStatements.serverId)).rows[0]!["id"]),
     tail: (run, shard) => tail(run, shard),
     now: async (run) => Number((await run(logStatements.now)).rows[0]?.["nowMs"]),
-    cut: async (run, { shard, after }) => {
-      const { count } = await run(logStatements.cut, shard, after, portLimits.logRowsPerTrim)
-      return count
-    },
-    trim: makeTrim()
+    cut: async (run, { shard, after }) => (await run(logStatements.cut, shard, after, portLimits.logRowsPerTrim)).count,
+    trim: truncatingAtEnd(database, makeTrim())
   }) satisfies Partial<Operations>
 
 /** CockroachDB reads a row to get its size, so each call examines only twice as many rows as the last one deleted. */
@@ -123,15 +120,27 @@ const makeTrim = (): Operations["trim"] => {
 
 const TRIM_ROWS_MARGIN = 16
 
-const append = async (run: Run, row: NewRow, guard: AppendGuard): Promise<"appended" | "taken"> => {
-  const { shard, seq, epoch, nonce, prevNonce, isKept, entry } = row
+const IN_ROW = { append: logStatements.append, guardedAppend }
+
+const append = async (
+  run: Run,
+  row: NewRow,
+  guard: AppendGuard,
+  part: number | null
+): Promise<"appended" | "taken"> => {
+  const { shard, seq, epoch, nonce, prevNonce, isKept } = row
+  const [statements, entry, body] =
+    part === null ? [IN_ROW, row.entry, []] : [ringStatements, stubOf(row), [part, row.entry]]
   const anchor = anchorOf(row)
   const values = [shard, seq, epoch, nonce, prevNonce, isKept, entry, firstSeqOf(anchor), anchor.lastSeq, anchor.nonces]
   try {
     // The call's deadline ends the loop if the setup keeps changing.
     for (;;) {
       const setup = guard.admit()
-      const sent = setup === undefined ? run(logStatements.append, ...values) : run(guardedAppend, ...values, setup)
+      const sent =
+        setup === undefined
+          ? run(statements.append, ...values, ...body)
+          : run(statements.guardedAppend, ...values, setup, ...body)
       if ((await sent).count > 0) return "appended"
       if (setup !== undefined) await guard.judgeStandbys(run)
       if (guard.admit() === setup) return "taken"
@@ -185,16 +194,13 @@ type MissingRow = Omit<MissingCopy, "isDamaged"> & { readonly isDamaged: boolean
 
 const copyOf = ({ isDamaged, ...row }: MissingRow): MissingCopy => (isDamaged ? { ...row, isDamaged } : row)
 
+const isDamagedCopy = ({ isDamaged }: Pick<MissingCopy, "isDamaged">): boolean => isDamaged === true
+
 const copyOperations = {
   recordMissingCopies: async (run, copies) => {
     for (const some of chunksOf(copies, metadataStoreLimits.postgresCopiesPerStatement)) {
-      await run(
-        copyStatements.recordMissingCopies,
-        some.map((c) => c.segmentId),
-        some.map((c) => c.bucket),
-        some.map((c) => c.objectKey),
-        some.map((c) => c.isDamaged === true)
-      )
+      const columns = columnsOf(some, "segmentId", "bucket", "objectKey")
+      await run(copyStatements.recordMissingCopies, ...columns, some.map(isDamagedCopy))
     }
   },
   missingCopies: async (run, { after, limit }) => {
@@ -205,14 +211,10 @@ const copyOperations = {
     rowsOf<MissingRow>(await run(copyStatements.damagedCopies, segmentIds)).map(copyOf),
   forgetMissingCopies: async (run, copies) => {
     for (const some of chunksOf(copies, metadataStoreLimits.postgresCopiesPerStatement)) {
-      const columns = [some.map((c) => c.segmentId), some.map((c) => c.bucket), some.map((c) => c.isDamaged === true)]
-      await run(copyStatements.forgetMissingCopies, ...columns)
+      await run(copyStatements.forgetMissingCopies, ...columnsOf(some, "segmentId", "bucket"), some.map(isDamagedCopy))
     }
   }
 } satisfies Partial<Operations>
-
-const columnsOf = <Row>(rows: ReadonlyArray<Row>, ...names: ReadonlyArray<keyof Row>) =>
-  names.map((name) => rows.map((row) => row[name]))
 
 /** These operations copy a database to the archive, and from the archive into another database. */
 const transferOperations = {

@@ -11,8 +11,7 @@
  */
 import { type DatabaseRegions } from "#core/ports/database-survival.ts"
 import { quoteName } from "./failure.ts"
-import { change } from "./migrations.ts"
-import { session, type Statement } from "./statements.ts"
+import { change, session, type Statement } from "./statements.ts"
 
 export interface RegionConfig {
   readonly regions: ReadonlyArray<string>

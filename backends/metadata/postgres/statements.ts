@@ -1,6 +1,6 @@
 /**
- * All statements that the PostgreSQL adapter sends, except for those that create tables (migrations.ts) or configure
- * their regions (region-config.ts) [pure]. PostgreSQL 15+ and CockroachDB use the same statements.
+ * All statements that the PostgreSQL adapter sends, except for those that create tables (migrations.ts), configure
+ * their regions (region-config.ts) or use the ring (body-ring.ts) [pure]. PostgreSQL 15+ and CockroachDB share them.
  *
  * A lint (test/lint/sql-subset.ts) checks these rules:
  * - Only SQL that both databases support is used.
@@ -29,16 +29,16 @@ export interface Statement {
   readonly isPrepared: boolean
 }
 
-const read = (name: string, sql: string): Statement => ({ name, sql: onOneLine(sql), kind: "read", isPrepared: true })
-const write = (name: string, sql: string): Statement => ({ name, sql: onOneLine(sql), kind: "write", isPrepared: true })
+const define =
+  (kind: Statement["kind"], isPrepared: boolean) =>
+  (name: string, sql: string): Statement => ({ name, sql: onOneLine(sql), kind, isPrepared })
 
+export const read = define("read", true)
+export const write = define("write", true)
 /** Defines a statement that has no placeholders and is not prepared. */
-export const session = (name: string, sql: string): Statement => ({
-  name,
-  sql: onOneLine(sql),
-  kind: "read",
-  isPrepared: false
-})
+export const session = define("read", false)
+/** Schema changes are not prepared, because each runs only once. */
+export const change = define("write", false)
 
 /** Puts the SQL on one line, for the database's logs and for messages. */
 const onOneLine = (sql: string): string => sql.trim().replaceAll(/\s*\n\s*/g, " ")
@@ -188,7 +188,10 @@ export const confirmStatements = {
 }
 
 /** Only a recovery on PostgreSQL sends these statements (server-pin.ts). */
-export const transactionStatements = { begin: session("begin", "BEGIN"), commit: session("commit", "COMMIT") }
+export const transactionStatements = {
+  begin: session("begin", "BEGIN ISOLATION LEVEL READ COMMITTED"),
+  commit: session("commit", "COMMIT")
+}
 
 const LIST_OF_COUNT = `l.shard = t.shard AND l.bucket_set = t.bucket_set AND l.period_ms = t.period_ms
   AND l.through_seq = t.through_seq AND l.segment_count = t.count_before`

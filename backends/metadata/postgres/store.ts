@@ -20,6 +20,7 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PostgresServer } from "./login.ts"
 import { AppendGuard } from "./append-guard.ts"
+import { readRingState } from "./body-ring.ts"
 import { type DurabilityPolicy, goalDurability } from "./durability-rule.ts"
 import { watchConnections, watchStandbys } from "./server-watches.ts"
 import { PostgresDatabase } from "./database.ts"
@@ -68,7 +69,8 @@ export interface Postgres {
   readonly stopAtFailover: Effect.Effect<void>
   /** Completes when the database is ready for use. It is idempotent. */
   readonly prepare: (options: PrepareOptions) => Effect.Effect<Migrated, MetadataError>
-  readonly schema: Effect.Effect<SchemaState, MetadataError>
+  /** Agents also work without the ring (body-ring.ts), so only an automatic migration insists on it. */
+  readonly schema: Effect.Effect<SchemaState & { readonly lacksRing: boolean }, MetadataError>
   /**
    * Applies the topology's region configuration once. Call it after `prepare`. Returns undefined if the database is not
    * CockroachDB.
@@ -104,7 +106,10 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
     const database = new PostgresDatabase(servers)
     const guard = new AppendGuard(servers)
     yield* watch(servers)
-    const schema = database.call({ operation: "schema", kind: "read" }, readSchemaState)
+    const schema = database.call({ operation: "schema", kind: "read" }, async (run) => ({
+      ...(await readSchemaState(run)),
+      lacksRing: !database.is("cockroachdb") && !(await readRingState(run)).exists
+    }))
     return {
       store: makeStore(database, guard, new PrimaryLease(database, yield* Clock.Clock)),
       reportStore: makeStore(database, guard, undefined),
@@ -112,18 +117,18 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
       schema,
       prepare: (how) => prepare(database, schema, options, how),
       configure: Effect.suspend(() =>
-        isCockroachDb(database) ? configureNow(database, options, "always") : Effect.succeed(undefined)
+        database.is("cockroachdb") ? configureNow(database, options, "always") : Effect.succeed(undefined)
       ),
       watchDurability: Effect.fnUntraced(function* (policy, how) {
         guard.policy = policy
-        if (isCockroachDb(database)) return yield* watchRegions(database, options, guard, how)
+        if (database.is("cockroachdb")) return yield* watchRegions(database, options, guard, how)
         return { durability: yield* watchStandbys(database, guard), refusal: guard.refusal, survival: () => undefined }
       }),
       watchConnections: watchConnections(database),
       outOfUse: () => servers.problems(),
       inUse: () => servers.inUse,
       servers: () => servers.describe(),
-      primaryRegion: () => (isCockroachDb(database) ? undefined : servers.primaryRegion)
+      primaryRegion: () => (database.is("cockroachdb") ? undefined : servers.primaryRegion)
     }
   })
 
@@ -136,7 +141,7 @@ export const make = (
 
 const prepare = Effect.fnUntraced(function* (
   database: PostgresDatabase,
-  schema: Effect.Effect<SchemaState, MetadataError>,
+  schema: Postgres["schema"],
   options: PostgresOptions,
   how: PrepareOptions
 ) {
@@ -153,7 +158,8 @@ const prepare = Effect.fnUntraced(function* (
   }
   if (found.identity !== undefined) database.servers.expectDatabase(found.identity.databaseId)
   let migrated: Migrated = { applied: [] }
-  if (found.version < found.versionKnown || found.identity === undefined) {
+  const createsRing = found.lacksRing && how.migrate === "auto"
+  if (found.version < found.versionKnown || found.identity === undefined || createsRing) {
     if (how.migrate === "manual") {
       return yield* fail(
         `the database has schema version ${found.version} of ${found.versionKnown}: run \`meridian metadata migrate\` ` +
@@ -172,8 +178,6 @@ const prepare = Effect.fnUntraced(function* (
   return migrated
 })
 
-const isCockroachDb = ({ servers }: PostgresDatabase): boolean => servers.facts?.dialect.name === "cockroachdb"
-
 /** Must be called after a server has been reached. */
 const changeSchema = <A>(
   database: PostgresDatabase,
@@ -188,7 +192,7 @@ const changeSchema = <A>(
       const close = (): void => void changer.close()
       signal.addEventListener("abort", close)
       try {
-        const dialect = isCockroachDb(database) ? "cockroachdb" : "postgres"
+        const dialect = database.is("cockroachdb") ? "cockroachdb" : "postgres"
         const uuid = (): string => uuidFromRandom(randomBytes(16))
         return await work({ dialect, database: servers[0]!.database, run, changer, uuid, signal })
       } finally {

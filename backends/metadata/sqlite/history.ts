@@ -7,6 +7,7 @@
  * shrink.
  */
 import { type DatabaseSync, type StatementSync } from "node:sqlite"
+import { firstWithin } from "#backends/metadata/first-within.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { BEFORE_FIRST_PAGE, collectPages, deleteInOrder, lastPageOf } from "../page-ranges.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -210,15 +211,9 @@ export const historyOperations = (database: DatabaseSync, statements: HistorySta
 const segmentLists = (statements: HistoryStatements, query: SegmentListQuery): Array<SegmentList> => {
   const { shard, bucketSet, fromMs, beforeMs, after, limit } = query
   const place = [after?.periodMs ?? -1, after?.throughSeq ?? 0]
-  const lists: Array<SegmentList> = []
-  let bytes = 0
-  for (const found of statements.segmentLists.iterate(shard, bucketSet, fromMs, beforeMs, ...place, limit)) {
-    const list = { ...found } as unknown as SegmentList
-    bytes += list.list.length
-    if (lists.length > 0 && bytes > metadataStoreLimits.segmentListBytesPerRead) break
-    lists.push(list)
-  }
-  return lists
+  const found = statements.segmentLists.iterate(shard, bucketSet, fromMs, beforeMs, ...place, limit)
+  const lists = found.map((row) => ({ ...row }) as unknown as SegmentList)
+  return firstWithin(lists, metadataStoreLimits.segmentListBytesPerRead, ({ list }) => list.length)
 }
 
 function* readRange(statements: HistoryStatements, range: IndexPageRange): Generator<IndexPage> {

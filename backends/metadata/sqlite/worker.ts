@@ -12,6 +12,7 @@
 import { type DatabaseSync, type StatementSync } from "node:sqlite"
 import { parentPort, workerData } from "node:worker_threads"
 import { assert } from "#core/model/assert.ts"
+import { firstWithin } from "#backends/metadata/first-within.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -22,7 +23,7 @@ import { checkHost } from "./host.ts"
 import { historyOperations, prepareHistory } from "./history.ts"
 import { transferOperations } from "./transfer.ts"
 import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
-import { READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
+import { type Arguments, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { failureOf, inTransaction, openDatabase, SqliteFailure, whileBusy } from "./open.ts"
 import { NOW_MS } from "./schema.ts"
 
@@ -156,19 +157,10 @@ const makeOperations = (
 const copyOf = ({ isDamaged, ...row }: Readonly<Record<string, unknown>>): MissingCopy =>
   ({ ...row, ...(isDamaged === 1 ? { isDamaged: true } : {}) }) as MissingCopy
 
-const read = (
-  statements: Statements,
-  options: { readonly shard: number; readonly after: number; readonly limit: number }
-): Array<LogRow> => {
-  const rows: Array<LogRow> = []
-  let bytes = 0
-  for (const found of statements.read.iterate(options.shard, options.after, options.limit)) {
-    const row = { ...found, isKept: found["isKept"] === 1 } as unknown as LogRow
-    bytes += row.entry.length
-    if (rows.length > 0 && bytes > metadataStoreLimits.logBytesPerRead) break
-    rows.push(row)
-  }
-  return rows
+const read = (statements: Statements, { shard, after, limit }: Arguments<"read">[0]): Array<LogRow> => {
+  const found = statements.read.iterate(shard, after, limit)
+  const rows = found.map((row) => ({ ...row, isKept: row["isKept"] === 1 }) as unknown as LogRow)
+  return firstWithin(rows, metadataStoreLimits.logBytesPerRead, ({ entry }) => entry.length)
 }
 
 const execute = (operations: Operations, { id, operation, args }: Request): Response => {

@@ -42,8 +42,9 @@ export const migrate = Effect.fnUntraced(function* (flags: {
   }
   const postgres = yield* openPostgres(topology, topology.home)
   if (isDryRun) {
-    const { version, versionKnown } = yield* Effect.mapError(postgres.schema, explainServer)
-    const plan = version < versionKnown ? `would be migrated to ${versionKnown}` : "needs no migration"
+    const { version, versionKnown, lacksRing } = yield* Effect.mapError(postgres.schema, explainServer)
+    const otherwise = lacksRing ? "would get the table log_bodies" : "needs no migration"
+    const plan = version < versionKnown ? `would be migrated to ${versionKnown}` : otherwise
     return yield* reportSteps([
       `schema version ${version} ${plan}`,
       "on CockroachDB, the tables would also be placed in the topology's regions"

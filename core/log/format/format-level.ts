@@ -56,7 +56,9 @@ export const FEATURE_LEVELS = {
   archive: 6,
 
   /** Every new sequencer writes an epoch marker, so a final statement can prove that the archive is complete. */
-  epochMarkers: 7
+  epochMarkers: 7,
+  /** The database may store the entries with inline records apart from their rows (`NewRow.isShortLived`). */
+  shortLivedRows: 7
 } as const
 
 export type FeatureName = keyof typeof FEATURE_LEVELS

@@ -35,6 +35,7 @@ export type SlotOutcome = "mine" | "lost" | "ended" | MetadataError
 type Inserted = Result.Result<"appended" | "taken" | "decided", MetadataError>
 
 export interface ReservedSlot extends OpenSlot {
+  readonly isShortLived: boolean
   readonly decided: Latch.Latch
   readonly firstAttempt: Deferred.Deferred<Inserted>
 }
@@ -42,6 +43,7 @@ export interface ReservedSlot extends OpenSlot {
 interface RowOptions {
   readonly epoch: number
   readonly isKept?: boolean
+  readonly isShortLived?: boolean
 }
 
 /** It is called after each failure from attempt `logLimits.appendAttemptsMax` on, so that waiting commands can fail. */
@@ -75,13 +77,17 @@ export class SlotWriter {
   })
 
   /** Builds the row that follows `previous`, which must still be in flight. The default is the last applied row. */
-  reserve(entry: Uint8Array, { epoch, isKept = false }: RowOptions, previous?: LogRow): ReservedSlot {
+  reserve(
+    entry: Uint8Array,
+    { epoch, isKept = false, isShortLived = false }: RowOptions,
+    previous?: LogRow
+  ): ReservedSlot {
     const { state, slots } = this.tail
     const { shard, seq, nonce: prevNonce } = previous ?? state
     const row: LogRow = { shard, seq: seq + 1, epoch, nonce: this.entropy.uuid(), prevNonce, isKept, entry }
     const decided = Latch.makeUnsafe()
     const signals = { decided, wake: () => void decided.openUnsafe(), firstAttempt: Deferred.makeUnsafe<Inserted>() }
-    const slot: ReservedSlot = { row, anchor: slots.anchor, outcome: "unknown", ...signals }
+    const slot: ReservedSlot = { row, isShortLived, anchor: slots.anchor, outcome: "unknown", ...signals }
     slots.add(slot)
     return slot
   }
@@ -93,8 +99,8 @@ export class SlotWriter {
   }
 
   /** Sends the INSERT once. It stops waiting for a hung call as soon as the slot's outcome is known. */
-  private insertOnce({ row, decided }: ReservedSlot, anchor: RowSpan): Effect.Effect<Inserted> {
-    const append = this.store.append({ ...row, anchor })
+  private insertOnce({ row, isShortLived, decided }: ReservedSlot, anchor: RowSpan): Effect.Effect<Inserted> {
+    const append = this.store.append({ ...row, anchor, isShortLived })
     return Effect.result(Effect.raceFirst(append, Effect.as(decided.await, "decided" as const)))
   }
 

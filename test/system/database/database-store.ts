@@ -27,7 +27,7 @@ const onPostgres = (name: string, selection: Pick<VitestRun, "files" | "exclude"
 })
 
 /** The part that CI runs. These tests touch only their own databases, so two files can run at the same time. */
-const CORE_FILES = ["contract", "append", "append-guard", "migrations", "released-data"].map(
+const CORE_FILES = ["contract", "append", "append-guard", "body-ring", "migrations", "released-data"].map(
   (name) => `test/postgres/${name}.test.ts`
 )
 

@@ -10,6 +10,9 @@ import { type SystemTest } from "../system-test.ts"
 /** With fewer statements than this, the command must have omitted some. */
 const statementsMin = 45
 
+/** The parser has no PL/pgSQL. Only PostgreSQL gets this block, and test/postgres runs it on a real server. */
+const RING = /^DO \$ring\$ .*\$ring\$;$/m
+
 export const sqlGrammar: SystemTest = {
   name: "sql-grammar: every statement is CockroachDB's SQL",
   needs: ["cockroachdb-parser", "meridian"],
@@ -20,10 +23,11 @@ export const sqlGrammar: SystemTest = {
     for (const dialect of DIALECTS) {
       const args = [bundle, "metadata", "sql", "--dialect", dialect]
       const { stdout } = await run(process.execPath, args, { deadlineMs: 30_000 })
-      const { parsed, complaints } = await parseByCockroachdb(stdout.toString())
+      const sql = stdout.toString()
+      const { parsed, complaints } = await parseByCockroachdb(dialect === "postgres" ? sql.replace(RING, "") : sql)
       assert.deepEqual(complaints, [], `${dialect}: ${complaints.join("\n")}`)
       assert(parsed >= statementsMin, `${dialect}: only ${parsed} statements`)
-      writeFileSync(digestFileOf(dialect), digestOf(stdout.toString()))
+      writeFileSync(digestFileOf(dialect), digestOf(sql))
       say(`${dialect}: ${parsed} statements parse`)
     }
     const wrong = await parseByCockroachdb("SELECT 1;\nLISTEN news;\n")

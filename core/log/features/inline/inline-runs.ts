@@ -11,6 +11,10 @@ import { type PartitionState } from "#core/log/state/topic-state.ts"
 
 export type InlineEffect = RunsInlined | InlineCommitted
 
+/** Returns whether the effect holds a producer's records, so that its row expires (upkeep/log-trimmer.ts). */
+export const hasInlineRecords = (effect: { readonly kind: string }): boolean =>
+  effect.kind === "inline-committed" && (effect as InlineCommitted).bytes.byteLength > 0
+
 /** An entry whose inline runs have not been packed yet. */
 export interface InlineEntry {
   readonly seq: number

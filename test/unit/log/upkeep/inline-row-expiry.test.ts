@@ -5,10 +5,12 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
+import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
+import { limits } from "#core/model/limits.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { appendDecided, appendEffects, catchUp } from "./index-flusher-harness.ts"
@@ -72,6 +74,14 @@ it.effect("an idle cluster removes an inline record after the time limit, and th
     assert.equal(state.seq, seq)
   })
 )
+
+it("the limits keep the promise of 30 minutes, and PostgreSQL's ring outlasts its rows", () => {
+  const { postgresPartOpenMs, postgresRingParts } = metadataStoreLimits
+  const storedMs = 2 * logLimits.inlineRowsKeptMs + postgresPartOpenMs
+  assert.isBelow(storedMs, 30 * 60_000)
+  assert.isBelow(storedMs, postgresRingParts * postgresPartOpenMs)
+  assert.isAbove(logLimits.inlineRowsKeptMs, limits.orphanHorizonMs)
+})
 
 it.effect("a checkpoint is due after enough inline bytes, however few entries they took", () =>
   Effect.gen(function* () {
