@@ -19,6 +19,8 @@ import { printTargets } from "./targets.ts"
 /** A side is warm when a turn needs at least this share of the previous turn's CPU time, including the compilers. */
 const WARM_SHARE = 0.9
 const WARM_UP_TURNS_MAX = 6
+/** New processes compile for a while, and V8 shrinks the heap of each new thread after half a minute. */
+const FIRST_WARM_UP_MS = 45_000
 
 export const produceConsume: Benchmark = {
   name: "produce-consume",
@@ -41,6 +43,8 @@ export const produceConsume: Benchmark = {
       await using started = new AsyncDisposableStack()
       const sides = kafka === undefined ? [] : [kafka]
       for (const build of plan.builds) sides.push(started.use(await startMeridianSide(plan, build, storage)))
+      const warmAtMs = performance.now() + (plan.quick ? 0 : FIRST_WARM_UP_MS)
+      while (performance.now() < warmAtMs) for (const side of sides) await takeTurn(plan, cases[0]!, side, 0)
       for (const each of cases) samples.push(...(await measureCase(plan, each, sides)))
     }
     return { rows: figuresOf(samples), targets: printTargets(samples, plan) }
