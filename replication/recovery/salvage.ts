@@ -5,6 +5,7 @@
  * Invariants:
  * - Every batch of a segment that can be read is in the log, is in a refused object (refused-keys.ts), or stays in a
  *   skipped segment (skipped-ranges.ts).
+ * - A segment that one salvage has left out is not submitted by a later one, which would put it behind newer records.
  * - A refused batch is copied before the entry that refuses it is appended, so the salvage can be stopped at any moment.
  * - Records of a local set are submitted only for a topic that is pinned there. Agents would move them out otherwise.
  * - Memory does not grow with the number of segments.
@@ -12,7 +13,9 @@
 import { Effect } from "effect"
 import { batchCountOf } from "#core/log/features/segments/format.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { assert } from "#core/model/assert.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 import { bucketSetOfTopic, isLocalSet } from "#core/model/topic-placement.ts"
@@ -32,9 +35,14 @@ import { committableRange, isUnknown, type StoredSegment } from "./unknown-segme
 
 type Salvaging<A = void> = Effect.fn.Return<A, SalvageError>
 
+/** This reserved broker stores the time up to which the last salvage has searched. */
+const SALVAGED: ConfigResource = { type: "broker", name: "salvaged" }
+
 export const salvage = Effect.fnUntraced(function* (parts: SalvageParts): Salvaging {
-  const { store, state, buckets, ledger, nowMs, isDryRun } = parts
-  const range = committableRange(state)
+  const { store, state, recovery, buckets, ledger, nowMs, isDryRun } = parts
+  const salvaged = state.configsOf(SALVAGED)
+  const fromMs = Math.max(committableRange(state).fromMs, Number(salvaged.get("untilMs") ?? 0))
+  const range = { fromMs, untilMs: Infinity }
   if (!isDryRun) yield* noteSkipped(store, state.shard, { ...range, untilMs: nowMs + recoveryLimits.clockSkewMs })
   const isOfProducers = ({ address }: StoredSegment): boolean => {
     if (isPackId(address.segmentId) || !isUnknown(state, address)) return false
@@ -60,6 +68,7 @@ export const salvage = Effect.fnUntraced(function* (parts: SalvageParts): Salvag
     isDone = segment === undefined
   }
   yield* submit(parts, entry)
+  yield* recovery.submit(buildConfigure(SALVAGED, salvaged, new Map([["untilMs", String(nowMs)]])))
 })
 
 /** Returns undefined for a segment that is skipped. */

@@ -128,3 +128,16 @@ it("a first bucket that rejects writes does not stop a salvage, because the othe
   const report = w.rebuild()
   assert.include(report, STARTS, report)
 })
+
+it("a second salvage does not put a segment that the first has skipped behind newer records", () => {
+  const w = new SalvageWorld().endArchive()
+  const key = w.lose("skipped", { holders: ["b3"] })
+  w.salvage({ without: "b3" })
+  Object.assign(w.log.backup, { state: w.stateOf() })
+  w.pass(1_000)
+  w.write("newer")
+  w.endArchive().lose("newest")
+  w.salvage()
+  assert.equal(w.values(), "newer newest")
+  assert.equal(keptOf(w)[key], "skipped")
+})
