@@ -386,11 +386,10 @@ const restart: Act<"restart"> = Effect.fnUntraced(function* (cluster, args) {
   const ids = new Set(args.topicIds)
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
   const { name } = mirror.document
-  // The notes of several topics share a resource, so they are changed one at a time.
-  for (const topic of chosen.filter((each) => termOf(each) > 0)) {
-    const { topicId } = topic
-    yield* forgetPromotions(log, isMirrorTopic(topicId), { mirror: name, topicId, sourceTopic: sourceNameOf(topic) })
-  }
+  const rolledBack = chosen
+    .filter((topic) => termOf(topic) > 0)
+    .map((topic) => ({ topicId: topic.topicId, sourceTopic: sourceNameOf(topic), isDue: isMirrorTopic(topic.topicId) }))
+  yield* forgetPromotions(log, name, rolledBack)
   const results = yield* Effect.forEach(
     chosen,
     ({ topicId }) => submitWhile(log, isMirrorTopic(topicId), { kind: "delete-topic", topicId, mayBeDone: true }),

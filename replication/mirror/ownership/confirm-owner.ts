@@ -138,11 +138,9 @@ const discardTopics = Effect.fnUntraced(function* (
     ({ topicId }: TopicState): Precondition =>
     (state) =>
       isUnconfirmed(state.topicById(topicId)) ? [{ type: "topic", name: topicId }] : undefined
-  // The notes of several topics share a resource, so they are changed one at a time.
-  for (const topic of topics) {
-    const sourceTopic = sourceNames.get(topic.name) ?? topic.name
-    yield* forgetPromotions(log, isDue(topic), { mirror, topicId: topic.topicId, sourceTopic })
-  }
+  const sourceTopicOf = ({ name }: TopicState): string => sourceNames.get(name) ?? name
+  const notes = topics.map((each) => ({ topicId: each.topicId, sourceTopic: sourceTopicOf(each), isDue: isDue(each) }))
+  yield* forgetPromotions(log, mirror, notes)
   yield* Effect.forEach(
     topics,
     Effect.fnUntraced(function* (topic) {

@@ -138,18 +138,25 @@ export const addTopicIdToNote = (
 
 const FIELDS_WITHOUT_ID = 3
 
+type Forgotten = Pick<PromotionRecord, "topicId" | "sourceTopic"> & { readonly isDue: Precondition }
+
 /**
- * Deletes the note and the record of a topic that the source owns again, before its deletion. Otherwise the mirror
- * would take it for a promoted topic that a client has deleted, and would not copy it again.
+ * Deletes the notes and the records of topics that the source owns again, before their deletion. Otherwise the mirror
+ * would take each for a promoted topic that a client has deleted, and would not copy it again.
  */
 export const forgetPromotions = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
-  isDue: Precondition,
-  { mirror, topicId, sourceTopic }: Pick<PromotionRecord, "mirror" | "topicId" | "sourceTopic">
+  mirror: string,
+  topics: ReadonlyArray<Forgotten>
 ): Effect.fn.Return<void, MirrorError> {
-  const withoutNote = (notes: ReadonlyMap<string, string>) => new Map([...notes].filter(([key]) => key !== sourceTopic))
-  yield* requireDone(yield* changeConfigsWhile(log, isDue, resourceOf(mirror, partOf(sourceTopic)), withoutNote))
-  yield* requireDone(yield* changeConfigsWhile(log, isDue, promotionResourceOf(topicId), () => new Map()))
+  const forget = Effect.fnUntraced(function* ({ topicId, sourceTopic, isDue }: Forgotten) {
+    const without = (notes: ReadonlyMap<string, string>) => new Map([...notes].filter(([key]) => key !== sourceTopic))
+    yield* requireDone(yield* changeConfigsWhile(log, isDue, resourceOf(mirror, partOf(sourceTopic)), without))
+    yield* requireDone(yield* changeConfigsWhile(log, isDue, promotionResourceOf(topicId), () => new Map()))
+  })
+  // The notes that share a resource are changed one at a time.
+  const parts = Map.groupBy(topics, ({ sourceTopic }) => partOf(sourceTopic)).values()
+  yield* Effect.forEach(parts, (some) => Effect.forEach(some, forget), { concurrency: PARTS })
 })
 
 /**
