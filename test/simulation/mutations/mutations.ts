@@ -422,8 +422,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: PIPELINE,
-        find: "{ epoch: tail.state.epoch }",
-        replace: "{ epoch: Math.min(1, tail.state.epoch) }"
+        find: "{ epoch: tail.state.epoch,",
+        replace: "{ epoch: Math.min(1, tail.state.epoch),"
       }
     ],
     scenario: "kills",
