@@ -9,6 +9,7 @@
  * part, never the whole URL, because the mistake may be in the password. Unknown parameters are rejected, so that a
  * misspelt sslmode cannot silently leave a connection unencrypted.
  */
+import { type PemSource, type PostgresSessionOptions } from "#core/ports/store-location.ts"
 import { isAbsolute, join } from "node:path"
 import { Redacted } from "effect"
 import { didYouMean, showValue } from "#core/config/problem.ts"
@@ -88,10 +89,7 @@ const addressOf = (host: string, digits: string): OrProblem<PostgresAddress> => 
   return isValid ? { host, port } : `has the port ${digits}: write one from 1 to ${PORT_MAX}`
 }
 
-/** The path of a PEM file, or its text. */
-type PemSource = string | Redacted.Redacted<string>
-
-export interface PostgresLocation extends PostgresAddress {
+export interface PostgresLocation extends PostgresAddress, PostgresSessionOptions {
   readonly database: string
   readonly user: string
   readonly password: Redacted.Redacted<string> | undefined
@@ -99,18 +97,6 @@ export interface PostgresLocation extends PostgresAddress {
    * With `aws-iam`, each connection uses a token that is made from the agent's AWS credentials instead of a password.
    */
   readonly auth: "password" | "aws-iam"
-  /** PostgreSQL's `sslmode`. Only `verify-full`, the default except on loopback, verifies the server's hostname. */
-  readonly tls: TlsMode
-  /**
-   * The trusted CA certificates. The value `system` selects the machine's CA certificates. If the field is undefined,
-   * the CA certificates of Node.js are used.
-   */
-  readonly caFile: PemSource | undefined
-  readonly certificateFile: PemSource | undefined
-  readonly keyFile: PemSource | undefined
-  /** Command-line options for the session. */
-  readonly options: string | undefined
-  readonly applicationName: string
 }
 
 const TLS_MODES = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"] as const

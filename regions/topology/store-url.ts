@@ -16,56 +16,16 @@
  * instead of causing a 404 in a running agent.
  */
 import { partitionOfHost, partitionOfRegion, isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
+import type {
+  AzureLocation,
+  GcsLocation,
+  S3ExpressLocation,
+  S3Location,
+  StoreLocation
+} from "#core/ports/store-location.ts"
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-
-/** `prefix` is always empty or ends in "/". */
-export type StoreLocation = S3Location | S3ExpressLocation | GcsLocation | AzureLocation
-
-interface S3Location {
-  readonly kind: "s3"
-  readonly bucket: string
-  readonly prefix: string
-  /** If this is undefined, the SDK determines the region. */
-  readonly region?: string
-  /** The origin of an S3-compatible store, such as `http://host:port`. Undefined for AWS. */
-  readonly endpoint?: string
-  /**
-   * Whether to use `endpoint/bucket/key` instead of `bucket.endpoint/key`. This is the default if an endpoint is given.
-   */
-  readonly pathStyle: boolean
-  /** Selects the AWS endpoint that also supports IPv6. It cannot be combined with `endpoint`. */
-  readonly dualStack?: true
-}
-
-interface S3ExpressLocation {
-  readonly kind: "s3-express"
-  /** The full name, including the zone id and the suffix. */
-  readonly bucket: string
-  readonly zoneId: string
-  readonly prefix: string
-  /** The default is the zone's region, if that is known. */
-  readonly region?: string
-  readonly endpoint?: string
-  readonly dualStack?: true
-}
-
-interface GcsLocation {
-  readonly kind: "gcs"
-  readonly bucket: string
-  readonly prefix: string
-  readonly endpoint?: string
-}
-
-interface AzureLocation {
-  readonly kind: "azure"
-  readonly account: string
-  readonly container: string
-  readonly prefix: string
-  /** The endpoint of an emulator has the account name in its path. */
-  readonly endpoint?: string
-}
 
 export const STORE_SCHEMES = ["s3", "gs", "az"] as const
 

@@ -18,7 +18,8 @@ import { type BucketClass } from "#core/config/bucket-class.ts"
 import { isPostgresUrl, parsePostgresUrl, POSTGRES_SCHEMES, type PostgresLocation } from "./postgres-url.ts"
 import { fillReferences, hasReferences, type ReferenceValues, withoutValues } from "./references.ts"
 import { bucketUrlExample, metadataUrlExample } from "./url-example.ts"
-import { isStoreUrl, parseStoreUrl, STORE_SCHEMES, type StoreLocation } from "./store-url.ts"
+import { type StoreLocation } from "#core/ports/store-location.ts"
+import { isStoreUrl, parseStoreUrl, STORE_SCHEMES } from "./store-url.ts"
 
 export type BucketLocation =
   | { readonly kind: "file"; readonly directory: string; readonly fsync: boolean }

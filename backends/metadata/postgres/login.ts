@@ -19,32 +19,15 @@ import {
   type ServerName,
   UnverifiedServer
 } from "./failure.ts"
+import { type PemSource, type PostgresSessionOptions } from "#core/ports/store-location.ts"
 import { parserOf } from "./types.ts"
 
 /** A database server, as configured in the topology. */
-export interface PostgresServer extends ServerName {
+export interface PostgresServer extends ServerName, PostgresSessionOptions {
   readonly region?: string | undefined
   /** If this is undefined, the environment variable PGPASSWORD is used. */
   readonly password: Redacted.Redacted<string> | PasswordSource | undefined
-  /**
-   * The `sslmode`:
-   * - `allow` uses TLS only if the server requires it.
-   * - `prefer` uses TLS unless the server does not support it or rejects it.
-   * - `require` verifies the certificate only if a CA is given.
-   * - Only `verify-full` also verifies the host name.
-   */
-  readonly tls: "disable" | "allow" | "prefer" | "require" | "verify-ca" | "verify-full"
-  /** The CA certificates. The value `system` selects the operating system's CAs in addition to Node's. */
-  readonly caFile: PemSource | undefined
-  readonly certificateFile: PemSource | undefined
-  readonly keyFile: PemSource | undefined
-  /** Command-line options for the session. CockroachDB Cloud needs them. */
-  readonly options: string | undefined
-  readonly applicationName: string
 }
-
-/** The path of a PEM file, or its text. */
-type PemSource = string | Redacted.Redacted<string>
 
 /**
  * Called for each connection that needs a password, so that a rotated password takes effect immediately. Rejects with

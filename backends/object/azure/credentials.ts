@@ -21,20 +21,11 @@
  * allow writes.
  */
 import { isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
+import { type AzureLocation } from "#core/ports/store-location.ts"
 import { type StoreAccess } from "#backends/object/store-access.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
 export type AzureEnvironment = Readonly<Record<string, string | undefined>>
-
-export interface AzureLocation {
-  readonly kind: "azure"
-  readonly account: string
-  readonly container: string
-  /** The key prefix. It is empty or ends with "/". */
-  readonly prefix: string
-  /** The URL of the account's blob service, on any host. For an emulator, the path is the account name. */
-  readonly endpoint?: string
-}
 
 interface Login {
   readonly authorityHost: string

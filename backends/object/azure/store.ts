@@ -27,7 +27,8 @@ import {
   type ObjectStore,
   type ObjectStoreError
 } from "#core/ports/object-store.ts"
-import { type AzureAccess, type AzureEnvironment, type AzureLocation, azureAccess } from "./credentials.ts"
+import { type AzureLocation } from "#core/ports/store-location.ts"
+import { type AzureAccess, type AzureEnvironment, azureAccess } from "./credentials.ts"
 import type { AzureToken } from "./token.ts"
 import { type AzureErrorResponse, classifyAzureError } from "./error.ts"
 import { checksumPolicy, describeTransfer, makeTransport, tokenPolicy, unreadBody } from "./transport.ts"

@@ -23,6 +23,7 @@ import {
   type ObjectStore,
   type ObjectStoreError
 } from "#core/ports/object-store.ts"
+import { type GcsLocation } from "#core/ports/store-location.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { crcText, rangeHeader } from "#backends/object/bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
@@ -51,15 +52,6 @@ import { clockSkewOf, CloudFault, cloudFault, classifyHttpFault, HttpFault } fro
 import { type ListRequest, type ObjectOperation, type PutMode } from "#backends/object/request-check.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-
-interface GcsLocation {
-  readonly kind: "gcs"
-  readonly bucket: string
-  /** The key prefix. It is empty or ends with "/". */
-  readonly prefix: string
-  /** The URL of an emulator, or of one of Google's own endpoints. Credentials are sent only to Google's endpoints. */
-  readonly endpoint?: string
-}
 
 interface GcsStoreOptions extends Omit<HttpConnectionsOptions, "endpoint" | "proxy"> {
   /** The bucket's name in the topology. */

@@ -30,6 +30,7 @@ import {
   type ByteRange,
   type ObjectBytes
 } from "#core/ports/object-store.ts"
+import { type S3ExpressLocation, type S3Location } from "#core/ports/store-location.ts"
 import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { type BucketCall, runCall } from "#backends/object/http/call.ts"
 import { computeDigest } from "#backends/object/http/digest.ts"
@@ -52,15 +53,7 @@ interface S3Options {
   readonly access?: StoreAccess
 }
 
-/** The location of a bucket, as the topology describes it. */
-export type S3BucketLocation = {
-  readonly bucket: string
-  /** The key prefix. It is empty or ends with "/". */
-  readonly prefix: string
-  readonly region?: string
-  readonly endpoint?: string
-  readonly dualStack?: true
-} & ({ readonly kind: "s3"; readonly pathStyle: boolean } | { readonly kind: "s3-express" })
+export type S3BucketLocation = S3Location | S3ExpressLocation
 
 /**
  * Opens the bucket and tests it by reading a key, which does not have to exist. If the read fails, the error has the

@@ -72,13 +72,7 @@ export const OldDescribeConfigs = api({
   name: "DescribeConfigs",
   versions: "0-0",
   flexible: "none",
-  request: {
-    resources: array({
-      resourceType: int8(),
-      resourceName: string(),
-      configurationKeys: array({ nullable: true }, string())
-    })
-  },
+  request: { resources: DescribeConfigs.request.fields.resources },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     results: array({

@@ -212,12 +212,6 @@ export class BaseOverlay {
     return changed === undefined ? this.applied.configsOf(resource) : new Map(changed)
   }
 
-  topicConfig(topicId: Uuid, name: string): string | undefined {
-    const changed = this.changedConfigsOf(topicId)
-    if (changed !== undefined) return changed.find(([key]) => key === name)?.[1]
-    return this.applied.topicById(topicId)?.configs.get(name)
-  }
-
   /** Returns the topic's configs if this entry has set them. */
   changedConfigsOf(topicId: Uuid): Configs | undefined {
     return this.configured.size === 0 ? undefined : this.configured.get(keyOfResource({ type: "topic", name: topicId }))

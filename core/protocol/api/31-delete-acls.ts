@@ -9,23 +9,14 @@
  *                        permission_type
  */
 import { api, array, int16, int32, int8, string } from "../schema.ts"
+import { DescribeAcls } from "./29-describe-acls.ts"
 
 export const DeleteAcls = api({
   key: 31,
   name: "DeleteAcls",
   versions: "1-3",
   flexible: "2+",
-  request: {
-    filters: array({
-      resourceTypeFilter: int8(),
-      resourceNameFilter: string({ nullable: true }),
-      patternTypeFilter: int8({ default: 3 }),
-      principalFilter: string({ nullable: true }),
-      hostFilter: string({ nullable: true }),
-      operation: int8(),
-      permissionType: int8()
-    })
-  },
+  request: { filters: array(DescribeAcls.request.fields) },
   response: {
     throttleTimeMs: int32({ default: 0 }),
     filterResults: array({

@@ -10,7 +10,8 @@
  * Operations: 0 set, 1 delete, 2 append, 3 subtract. The last two apply only to lists. The resource types are those of
  * DescribeConfigs.
  */
-import { api, array, bool, int16, int32, int8, string } from "../schema.ts"
+import { api, array, bool, int8, string } from "../schema.ts"
+import { AlterConfigs } from "./33-alter-configs.ts"
 
 export const IncrementalAlterConfigs = api({
   key: 44,
@@ -29,13 +30,5 @@ export const IncrementalAlterConfigs = api({
     }),
     validateOnly: bool()
   },
-  response: {
-    throttleTimeMs: int32({ default: 0 }),
-    responses: array({
-      errorCode: int16(),
-      errorMessage: string({ nullable: true }),
-      resourceType: int8(),
-      resourceName: string()
-    })
-  }
+  response: AlterConfigs.response.fields
 })

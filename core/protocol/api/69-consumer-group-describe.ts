@@ -17,7 +17,7 @@ import { api, array, bool, int16, int32, int8, string, struct, uuid } from "../s
 /** The value that `authorized_operations` has if the client did not request it. */
 const OPERATIONS_UNKNOWN = -2_147_483_648
 
-const assignment = {
+export const describedAssignment = {
   topicPartitions: array({
     topicId: uuid(),
     topicName: string(),
@@ -53,8 +53,8 @@ export const ConsumerGroupDescribe = api({
         clientHost: string(),
         subscribedTopicNames: array(string()),
         subscribedTopicRegex: string({ nullable: true, default: null }),
-        assignment: struct(assignment),
-        targetAssignment: struct(assignment),
+        assignment: struct(describedAssignment),
+        targetAssignment: struct(describedAssignment),
         memberType: int8("1+", { default: -1, ignorable: true })
       }),
       authorizedOperations: int32({ default: OPERATIONS_UNKNOWN })

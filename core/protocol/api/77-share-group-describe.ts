@@ -7,8 +7,9 @@
  *               authorized_operations
  *       members => member_id rack_id member_epoch client_id client_host [subscribed_topic_names] assignment
  */
-import { api, array, bool, int32, string, struct, uuid } from "../schema.ts"
+import { api, array, bool, int32, string, struct } from "../schema.ts"
 import { outcomeFields } from "../share-fields.ts"
+import { describedAssignment } from "./69-consumer-group-describe.ts"
 
 export const ShareGroupDescribe = api({
   key: 77,
@@ -32,13 +33,7 @@ export const ShareGroupDescribe = api({
         clientId: string(),
         clientHost: string(),
         subscribedTopicNames: array(string()),
-        assignment: struct({
-          topicPartitions: array({
-            topicId: uuid(),
-            topicName: string(),
-            partitions: array(int32())
-          })
-        })
+        assignment: struct(describedAssignment)
       }),
       authorizedOperations: int32({ default: -2147483648 })
     })

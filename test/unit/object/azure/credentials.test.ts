@@ -3,7 +3,8 @@
  * Method: plain tables of environments. No text may show what a variable holds.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { azureAccess, type AzureEnvironment, type AzureLocation } from "#backends/object/azure/credentials.ts"
+import { azureAccess, type AzureEnvironment } from "#backends/object/azure/credentials.ts"
+import { type AzureLocation } from "#core/ports/store-location.ts"
 
 const KEY = Buffer.alloc(64, 5).toString("base64")
 const OTHER_KEY = Buffer.alloc(64, 6).toString("base64")
