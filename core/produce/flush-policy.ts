@@ -51,8 +51,12 @@ export class PutBudget {
 export class RunPace {
   readonly #runs = new RateMeter(produceLimits.runRateHorizonMs)
 
-  noteApplied({ effects }: Pick<AppliedEntry, "effects">, nowMs: number): void {
-    for (const effect of effects) if (effect.kind === "segment-committed") this.#runs.add(effect.runs.length, nowMs)
+  /** An agent that catches up applies old entries at once, so those that are older than the horizon do not count. */
+  noteApplied({ effects }: Pick<AppliedEntry, "effects">, nowMs: number, databaseMs: number): void {
+    const sinceMs = databaseMs - produceLimits.runRateHorizonMs
+    for (const effect of effects)
+      if (effect.kind === "segment-committed" && effect.appendTimeMs >= sinceMs)
+        this.#runs.add(effect.runs.length, nowMs)
   }
 
   /** Returns the minimum time between two segments that are not full. It is 0 up to `runsPerSecond`. */

@@ -184,7 +184,8 @@ const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
   const budget = new PutBudget(options.putBudgetPerSecond)
   const earlyBudget = new EarlyFlushBudget(options, yield* monotonicMs)
   const pace = new RunPace()
-  const stopPacing = services.log.onApplied((entry) => pace.noteApplied(entry, monotonicMsOf(services.clock)))
+  const { log, clock } = services
+  const stopPacing = log.onApplied((entry) => pace.noteApplied(entry, monotonicMsOf(clock), log.nowMs()))
   yield* Effect.addFinalizer(() => Effect.sync(stopPacing))
   let flushedAtMs = Number.NEGATIVE_INFINITY
   let previous: Turn = Deferred.makeUnsafe()

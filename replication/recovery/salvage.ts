@@ -10,7 +10,7 @@
  * - Records of a local set are submitted only for a topic that is pinned there. Agents would move them out otherwise.
  * - Memory does not grow with the number of segments.
  */
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { batchCountOf } from "#core/log/features/segments/format.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
@@ -35,15 +35,19 @@ import { committableRange, isUnknown, type StoredSegment } from "./unknown-segme
 
 type Salvaging<A = void> = Effect.fn.Return<A, SalvageError>
 
-/** This reserved broker stores the time up to which the last salvage has searched. */
+/** This reserved broker stores the time up to which a salvage has searched, under the number of its loss of rows. */
 const SALVAGED: ConfigResource = { type: "broker", name: "salvaged" }
 
 export const salvage = Effect.fnUntraced(function* (parts: SalvageParts): Salvaging {
   const { store, state, recovery, buckets, ledger, nowMs, isDryRun } = parts
+  const { fromMs } = committableRange(state)
+  if (!isDryRun) yield* noteSkipped(store, state.shard, { fromMs, untilMs: nowMs + recoveryLimits.clockSkewMs })
   const salvaged = state.configsOf(SALVAGED)
-  const fromMs = Math.max(committableRange(state).fromMs, Number(salvaged.get("untilMs") ?? 0))
-  const range = { fromMs, untilMs: Infinity }
-  if (!isDryRun) yield* noteSkipped(store, state.shard, { ...range, untilMs: nowMs + recoveryLimits.clockSkewMs })
+  // A resumed salvage searches again. A time in the future comes from a wrong clock.
+  const earlier = [...salvaged].filter(
+    ([loss, ms]) => Number(loss) < parts.loss && fromMs < Number(ms) && Number(ms) <= nowMs
+  )
+  const range = { fromMs: Math.max(fromMs, ...earlier.map(([, ms]) => Number(ms))), untilMs: Infinity }
   const isOfProducers = ({ address }: StoredSegment): boolean => {
     if (isPackId(address.segmentId) || !isUnknown(state, address)) return false
     if (isMirroredId(address.segmentId)) ledger.mirroredSegments += 1
@@ -68,7 +72,8 @@ export const salvage = Effect.fnUntraced(function* (parts: SalvageParts): Salvag
     isDone = segment === undefined
   }
   yield* submit(parts, entry)
-  yield* recovery.submit(buildConfigure(SALVAGED, salvaged, new Map([["untilMs", String(nowMs)]])))
+  const searchedMs = String(Math.min(nowMs, Math.floor(yield* Clock.currentTimeMillis)))
+  yield* recovery.submit(buildConfigure(SALVAGED, salvaged, new Map([...earlier, [String(parts.loss), searchedMs]])))
 })
 
 /** Returns undefined for a segment that is skipped. */

@@ -195,3 +195,26 @@ it.live("the schema of 0.4.0 works without the ring, and gets it with its versio
     assert.deepEqual(yield* bodySeqs, [])
   })
 )
+
+it.live("a user that could dump the log can dump the ring, but cannot run its own code as the ring's owner", () =>
+  Effect.gen(function* () {
+    const { query, open, createUser } = yield* start()
+    // The function stays, as it does if an operator drops all tables.
+    yield* query("DROP TABLE log_bodies")
+    const user = yield* createUser
+    yield* query(`GRANT CREATE ON SCHEMA public TO ${user.username}`)
+    const owner = yield* open("auto")
+    yield* appendAll(owner, [largeRow(1), rowOf(2)])
+    const overload = (signature: string) =>
+      `CREATE FUNCTION ${signature} RETURNS TEXT LANGUAGE plpgsql AS $$ BEGIN RAISE 'ran as %', current_user; END $$`
+    const asUser = (...texts: ReadonlyArray<string>) => Effect.promise(() => sql(user.href, ...texts))
+    assert.lengthOf(yield* asUser("SELECT seq FROM log_bodies_0"), 1)
+    yield* asUser(
+      overload("format(TEXT, INT4)"),
+      overload("joined(TEXT, INT4)"),
+      "CREATE OPERATOR || (LEFTARG = TEXT, RIGHTARG = INT4, FUNCTION = joined)"
+    )
+    yield* query("DELETE FROM commit_log WHERE seq = 1")
+    assert.isEmpty(yield* asUser("SELECT truncate_log_bodies()", "SELECT seq FROM log_bodies"))
+  })
+)

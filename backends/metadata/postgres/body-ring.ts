@@ -22,8 +22,8 @@ import { refusal } from "./failure.ts"
 import { change, guardedAppend, logStatements, read, session, type Statement, write } from "./statements.ts"
 
 const PARTS = `generate_series(0, ${metadataStoreLimits.postgresRingParts - 1})`
-const PART_BYTES = "pg_relation_size(to_regclass('log_bodies_' || number))"
-const IS_UNUSED = `NOT EXISTS (SELECT FROM log_bodies JOIN commit_log USING (shard, seq, nonce) WHERE part = number)`
+const partBytesIn = (schema: string): string => `pg_relation_size(to_regclass('${schema}log_bodies_' || number))`
+const IS_UNUSED = `NOT EXISTS (SELECT FROM @.log_bodies JOIN @.commit_log USING (shard, seq, nonce) WHERE part = number)`
 
 /** Extends an append, whose last placeholder is `last`, with a part and a body. */
 const withBody = ({ name, sql, postgresSql = sql }: Statement, last: number): Statement =>
@@ -34,8 +34,8 @@ const withBody = ({ name, sql, postgresSql = sql }: Statement, last: number): St
   )
 
 export const ringStatements = {
-  // A vacuum would write the pages to the WAL again. Whoever may use the log may use the ring, and the function spares
-  // them the privilege TRUNCATE.
+  // A vacuum would write the pages to the WAL again. Whoever may use the log may use and dump the ring. The function spares
+  // them the privilege TRUNCATE, and resolves no name in the schema "@.", in which they may be able to create functions.
   create: change(
     "migration-ring",
     `DO $ring$ DECLARE number INT4; granted RECORD; BEGIN
@@ -49,21 +49,22 @@ export const ringStatements = {
        END LOOP;
        FOR granted IN SELECT grantee, privilege_type FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
          WHERE oid = 'commit_log'::REGCLASS LOOP
-         EXECUTE format('GRANT %s ON log_bodies TO %s', granted.privilege_type,
+         EXECUTE format('GRANT %s ON log_bodies, %s TO %s', granted.privilege_type,
+           (SELECT string_agg('log_bodies_' || part, ', ') FROM ${PARTS} AS part),
            CASE granted.grantee WHEN 0 THEN 'PUBLIC' ELSE granted.grantee::REGROLE::TEXT END);
        END LOOP;
-       CREATE FUNCTION truncate_log_bodies() RETURNS VOID LANGUAGE plpgsql SECURITY DEFINER
+       EXECUTE replace($create$ CREATE OR REPLACE FUNCTION truncate_log_bodies() RETURNS VOID LANGUAGE plpgsql
+         SECURITY DEFINER SET search_path = pg_catalog, pg_temp
          SET lock_timeout = ${metadataStoreLimits.postgresPartLockMs} AS $truncate$ DECLARE number INT4; BEGIN
            IF current_setting('transaction_isolation') <> 'read committed' THEN
              RAISE 'truncate_log_bodies() needs the isolation level READ COMMITTED';
            END IF;
            FOR number IN SELECT ${PARTS} LOOP
-             CONTINUE WHEN ${PART_BYTES} = 0 OR NOT ${IS_UNUSED};
-             EXECUTE format('LOCK TABLE log_bodies_%s', number);
-             IF ${IS_UNUSED} THEN EXECUTE format('TRUNCATE log_bodies_%s', number); END IF;
+             CONTINUE WHEN ${partBytesIn("@.")} = 0 OR NOT ${IS_UNUSED};
+             EXECUTE 'LOCK TABLE @.log_bodies_' || number;
+             IF ${IS_UNUSED} THEN EXECUTE 'TRUNCATE @.log_bodies_' || number; END IF;
            END LOOP;
-         END $truncate$;
-       EXECUTE format('ALTER FUNCTION truncate_log_bodies SET search_path = %I, pg_temp', current_schema());
+         END $truncate$ $create$, '@.', quote_ident(current_schema()) || '.');
        GRANT EXECUTE ON FUNCTION truncate_log_bodies TO PUBLIC;
      END $ring$`
   ),
@@ -71,7 +72,7 @@ export const ringStatements = {
     "ring-state",
     `SELECT to_regclass('log_bodies') IS NOT NULL AS "exists", min(number) AS "emptyPart" FROM ${PARTS} AS number
      WHERE has_table_privilege(to_regclass('log_bodies'), 'INSERT')
-       AND has_table_privilege(to_regclass('log_bodies'), 'SELECT') AND ${PART_BYTES} = 0`
+       AND has_table_privilege(to_regclass('log_bodies'), 'SELECT') AND ${partBytesIn("")} = 0`
   ),
   append: withBody(logStatements.append, 10),
   guardedAppend: withBody(guardedAppend, 11),

@@ -57,7 +57,7 @@ export class Producers {
     this.cluster = cluster
     this.log = log
     this.writers = new Map(cluster.agents.map((agent) => [agent, new SegmentWriter(cluster, agent, this)]))
-    log.onApplied((entry) => this.pace.noteApplied(entry, cluster.world.nowMs))
+    log.onApplied((entry) => this.pace.noteApplied(entry, cluster.world.nowMs, log.state.timeMs))
   }
 
   /** The time between two segments that are not full. */

@@ -13,8 +13,8 @@ const LIMIT = 50_000
 const AGENTS = 36
 const COMMIT_MS = 250
 
-const entryOf = (runs: number) =>
-  ({ effects: [{ kind: "segment-committed", runs: Array(runs) }] }) as never as AppliedEntry
+const entryOf = (runs: number, appendTimeMs = Infinity) =>
+  ({ effects: [{ kind: "segment-committed", runs: Array(runs), appendTimeMs }] }) as never as AppliedEntry
 
 /** Lets three regions write to every partition for two minutes. Returns the intervals of the second minute. */
 const intervalsOf = (partitions: number, flushIntervalMs: number): ReadonlyArray<number> => {
@@ -23,7 +23,7 @@ const intervalsOf = (partitions: number, flushIntervalMs: number): ReadonlyArray
   const dueMs = Array.from({ length: AGENTS }, (_, agent) => (agent * flushIntervalMs) / AGENTS)
   const [commitsMs, intervals]: [Array<number>, Array<number>] = [[], []]
   for (let nowMs = 0; nowMs < 120_000; nowMs += 5) {
-    for (; commitsMs[0]! <= nowMs; commitsMs.shift()) pace.noteApplied(entry, nowMs)
+    for (; commitsMs[0]! <= nowMs; commitsMs.shift()) pace.noteApplied(entry, nowMs, nowMs)
     for (const [agent, atMs] of dueMs.entries()) {
       if (atMs > nowMs) continue
       const intervalMs = Math.max(flushIntervalMs, pace.intervalMs(LIMIT, nowMs))
@@ -47,9 +47,15 @@ describe("the pace of runs", () => {
 
   it("never exceeds one second, and ends with the overload", () => {
     const pace = new RunPace()
-    pace.noteApplied(entryOf(10_000_000), 0)
+    pace.noteApplied(entryOf(10_000_000), 0, 0)
     assert.strictEqual(pace.intervalMs(LIMIT, 0), 1_000)
     assert.strictEqual(pace.intervalMs(LIMIT, 30_000), 0)
+  })
+
+  it("does not grow while an agent catches up on a log that was below the limit", () => {
+    const pace = new RunPace()
+    for (let atMs = 0; atMs < 60_000; atMs += 1_000) pace.noteApplied(entryOf(20_000, atMs), 0, 60_000)
+    assert.strictEqual(pace.intervalMs(LIMIT, 0), 0)
   })
 })
 

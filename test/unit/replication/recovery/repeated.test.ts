@@ -15,6 +15,9 @@ import { archiveLimits } from "#replication/archive/limits.ts"
 import { listKept } from "#replication/recovery/kept-objects.ts"
 import { readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { openLog } from "../../../../bin/commands/shared/offline-log.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
+
+const SALVAGED = { type: "broker", name: "salvaged" } as const
 
 it("a resumed salvage does not hide that records were refused", () => {
   const w = new SalvageWorld().endArchive()
@@ -140,4 +143,27 @@ it("a second salvage does not put a segment that the first has skipped behind ne
   w.salvage()
   assert.equal(w.values(), "newer newest")
   assert.equal(keptOf(w)[key], "skipped")
+})
+
+it("a salvage ignores how far an earlier one has searched, if that time has not come yet", () => {
+  const w = new SalvageWorld()
+  const searched = new Map([["0", String(w.run<number>(w.log.store.now) + 3_600_000)]])
+  w.submit(buildConfigure(SALVAGED, new Map(), searched))
+  w.endArchive().lose("newest")
+  w.salvage()
+  assert.equal(w.values(), "newest")
+})
+
+it("a resumed salvage restores the segments of a bucket that is available again", () => {
+  const w = new SalvageWorld().endArchive()
+  w.lose("async", { holders: ["b3"] })
+  const objects = w.allObjects()
+  const isSearched = () => w.run(Effect.orElseSucceed(w.log.state, () => undefined))?.configsOf(SALVAGED).size > 0
+  for (let n = 0; n === 0 || !isSearched(); n += 1) {
+    w.crash()
+    w.setAll(objects)
+    assert.isTrue(w.killBeforeWrite(n, { without: "b3" }))
+  }
+  assert.include(w.rebuild(), STARTS)
+  assert.equal(w.values(), "async")
 })
