@@ -25,22 +25,18 @@ function latencyChart(page: string): BarChart {
 }
 
 function throughputChart(page: string): BarChart {
-  const table = parseTable(page, "Throughput compared with Kafka")
-  const group = (name: string, batches: string): BarGroup => ({
-    label: [name, batches],
+  const table = parseTable(page, "CPU time for the same job")
+  const group = (load: string, codec: string): BarGroup => ({
+    label: [load, `JSON with ${codec}`],
     bars: [
-      { label: "Meridian", figure: table(`${name}, ${batches}`, "Meridian, MB/s") },
-      { label: "Kafka", figure: table(`${name}, ${batches}`, "Kafka, MB/s"), isBaseline: true }
+      { label: "Meridian", figure: table(`${load}, ${codec}`, "Meridian") },
+      { label: "Kafka", figure: table(`${load}, ${codec}`, "Kafka"), isBaseline: true }
     ]
   })
   return {
-    title: "Throughput compared with one Kafka broker",
-    subtitle: "MB/s on two cores. Meridian writes three copies of each record, and Kafka writes one. Longer is better.",
-    groups: ["produce", "consume"].flatMap((step) => [
-      group(`${step}, 4 partitions`, "16 KiB batches"),
-      group(`${step}, 12 partitions`, "1 MB batches"),
-      group(`${step}, 100 partitions`, "1 MB batches")
-    ])
+    title: "CPU time of three agents and of three Kafka brokers",
+    subtitle: "ms for an MB that is written once and read by three groups, with TLS and three copies. Shorter is better.",
+    groups: ["steady", "backlog"].flatMap((load) => [group(load, "lz4"), group(load, "zstd")])
   }
 }
 
