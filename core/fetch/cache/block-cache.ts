@@ -86,10 +86,6 @@ export class BlockCache<Block extends Cacheable> {
     return this.#bytes.own + this.#bytes.remote + this.#bytes.awaited
   }
 
-  get remoteBytes(): number {
-    return this.#bytes.remote
-  }
-
   get reservedBytes(): number {
     return this.#reservedBytes
   }

@@ -10,6 +10,8 @@
  */
 import { api, bytes, int16, int32, string, uuid } from "#core/protocol/schema.ts"
 
+const agent = { name: string(), session: uuid(), nodeId: int32(), region: string(), zone: string() }
+
 export const PeerHello = api({
   key: 10_000,
   name: "PeerHello",
@@ -17,22 +19,14 @@ export const PeerHello = api({
   flexible: "0+",
   request: {
     clusterId: string(),
-    name: string(),
-    session: uuid(),
-    nodeId: int32(),
-    region: string(),
-    zone: string(),
+    ...agent,
     secret: bytes({ nullable: true }),
     challenge: bytes({ nullable: true, default: null })
   },
   response: {
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
-    name: string(),
-    session: uuid(),
-    nodeId: int32(),
-    region: string(),
-    zone: string(),
+    ...agent,
     challenge: bytes({ nullable: true, default: null }),
     lack: string({ nullable: true, default: null })
   }

@@ -39,17 +39,17 @@ describe("block cache", () => {
   it("keeps remote blocks in a quarter of its bytes, or one, and own blocks in all of them", () => {
     const cache = filled(100, 10)
     for (let index = 0; index < 5; index++) cache.put(`g${index}`, block(10), "remote")
-    assert.strictEqual(cache.remoteBytes, 20)
+    assert.strictEqual(cache.heldBytes, 10 + 20)
     assert.deepStrictEqual(
       ["g0", "g1", "g2", "g3", "g4"].map((key) => cache.has(key)),
       [false, false, false, true, true]
     )
     cache.put("large", block(60), "remote")
-    assert.strictEqual(cache.remoteBytes, 60)
+    assert.strictEqual(cache.heldBytes, 10 + 60)
     assert.isTrue(cache.has("k0"))
     cache.put("k1", block(90))
     assert.deepStrictEqual([cache.has("k0"), cache.has("large"), cache.has("k1")], [false, false, true])
-    assert.deepStrictEqual([cache.heldBytes, cache.remoteBytes], [90, 0])
+    assert.strictEqual(cache.heldBytes, 90)
   })
 
   it("evicts what was not used for longest, own or remote block", () => {
