@@ -19,7 +19,7 @@ export async function startBroker(dir: string, stack: AsyncDisposableStack): Pro
   const properties = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
-    "socket.listen.backlog.size": "1024"
+    "socket.listen.backlog.size": "4096"
   }
   const kafka = await startKafka({ dir: join(dir, "kafka"), port: await freePorts(), heapMiB: 2_048, properties })
   stack.defer(kafka.stop)

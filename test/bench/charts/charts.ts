@@ -35,7 +35,8 @@ function throughputChart(page: string): BarChart {
   })
   return {
     title: "CPU time of three agents and of three Kafka brokers",
-    subtitle: "ms for an MB that is written once and read by three groups, with TLS and three copies. Shorter is better.",
+    subtitle:
+      "ms for an MB that is written once and read by three groups, with TLS and three copies. Shorter is better.",
     groups: ["steady", "backlog"].flatMap((load) => [group(load, "lz4"), group(load, "zstd")])
   }
 }
