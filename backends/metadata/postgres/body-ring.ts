@@ -34,8 +34,8 @@ const withBody = ({ name, sql, postgresSql = sql }: Statement, last: number): St
   )
 
 export const ringStatements = {
-  // A vacuum would write the pages to the WAL again. Whoever may use the log may use and dump the ring. The function spares
-  // them the privilege TRUNCATE, and resolves no name in the schema "@.", in which they may be able to create functions.
+  // Autovacuum is off, because it would write the pages to the WAL again. The ring gets the privileges of `commit_log`.
+  // The function runs as its owner, so its search path omits the ring's schema ("@."), where users may create functions.
   create: change(
     "migration-ring",
     `DO $ring$ DECLARE number INT4; granted RECORD; BEGIN

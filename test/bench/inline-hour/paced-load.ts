@@ -22,8 +22,6 @@ const FETCH_PAUSE_MS = 1_000
 const RETRY_PAUSE_MS = 100
 const ATTEMPTS_MAX = 100
 const READ_DEADLINE_MS = 60_000
-/** The bytes of a batch that precede its length, and the length itself. */
-const BATCH_PREFIX_BYTES = 12
 
 export interface PacedLoad {
   /** Returns the latencies of the batches that were acknowledged since the last call. */
@@ -126,7 +124,7 @@ function randomRecords(): Array<{ key: null; value: Buffer }> {
 export function checkBatches(batches: Buffer, unread: ReadonlyArray<Buffer[]>): number {
   let count = 0
   for (let rest = batches; rest.length > 0; count++) {
-    const batch = rest.subarray(0, BATCH_PREFIX_BYTES + rest.readInt32BE(BATCH_PREFIX_BYTES - 4))
+    const batch = rest.subarray(0, batchHeader.batchBytes(rest, 0))
     const producerId = Number(batch.readBigInt64BE(batchHeader.AT_PRODUCER_ID))
     const sent = unread[producerId]?.shift()
     if (sent?.subarray(batchHeader.AT_CRC).equals(batch.subarray(batchHeader.AT_CRC)) !== true)

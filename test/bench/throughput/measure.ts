@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { run } from "../../peers/child-process.ts"
 import { type LoadReport, runLoad } from "../../peers/load/load.ts"
 import { exactMedian } from "../benchmark.ts"
@@ -98,9 +99,6 @@ async function writeBackDirtyPages(dir: string): Promise<void> {
   const dirtyKiB = Number(/^Dirty:\s+(\d+)/m.exec(readFileSync("/proc/meminfo", "utf8"))![1])
   if (dirtyKiB > DIRTY_KIB_MAX) await run("sync", ["--file-system", dir], { deadlineMs: 120_000 })
 }
-
-export const sumOf = <T>(items: readonly T[], valueOf: (item: T) => number): number =>
-  items.reduce((total, item) => total + valueOf(item), 0)
 
 export type Figure = (sample: Sample) => number
 

@@ -4,6 +4,7 @@
  * The sides run at the same time, and take turns. Kafka runs through all cases, because its JIT compiler needs long to
  * warm up. test/bench/README.md describes the method, the flags and the columns.
  */
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { kafkaMissing } from "../../peers/apache-kafka/installation.ts"
 import { micromambaMissing } from "../../peers/conda-programs.ts"
 import { franzGoMissing } from "../../peers/franz-go/franz-go.ts"
@@ -11,7 +12,7 @@ import { installLoad } from "../../peers/load/load.ts"
 import { postgresMissing } from "../../peers/postgres/postgres.ts"
 import { type Benchmark } from "../benchmark.ts"
 import { type Case, CASES, makePlan, type Plan } from "./cases.ts"
-import { type Sample, sumOf, takeTurn } from "./measure.ts"
+import { type Sample, takeTurn } from "./measure.ts"
 import { figuresOf, printSamples } from "./report.ts"
 import { type Side, startKafkaSide, startMeridianSide } from "./sides.ts"
 import { printTargets } from "./targets.ts"

@@ -1,8 +1,9 @@
 /** The performance targets that this benchmark checks. Each is a ratio of CPU times within one run. */
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type Figures, printTable, rounded } from "../benchmark.ts"
 import { WORKING_TREE } from "./builds.ts"
 import { type Plan } from "./cases.ts"
-import { cpuMsPerMegabyte, medianOf, type Sample, type Step, sumOf } from "./measure.ts"
+import { cpuMsPerMegabyte, medianOf, type Sample, type Step } from "./measure.ts"
 import { shown } from "./report.ts"
 import { KAFKA } from "./sides.ts"
 
