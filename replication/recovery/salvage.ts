@@ -13,7 +13,6 @@
 import { Clock, Effect } from "effect"
 import { batchCountOf } from "#core/log/features/segments/format.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
-import { type ConfigResource } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { assert } from "#core/model/assert.ts"
@@ -29,14 +28,12 @@ import { recoveryLimits } from "./limits.ts"
 import { createMissingPartitions } from "./recovered-topics.ts"
 import { type Refusal, refusedKeyOf } from "./refused-keys.ts"
 import { type SalvageError, type SalvageParts } from "./salvage-parts.ts"
+import { SALVAGED } from "./salvage-times.ts"
 import { makeDurable, openSegments, type ReadSegment } from "./segment-loader.ts"
 import { noteSkipped } from "./skipped-ranges.ts"
 import { committableRange, isUnknown, type StoredSegment } from "./unknown-segments.ts"
 
 type Salvaging<A = void> = Effect.fn.Return<A, SalvageError>
-
-/** This reserved broker stores the time up to which a salvage has searched, under the number of its loss of rows. */
-const SALVAGED: ConfigResource = { type: "broker", name: "salvaged" }
 
 export const salvage = Effect.fnUntraced(function* (parts: SalvageParts): Salvaging {
   const { store, state, recovery, buckets, ledger, nowMs, isDryRun } = parts

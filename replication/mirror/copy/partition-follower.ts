@@ -28,6 +28,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ByteLimit } from "./byte-limit.ts"
 import { hasTransactions, splitBatches } from "./copied-batches.ts"
+import { LostFeeds } from "../forward/lost-feeds.ts"
 import { RepeatedWrites } from "../forward/repeated-writes.ts"
 import { findStaleWrites, replaceStaleWrites } from "../forward/stale-writes.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -85,6 +86,7 @@ export interface Follower {
   readonly lag: PartitionLag
   readonly direct: DirectProducers
   readonly repeated: RepeatedWrites
+  readonly lostFeeds: LostFeeds
   isReading: boolean
   /** The time at which reading may restart, or undefined if the backoff has not been computed yet. */
   retryAtMs: number | undefined
@@ -130,6 +132,7 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     lag: new PartitionLag(),
     direct: new DirectProducers(following.log.state, shiftOf(state)),
     repeated: new RepeatedWrites(state),
+    lostFeeds: new LostFeeds(state),
     isReading: false,
     retryAtMs: 0,
     failures: 0,
@@ -243,15 +246,17 @@ export const handleFetched = Effect.fnUntraced(function* (
 /** Records the offsets of stale writes in the log (forward/stale-writes.ts), and returns what remains to be copied. */
 const omitStaleWrites = Effect.fnUntraced(function* (
   following: Following,
-  { state, place, term, repeated }: Follower,
+  { state, place, term, repeated, lostFeeds }: Follower,
   fetched: Fetched
 ): Effect.fn.Return<Fetched, Failure> {
   const [{ log, missed, document }, { topic, partition }] = [following, state]
-  const found = term === 0 ? [] : findStaleWrites(log.state, state, term, fetched.batches)
+  const ofEarlierTerms = term === 0 ? [] : findStaleWrites(log.state, state, term, fetched.batches)
+  const ofLostTerms = yield* lostFeeds.findStale(following, replaceStaleWrites(fetched.batches, ofEarlierTerms))
+  const found = [...ofEarlierTerms, ...ofLostTerms]
   // Another mirror of the same source topic may still be in an earlier term, and its writes are acknowledged.
   const isSibling = (other: TopicState): boolean =>
     other !== topic && isMirrored(other) && sourceNameOf(other) === place.topic
-  const stale = found.length === 0 || log.state.topics().some(isSibling) ? [] : [...found]
+  const stale = found.length === 0 || log.state.topics().some(isSibling) ? [] : found
   if (document.forward === true)
     stale.push(...(yield* repeated.find(following, replaceStaleWrites(fetched.batches, stale))))
   for (const { offset: fromOffset, endOffset: nextOffset } of stale) {

@@ -232,7 +232,7 @@ export class OriginalScan {
 }
 
 /** Returns the offset of the first batch whose timestamps are late enough for an original. */
-const findEarliestOffset = (
+export const findEarliestOffset = (
   services: SearchServices,
   partition: PartitionState,
   retries: ReadonlyArray<Retry>

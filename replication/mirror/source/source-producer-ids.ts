@@ -100,6 +100,10 @@ const LOST_TERMS_MAX = 8
 export const feedStartOf = (scope: IdScope, sourceId: number): number =>
   distanceIn(FEED, scope, sourceId)! % IDS_PER_TERM
 
+/** Returns the term in which the feed wrote a fed batch. */
+export const feedTermOf = (scope: IdScope, sourceId: number): number =>
+  scope.term + Math.floor(distanceIn(FEED, scope, sourceId)! / IDS_PER_TERM)
+
 /**
  * Returns the producer fields with which a batch is forwarded. A batch without a producer id stays without one, and
  * carries a mark of this cluster in its unused epoch and sequence.

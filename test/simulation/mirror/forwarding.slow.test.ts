@@ -4,10 +4,12 @@
  */
 import { assert, describe, it } from "vitest"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"
-import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
+import { feedIdOf, forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
+import { SALVAGED } from "#replication/recovery/salvage-times.ts"
 import { hostName, REGIONS } from "../cluster/regions.ts"
 import { beginAsking, holdBack } from "./delayed-commands.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
@@ -103,6 +105,43 @@ describe("a forwarded write that reaches the source after a rollback", () => {
       scripted.until("the second mirror has its topic", () => scripted.endOf("other") !== undefined)
     })
     assert.deepEqual([...m.fetch("orders").keys()], [0, 1, 2, 3, 4])
+  })
+})
+
+describe("a forwarded write that reached the source after a promotion which a rebuild has lost", () => {
+  /** Each step is what one fetch returns after the three copied records: `f` is a fed record, and `w` a forwarded write. */
+  it.for([
+    { steps: ["fa fb wa"], omitted: [5] },
+    { steps: ["wa fb fa"], omitted: [3] },
+    { steps: ["fa", "fb", "wa"], omitted: [5] },
+    { steps: ["wb fa"], omitted: [] },
+    { steps: ["wa fa"], promotedAt: 4, omitted: [] },
+    { steps: ["fa wa"], isAfterRebuild: true, omitted: [] }
+  ])("is omitted only if its retry was fed: %o", ({ steps, omitted, promotedAt = 3, isAfterRebuild = false }) => {
+    const { m, orders } = setUp()
+    const { producerId } = m.request(InitProducerId, 2, { transactionalId: null, transactionTimeoutMs: 0 })
+    const scope = { clusterId: m.state.clusterId, term: 0 }
+    const timestampMs = Math.floor(m.agent.log.databaseMs())
+    const rebuiltMs = String(timestampMs + (isAfterRebuild ? -1 : 1))
+    m.run(m.agent.log.submit(buildConfigure(SALVAGED, new Map(), new Map([["1", rebuiltMs]]))))
+    let fed = 0
+    for (const step of steps) {
+      m.whilePaused(() => {
+        for (const [writer, key] of step.split(" ")) {
+          const producer =
+            writer === "f"
+              ? { producerId: feedIdOf(scope, promotedAt), baseSequence: fed++ }
+              : { producerId: forwardedIdOf(scope, producerId), baseSequence: 0 }
+          orders.append({ ...record(key, "1"), ...producer, producerEpoch: 0, timestampMs })
+        }
+      })
+      m.untilCopied()
+    }
+    const copied = m.fetch("orders")
+    assert.deepEqual(
+      Array.from({ length: orders.nextOffset }, (_, offset) => offset).filter((offset) => !copied.has(offset)),
+      omitted
+    )
   })
 })
 
