@@ -19,6 +19,19 @@ export type QuotaKey =
   | "producer_byte_rate"
   | "request_percentage"
 
+/** The other quotas are only stored. */
+export const ENFORCED_QUOTA_KEYS: ReadonlySet<string> = new Set<QuotaKey>([
+  "consumer_byte_rate",
+  "producer_byte_rate",
+  "request_percentage"
+])
+
+/** The config of an entity that holds the name of the mirror that has copied its quotas. */
+export const QUOTA_OWNER = "mirror"
+
+export const quotasIn = (configs: ReadonlyMap<string, string>): ReadonlyArray<{ key: string; value: number }> =>
+  [...configs].flatMap(([key, value]) => (key === QUOTA_OWNER ? [] : [{ key, value: Number(value) }]))
+
 export interface QuotaProblem {
   readonly kind: "invalid" | "unsupported"
   readonly text: string
@@ -203,3 +216,10 @@ const ORDER: ReadonlyArray<readonly [users: Part, clientIds: Part, FoundQuota["s
   [undefined, "named", "client"],
   [undefined, "default", "client"]
 ]
+
+/** An entity overrides those with a higher number. */
+export const precedenceOf = (entity: QuotaEntity): number => {
+  const partOf = (type: string): Part =>
+    entity.has(type) ? (entity.get(type) === null ? "default" : "named") : undefined
+  return ORDER.findIndex(([users, clientIds]) => users === partOf("user") && clientIds === partOf("client-id"))
+}

@@ -70,16 +70,26 @@ export const consumerGroupTimes = (
  * Checks the minimum and maximum of each config. In Kafka these limits are broker settings, and the error messages use
  * the names of those settings. In Meridian the limits are fixed at Kafka's defaults, so the messages add the range.
  */
-const findLimitProblem = (configs: ReadonlyMap<string, string>): string | undefined => {
-  for (const { name, min = 0, max = Infinity, maxName } of GROUP_CONFIGS) {
-    const value = valueOf(configs, name)
-    const [kind, ...rest] = name.split(".")
-    const nameOf = (end: "min" | "max"): string => ["group", kind, end, ...rest].join(".")
-    const range = `The allowed range is ${min} to ${max}.`
-    if (value < min) return `${name} must be greater than or equal to ${nameOf("min")}. ${range}`
-    if (value > max) return `${name} must be less than or equal to ${maxName ?? nameOf("max")}. ${range}`
-  }
-  return undefined
+const findLimitProblem = (configs: ReadonlyMap<string, string>): string | undefined =>
+  GROUP_CONFIGS.values()
+    .map(({ name }) => exceededLimitOf(name, String(valueOf(configs, name)), new Map()))
+    .find((exceeded) => exceeded !== undefined)?.problem
+
+/** Returns the broker config that does not allow this value of a group config, if there is one. */
+export const exceededLimitOf = (
+  name: string,
+  value: string,
+  _cluster: ReadonlyMap<string, string>
+): { readonly name: string; readonly problem: string } | undefined => {
+  const { min = 0, max = Infinity, maxName } = groupConfigByName.get(name)!
+  const [kind, ...rest] = name.split(".")
+  const nameOf = (end: "min" | "max"): string => ["group", kind, end, ...rest].join(".")
+  const exceeded = (limit: string, relation: string) => ({
+    name: limit,
+    problem: `${name} must be ${relation} than or equal to ${limit}. The allowed range is ${min} to ${max}.`
+  })
+  if (Number(value) < min) return exceeded(nameOf("min"), "greater")
+  return Number(value) > max ? exceeded(maxName ?? nameOf("max"), "less") : undefined
 }
 
 const timeoutProblem = (configs: ReadonlyMap<string, string>): string | undefined => {

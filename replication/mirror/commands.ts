@@ -35,6 +35,7 @@ import { findSwitched } from "./forward/switched-producers.ts"
 import { readKeys } from "./verify/deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./sync/mirror-acls.ts"
+import { releaseQuotas } from "./sync/mirror-quotas.ts"
 import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./document/mirror-document.ts"
 import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem } from "./document/mirror-placement.ts"
@@ -426,6 +427,7 @@ const remove: Act<"delete"> = Effect.fnUntraced(function* (cluster, args) {
         requireDone
       )
     yield* releaseAcls(log, name, precondition)
+    yield* releaseQuotas(log, name, precondition)
     const records = lastPromotionsOf(log.state, name).map(({ topicId }) => promotionResourceOf(topicId))
     yield* Effect.forEach([...notesOf(log.state, name), ...records], clear, {
       concurrency: mirrorLimits.mirrorCommandsAtOnce

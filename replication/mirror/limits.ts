@@ -29,6 +29,8 @@ export const mirrorLimits = {
   mirrorFeedHistoriesMax: 32,
   /** How long committed offsets wait for a copy or a feed to advance (offsets/source-checks.ts). */
   mirrorAdvanceMs: 2_000,
+  /** The most entities whose quotas a mirror copies. Each uses a config resource, which promotions also need. */
+  mirrorQuotasMax: 5_000,
   /** The number of topics in one DescribeConfigs request. */
   mirrorTopicsPerRequest: 500,
   /**

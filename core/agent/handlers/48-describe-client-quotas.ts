@@ -4,7 +4,7 @@
  * Returns the entities that match the filter, with all their quotas. An invalid filter fails the whole request.
  */
 import { Effect } from "effect"
-import { matchesQuotaFilter, parseQuotaFilter, quotaEntityOf } from "#core/config/client-quota.ts"
+import { matchesQuotaFilter, parseQuotaFilter, quotaEntityOf, quotasIn } from "#core/config/client-quota.ts"
 import { DescribeClientQuotas } from "#core/protocol/api/48-describe-client-quotas.ts"
 import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { defineHandler, onCluster } from "../handler.ts"
@@ -33,7 +33,7 @@ export const describeClientQuotas = defineHandler(DescribeClientQuotas, PERMISSI
     const matching = log.state.configured("quota").filter(({ name }) => matchesQuotaFilter(filter, quotaEntityOf(name)))
     const entries = matching.map((resource) => ({
       entity: [...quotaEntityOf(resource.name)].map(([entityType, entityName]) => ({ entityType, entityName })),
-      values: [...log.state.configsOf(resource)].map(([key, value]) => ({ key, value: Number(value) }))
+      values: quotasIn(log.state.configsOf(resource))
     }))
     return { errorCode: errorCodes.NONE, errorMessage: "", entries }
   })

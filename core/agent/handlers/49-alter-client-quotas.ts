@@ -6,7 +6,13 @@
  */
 import { Effect } from "effect"
 import { changeItems } from "#core/log/commit-log.ts"
-import { nameOfQuotaEntity, quotaEntityProblem, type QuotaProblem, quotaProblem } from "#core/config/client-quota.ts"
+import {
+  nameOfQuotaEntity,
+  QUOTA_OWNER,
+  quotaEntityProblem,
+  type QuotaProblem,
+  quotaProblem
+} from "#core/config/client-quota.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, onCluster } from "../handler.ts"
@@ -45,6 +51,8 @@ const alter = (
   })
   const change = changeConfigs(services, { type: "quota", name: nameOfQuotaEntity(named) }, (current) => {
     const changed = new Map(current)
+    // A mirror that has copied these quotas must not undo the change.
+    changed.delete(QUOTA_OWNER)
     for (const { key, value, remove } of ops) {
       if (remove) changed.delete(key)
       else changed.set(key, String(value))

@@ -6,7 +6,8 @@ import { type Cluster, type ClusterError } from "../cluster.ts"
 import { checkErrorCode, retrying, unavailable } from "../leaders.ts"
 
 export interface GroupConfigValue {
-  readonly value: string
+  /** Null if the config has no value, or if the broker does not reveal it. */
+  readonly value: string | null
   /** False if the value comes from the cluster's configs or defaults. */
   readonly isOwn: boolean
 }
@@ -31,9 +32,7 @@ export const fetchGroupConfigs = (
       if (result === undefined) return yield* unavailable(operation, NO_RESULT)
       yield* checkErrorCode(result.errorCode, operation)
       return new Map(
-        result.configs.flatMap(({ name, value, configSource }) =>
-          value === null ? [] : [[name, { value, isOwn: configSource === SOURCE_GROUP }] as const]
-        )
+        result.configs.map(({ name, value, configSource }) => [name, { value, isOwn: configSource === SOURCE_GROUP }])
       )
     })
   )

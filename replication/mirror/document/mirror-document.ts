@@ -68,6 +68,8 @@ const Document = Schema.Struct({
       cluster: Schema.optionalKey(Schema.Boolean.annotate({ expected: "true or false" }))
     }).annotate({ expected: 'the principals whose ACLs are mirrored, such as { include: ["*"] }' })
   ),
+  /** Patterns of the entities whose quotas are mirrored, such as `user=ann*`. By default, no quotas are mirrored. */
+  quotas: Schema.optionalKey(Selection),
   limits: Schema.optionalKey(
     Schema.Struct({
       bytesPerSecond: Schema.optionalKey(
@@ -77,7 +79,7 @@ const Document = Schema.Struct({
   )
 }).annotate({
   expected:
-    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, limits }"
+    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, quotas, limits }"
 })
 
 export type MirrorDocument = typeof Document.Type

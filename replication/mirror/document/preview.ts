@@ -17,6 +17,7 @@ import {
   findMissingWritePermissions
 } from "../source/write-permission.ts"
 import { surveyAcls } from "../sync/mirror-acls.ts"
+import { quotaEntityText, surveyQuotas } from "../sync/mirror-quotas.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { type TopicPlan } from "../sync/topic-plan.ts"
@@ -69,7 +70,7 @@ export const buildPreview = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   sourceWarnings: ReadonlyArray<string>
 ): Effect.fn.Return<SourcePreview, Failure> {
-  const { topics, groups, acls } = mirror.document
+  const { topics, groups, acls, quotas } = mirror.document
   const { all, planned, skipped } = yield* surveyTopics(mirror)
   const copied = planned.filter(({ plan }) => plan.kind === "create" || plan.kind === "follow")
   const listed = yield* readSourceGroups(mirror, new Set(copied.map(({ source }) => source.name)))
@@ -79,6 +80,7 @@ export const buildPreview = Effect.fnUntraced(function* (
     plan.kind === "create" ? [[source.name, name] as const] : []
   )
   const found = acls === undefined ? undefined : yield* surveyAcls(mirror, newTopics)
+  const entities = quotas && (yield* surveyQuotas(mirror)).map(({ entity }) => quotaEntityText(entity))
   const feed = yield* previewFeed(mirror, planned)
   const exposure = yield* findAccessProblem(mirror)
   const groupIds = listed.all
@@ -119,6 +121,7 @@ export const buildPreview = Effect.fnUntraced(function* (
       ...unmatched("topics.exclude", newExclusionsOf(mirror), [...names, ...awaitedTopicsOf(mirror)]),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
       ...unmatchedOptional("groups", groups, groupIds),
+      ...unmatchedOptional("quotas", quotas, entities ?? []),
       ...unmatchedOptional("acls", acls, found?.all.map(({ principal }) => principal) ?? [])
     ]
   }

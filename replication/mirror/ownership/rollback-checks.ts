@@ -60,6 +60,7 @@ export const checkRollback = Effect.fnUntraced(function* (
     warnings: [
       document.forward === true ? TRANSACTIONAL_WRITES : ALL_WRITES,
       ...(document.acls === undefined ? [] : [ACLS]),
+      ...(document.quotas === undefined ? [] : [QUOTAS]),
       ...unfedTopicWarnings(log.state, document),
       ...(yield* findDeletedAtSource(mirror, accepted)),
       ...linesOf("warnings")
@@ -102,6 +103,8 @@ const TRANSACTIONAL_WRITES =
   "after a rollback, transactional producers must use the source, and the writes of other producers are forwarded to it"
 const ALL_WRITES =
   "after a rollback, all producers must use the source, because the mirror does not have `forward: true`"
+const QUOTAS =
+  "once no topic is promoted, the mirror copies the source's quotas again: if you lowered them there, raise them first"
 const ACLS =
   "after a rollback, the mirror copies the source's ACLs again: if you locked clients out of the source, let them in first"
 

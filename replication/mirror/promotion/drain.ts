@@ -14,6 +14,7 @@ import { isSwitching } from "#core/log/features/ownership/topic-ownership.ts"
 import { abandonedCopyText, findRecoverable, LACKS_ABANDONED } from "../ownership/abandoned-copies.ts"
 import { mirrorLimits } from "../limits.ts"
 import { syncAcls } from "../sync/mirror-acls.ts"
+import { syncQuotas } from "../sync/mirror-quotas.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { groupWarningsOf, type SyncedGroups, syncGroups } from "../sync/mirror-groups.ts"
 import { type GroupSync } from "../status/mirror-report.ts"
@@ -143,6 +144,7 @@ export const drain = Effect.fnUntraced(function* (
   // The source may have workers of a share group whose offsets could not be read.
   if (shares.groups.some(({ state }) => state === "failed")) return withGroups(drained, shares.groups)
   yield* syncAcls(mirror)
+  yield* syncQuotas(mirror)
   const synced = yield* syncLastOffsets(mirror, topics, { ...options, checked: source, readGroups })
   const lastShares = yield* syncShareGroups(mirror, topics, { listed: source.shareGroups, isDryRun: false })
   const groups = [...synced.groups, ...lastShares.groups]

@@ -5,41 +5,42 @@
 import { Effect } from "effect"
 import { fetchGroupConfigs, type GroupConfigValue, setGroupConfig } from "#core/client/admin/group-configs.ts"
 import { type ConfigDefinition, shownValue } from "#core/config/config-definition.ts"
-import { GROUP_CONFIGS, groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
+import { GROUP_CONFIGS, groupConfigsProblem } from "#core/config/group-config.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, requireDone } from "../mirror-error.ts"
 import { changeConfigsWhile } from "../precondition.ts"
+import { carriedGroupConfigs } from "../sync/carried-configs.ts"
 import { type GroupRound, isRefusal, refusalText } from "./group-round.ts"
 
 type Warnings = ReadonlyArray<string>
 
-const PREFIX = "share."
-const CONFIGS = GROUP_CONFIGS.filter(({ name }) => name.startsWith(PREFIX))
+const CONFIGS = GROUP_CONFIGS.filter(({ name }) => name.startsWith("share."))
 
 /** Returns a warning for each config that cannot be synced. */
 export const syncConfigs = (round: GroupRound, mayFeed: boolean): Effect.Effect<Warnings, Failure> =>
   Effect.gen(function* () {
     const found = yield* fetchGroupConfigs(round.source, round.groupId, mirrorLimits.mirrorRequestMs)
-    const warnings = yield* Effect.forEach(CONFIGS, (config) =>
+    const cluster = round.log.state.configsOf(ALL_BROKERS)
+    const { notCarried } = carriedGroupConfigs(found, { isShareGroup: true, cluster })
+    const synced = CONFIGS.filter(({ name }) => !notCarried.some((left) => left.name === name))
+    const warnings = yield* Effect.forEach(synced, (config) =>
       syncConfig(round, config, found.get(config.name), mayFeed)
     )
-    const unknown = [...found].filter(
-      ([name, { isOwn }]) => isOwn && name.startsWith(PREFIX) && !groupConfigByName.has(name)
-    )
-    return [
-      ...warnings.flat(),
-      ...unknown.map(([name]) => `${name} is not copied, because this cluster does not support it`)
-    ]
+    return [...warnings.flat(), ...notCarried.map(({ name, value, reason }) => notCopiedText(name, value, reason))]
   }).pipe(
     Effect.catchIf(isRefusal, (refusal) =>
       Effect.succeed([`its configs are not synced: ${refusalText(refusal, "DescribeConfigs")}`])
     )
   )
 
+const notCopiedText = (name: string, value: string | null, reason: string): string =>
+  `${name}${value === null ? "" : `=${value}`} is not copied: ${reason}`
+
 const syncConfig = Effect.fnUntraced(function* (
   round: GroupRound,
   { name, type, defaultValue }: ConfigDefinition,
-  there: GroupConfigValue | undefined,
+  described: GroupConfigValue | undefined,
   mayFeed: boolean
 ): Effect.fn.Return<Warnings, Failure> {
   const { log, groupId, note } = round
@@ -47,28 +48,29 @@ const syncConfig = Effect.fnUntraced(function* (
   const own = log.state.configsOf(resource).get(name)
   const value = shownValue(type, own ?? defaultValue)
   const agreed = note.configOf(name) ?? defaultValue
+  const there = described?.value ?? undefined
   if (there === undefined)
     return mayFeed && value !== defaultValue ? [`${name} is not fed, because the source does not support it`] : []
   const agree = (common: string): Warnings => {
     note.setConfig(name, common === defaultValue ? undefined : common)
     return []
   }
-  if (value === there.value) return agree(value)
+  if (value === there) return agree(value)
   // The defaults of the source's brokers must not change a group that already runs here.
-  const isForeignDefault = !there.isOwn && round.epoch > 0 && agreed === defaultValue
-  if (there.value === agreed || isForeignDefault)
+  const isForeignDefault = !described!.isOwn && round.epoch > 0 && agreed === defaultValue
+  if (there === agreed || isForeignDefault)
     return mayFeed && value !== agreed && !round.isDryRun ? yield* feedConfig(round, name, value) : []
-  if (value !== agreed) return [`${name} is ${value} here and ${there.value} at the source: set the same value in both`]
+  if (value !== agreed) return [`${name} is ${value} here and ${there} at the source: set the same value in both`]
   const changed = (current: ReadonlyMap<string, string>): ReadonlyMap<string, string> => {
-    const configs = new Map(current).set(name, there.value)
-    if (there.value === defaultValue) configs.delete(name)
+    const configs = new Map(current).set(name, there)
+    if (there === defaultValue) configs.delete(name)
     return current.get(name) === own ? configs : current
   }
   const problem = groupConfigsProblem(changed(log.state.configsOf(resource)))
-  if (problem !== undefined) return [`${name}=${there.value} is not copied: ${problem}`]
+  if (problem !== undefined) return [notCopiedText(name, there, problem)]
   if (round.isDryRun) return []
   yield* requireDone(yield* changeConfigsWhile(log, note.isCurrent, resource, changed))
-  return agree(there.value)
+  return agree(there)
 })
 
 /** The value is noted only when the source reports it, because its brokers return the old value for a moment. */

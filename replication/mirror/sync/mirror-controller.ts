@@ -1,5 +1,5 @@
 /**
- * Keeps a mirror's topics, configs, committed offsets and ACLs in sync with the source, and watches the source for
+ * Keeps a mirror's topics, configs, committed offsets, ACLs and quotas in sync with the source, and watches the source for
  * writes to promoted topics. One agent is the controller of each mirror. If two agents both act as the controller, they
  * only send duplicate requests.
  *
@@ -22,6 +22,7 @@ import { mirrorLimits } from "../limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { groupWarningsOf, syncGroups } from "./mirror-groups.ts"
+import { syncQuotas } from "./mirror-quotas.ts"
 import { type ControlReport, type GroupSync, type Observed } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { isSealed, namesText } from "../mirrored-topic.ts"
@@ -93,6 +94,9 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     { name: "following topics", everyMs: mirrorSourceCheckMs, isUrgent: reservesName, round: followTopics },
     { name: "following groups", everyMs: mirrorSourceCheckMs, round: followGroups },
     { name: "following ACLs", everyMs: mirrorSourceCheckMs, round: followAcls },
+    ...(mirror.document.quotas
+      ? [{ name: "following quotas", everyMs: mirrorSourceCheckMs, round: followQuotas }]
+      : []),
     { name: "checking access", everyMs: mirrorSourceCheckMs, round: pauseIfExposed },
     { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
     { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
@@ -239,6 +243,8 @@ const storeOffsetMaps: Task["round"] = (controller) =>
   Effect.as(pageOffsetMaps(controller, controller.document.name), {})
 
 const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
+
+const followQuotas: Task["round"] = (controller) => Effect.map(syncQuotas(controller), (skipped) => ({ skipped }))
 
 /** `apply` has checked the access, but the source may have got an authorizer, or this cluster may have lost its own. */
 const pauseIfExposed: Task["round"] = Effect.fnUntraced(function* (controller) {

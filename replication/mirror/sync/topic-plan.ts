@@ -4,23 +4,19 @@
  */
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
-import {
-  topicConfigByName,
-  topicConfigsProblem,
-  topicDefaultOf,
-  validateTopicConfig
-} from "#core/config/topic-config.ts"
+import { topicConfigsProblem } from "#core/config/topic-config.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { mirrorNameOf, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { INLINE_CONFIG, isClusterSpecific, isInlineValue, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, isInlineValue, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { restrictionsIn } from "#core/model/restrictions.ts"
 import { type MirrorDocument, pinnedSettings } from "../document/mirror-document.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
+import { carriedTopicConfigs } from "./carried-configs.ts"
 import { requiredRestrictions } from "./source-restrictions.ts"
 import { type SourceTopic } from "../source/source-cluster.ts"
 
@@ -96,11 +92,7 @@ interface FollowedSettings {
 }
 
 /**
- * Computes the configs of a mirror topic. The topic must behave like its source, even after the promotion.
- *
- * A value that the source topic inherits from its brokers is therefore set explicitly if this cluster has a different
- * default. Otherwise a topic that the source retains for a year would lose all but one week of its records when it is
- * promoted.
+ * Computes the configs of a mirror topic from those of its source (carried-configs.ts) and from the document.
  *
  * Of the source's `meridian.*` configs, only the restrictions are followed (source-restrictions.ts).
  *
@@ -126,27 +118,9 @@ export const followedSettings = (
     settings.delete(INLINE_CONFIG)
   for (const [name, value] of restrictions) if (!settings.has(name)) settings.set(name, value)
   if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) settings.set(PLACEMENT_CONFIG, placement)
-  const skipped: Array<string> = []
-  for (const { name, value, from } of configs) {
-    if (value === null || settings.has(name)) continue
-    if (from === "cluster" && (!isWorthCopying(name) || value === topicDefaultOf(name, defaults))) continue
-    if (!isIncluded(mirror.followSettings, name)) continue
-    if (!isClusterSpecific(name) && validateTopicConfig(name, value) === undefined) settings.set(name, value)
-    else skipped.push(name)
-  }
+  const carried = carriedTopicConfigs(configs, defaults)
+  const isFollowed = (name: string): boolean => !settings.has(name) && isIncluded(mirror.followSettings, name)
+  const skipped = carried.notCarried.map(({ name }) => name).filter(isFollowed)
+  for (const [name, value] of carried.configs) if (isFollowed(name)) settings.set(name, value)
   return { settings, skipped }
-}
-
-/**
- * These configs only determine when compaction is worth its cost, and compaction has different costs in this cluster.
- */
-const COMPACTION_COST_CONFIGS = new Set(["min.cleanable.dirty.ratio", "segment.bytes", "segment.ms"])
-
-/**
- * Returns whether a value that the source topic inherits from its brokers must be copied. The configs that are not
- * copied concern the disks and replicas of the source's brokers.
- */
-const isWorthCopying = (name: string): boolean => {
-  const config = topicConfigByName.get(name)
-  return config !== undefined && config.isWithoutEffect !== true && !COMPACTION_COST_CONFIGS.has(name)
 }

@@ -16,6 +16,7 @@ import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
 import { DescribeConfigs, RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
+import { DescribeClientQuotas } from "#core/protocol/api/48-describe-client-quotas.ts"
 import { DescribeShareGroupOffsets } from "#core/protocol/api/90-describe-share-group-offsets.ts"
 import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -220,6 +221,15 @@ const describeAcls = ({ source: { acls } }: SourceBroker): ResponseInput<typeof 
   resources: (acls ?? []).map(encodeAcl).map((acl) => ({ ...acl, acls: [acl] }))
 })
 
+const describeQuotas = ({ source: { quotas } }: SourceBroker): ResponseInput<typeof DescribeClientQuotas> => ({
+  errorCode: quotas === undefined ? errorCodes.CLUSTER_AUTHORIZATION_FAILED : errorCodes.NONE,
+  errorMessage: null,
+  entries: (quotas ?? []).map(([entity, values]) => ({
+    entity: Object.entries(entity).map(([entityType, entityName]) => ({ entityType, entityName })),
+    values: Object.entries(values).map(([key, value]) => ({ key, value }))
+  }))
+})
+
 const offsetsOf = ({ source, nodeId }: SourceBroker, groupId: string, requireStable: boolean) => {
   if (source.coordinatorOf(groupId)?.nodeId !== nodeId) return { errorCode: errorCodes.NOT_COORDINATOR, topics: [] }
   const isPending = (log: SourceLog): boolean => requireStable && source.groups.get(groupId)!.pending.has(log)
@@ -260,6 +270,7 @@ const ALL: ReadonlyArray<Served> = [
   served(DescribeConfigs, describeConfigs),
   served(ListGroups, listGroups),
   served(DescribeAcls, describeAcls),
+  served(DescribeClientQuotas, describeQuotas),
   served(OffsetFetch, offsetFetch),
   served(Produce, produce),
   served(FindCoordinator, findCoordinator),

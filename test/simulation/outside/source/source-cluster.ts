@@ -82,6 +82,8 @@ export class SourceCluster {
   initProducerIdVersion = 3
   /** Undefined if the cluster has no authorizer. */
   acls: ReadonlyArray<Acl> | undefined
+  /** Undefined if the client may not describe them. */
+  quotas: ReadonlyArray<[entity: Record<string, string | null>, values: Record<string, number>]> | undefined = []
   readonly faults = new RandomFaults<SourceFault>()
   /** How often each path has been exercised. */
   readonly counters: Record<string, number> = {}

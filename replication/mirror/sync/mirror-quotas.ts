@@ -1,0 +1,211 @@
+/**
+ * Keeps this cluster's client quotas in sync with a mirror's source, if the mirror's document enables that.
+ *
+ * The quotas of a copied entity include the mirror's name (`QUOTA_OWNER`), which a change by a client removes.
+ *
+ * Invariants:
+ * - The quotas of an entity that belongs to an operator or to another mirror are never changed.
+ * - After the first promotion, a quota is only raised. Operators then throttle the source's clients and clean up there,
+ *   and even a removal can subject a client to a lower default.
+ */
+import { isDeepStrictEqual } from "node:util"
+import { Effect } from "effect"
+import { describeQuotas, type EntityQuotas } from "#core/client/admin/quotas.ts"
+import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
+import { isUnsupported } from "#core/client/leaders.ts"
+import {
+  ENFORCED_QUOTA_KEYS,
+  nameOfQuotaEntity,
+  precedenceOf,
+  QUOTA_OWNER,
+  type QuotaEntity,
+  quotaEntityOf,
+  quotaEntityProblem,
+  quotaProblem,
+  quotasIn
+} from "#core/config/client-quota.ts"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { type Precondition } from "#core/log/submit-while.ts"
+import { auditChange } from "#core/security/authorization/change-audit.ts"
+import { type MirrorDocument } from "../document/mirror-document.ts"
+import { isIncluded } from "../document/topic-patterns.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, failureText, MirrorError, requireDone } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { namesText } from "../mirrored-topic.ts"
+import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { allOf, changeConfigsWhile, isRunning } from "../precondition.ts"
+import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
+import { type NotCarried } from "./carried-configs.ts"
+
+type Configs = ReadonlyMap<string, string>
+type QuotaDocument = Pick<MirrorDocument, "name" | "quotas">
+
+/** Older agents would describe the owner as a quota, and would not remove it. */
+const COPIED_QUOTAS_FORMAT = { level: 7 }
+
+/** Fails with `isUnsupported` before Kafka 2.6, and with `Refused` without DescribeConfigs on the cluster. */
+export const readSourceQuotas = (source: Cluster): Effect.Effect<ReadonlyArray<EntityQuotas>, ClusterError> =>
+  describeQuotas(source, mirrorLimits.mirrorQueryMs)
+
+/** Returns the text that the document's patterns match, such as `user=ann,client-id=<default>`. */
+export const quotaEntityText = (entity: QuotaEntity): string =>
+  [...entity]
+    .toSorted(([left], [right]) => (left < right ? 1 : -1))
+    .map(([type, name]) => `${type}=${name ?? "<default>"}`)
+    .join(",")
+
+/** `name` is the quota's key. */
+export interface QuotaNotCarried extends NotCarried {
+  readonly entity: QuotaEntity
+  /** Whether setting the quota in this cluster removes the difference. */
+  readonly isEnforceable: boolean
+}
+
+export interface CarriedQuotas {
+  /** The configs that the mirror's entities must have, by resource name. They are empty for an entity to be removed. */
+  readonly wanted: ReadonlyMap<string, Configs>
+  /** The source's quotas that this cluster will not enforce with the same value. */
+  readonly notCarried: ReadonlyArray<QuotaNotCarried>
+}
+
+/** Decides which quotas are copied [pure]. A dry run without a cluster has no `state`. */
+export const carriedQuotas = (
+  document: QuotaDocument,
+  all: ReadonlyArray<EntityQuotas>,
+  state?: LogState
+): CarriedQuotas => {
+  const isSelected = (entity: QuotaEntity): boolean =>
+    document.quotas !== undefined && isIncluded(document.quotas, quotaEntityText(entity))
+  const isTooMany = all.filter(({ entity }) => isSelected(entity)).length > mirrorLimits.mirrorQuotasMax
+  const isFrozen = state !== undefined && promotedOf(state, document.name).size > 0
+  const isOver = isFrozen && topicsOfMirror(state, document.name).length === 0
+  const obstacleOf = (entity: QuotaEntity, current: Configs): string | undefined => {
+    if (!isSelected(entity)) return "`quotas` in the mirror file does not include it"
+    if (isTooMany) return `a mirror copies the quotas of at most ${mirrorLimits.mirrorQuotasMax} entities`
+    if (isOver) return "all topics of the mirror are promoted"
+    const isForeign = current.size > 0 && current.get(QUOTA_OWNER) !== document.name
+    return isForeign ? "the entity has other quotas in this cluster" : undefined
+  }
+  const isRemoving = state !== undefined && document.quotas !== undefined && !isFrozen && !isTooMany
+  const wanted = new Map<string, Configs>(
+    isRemoving ? quotasOfMirror(state, document.name).map(({ name }) => [name, new Map()]) : []
+  )
+  const notCarried: Array<QuotaNotCarried> = []
+  for (const { entity, values } of all) {
+    const name = nameOfQuotaEntity(entity)
+    const current = state?.configsOf({ type: "quota", name }) ?? new Map<string, string>()
+    const obstacle = obstacleOf(entity, current)
+    const configs = new Map(isFrozen ? current : [])
+    for (const { key, value } of values) {
+      const problem = enforcementProblem(entity, key, value)
+      const isWithheld = isFrozen && !(value >= Number(current.get(key)))
+      const reason = problem ?? obstacle ?? (isWithheld ? WITHHELD : undefined)
+      if (reason === undefined) configs.set(key, String(value))
+      else if (problem !== undefined || current.get(key) !== String(value))
+        notCarried.push({ entity, name: key, value: String(value), reason, isEnforceable: problem === undefined })
+    }
+    if (obstacle === undefined && configs.size > 0) wanted.set(name, configs.set(QUOTA_OWNER, document.name))
+  }
+  return { wanted, notCarried }
+}
+
+const WITHHELD = "it could throttle the clients of promoted topics"
+
+const enforcementProblem = (entity: QuotaEntity, key: string, value: number): string | undefined =>
+  ENFORCED_QUOTA_KEYS.has(key)
+    ? (quotaEntityProblem(entity) ?? quotaProblem(entity, key, value))?.text
+    : "this cluster does not enforce it"
+
+/** Reads the quotas for a mirror whose document has `quotas`, or explains why it cannot copy them. */
+export const surveyQuotas = ({ source, log }: OpenMirror): Effect.Effect<ReadonlyArray<EntityQuotas>, Failure> => {
+  const refusal = (why: string): MirrorError => new MirrorError({ message: `${why}; or remove \`quotas\`` })
+  if (!hasFeature(log.state, COPIED_QUOTAS_FORMAT))
+    return Effect.fail(refusal("older agents cannot copy quotas: wait until the upgrade has finished"))
+  return Effect.mapError(readSourceQuotas(source), (error) => {
+    if (isUnsupported(error)) return refusal("the source cannot list its quotas: upgrade it to Kafka 2.6 or later")
+    const fix = "the mirror's user needs the DescribeConfigs permission on the cluster"
+    return error.reason === "Refused" ? refusal(`${failureText(error)}: ${fix}`) : error
+  })
+}
+
+/** Syncs the quotas and returns a description of those that were skipped. */
+export const syncQuotas = Effect.fnUntraced(function* (
+  mirror: OpenMirror
+): Effect.fn.Return<ReadonlyArray<string>, Failure> {
+  const { document, log } = mirror
+  const promotions = (): number => promotedOf(log.state, document.name).size
+  if (document.quotas === undefined || (promotions() > 0 && topicsOfMirror(log.state, document.name).length === 0))
+    return []
+  const all = yield* surveyQuotas(mirror)
+  yield* log.ownBarrier
+  const isAsSeen = allOf(isRunning(document), hasPromoted(document.name, promotions()))
+  const { wanted, notCarried } = carriedQuotas(document, all, log.state)
+  const store = ([name, configs]: readonly [string, Configs]): Effect.Effect<void, Failure> => {
+    const resource = { type: "quota", name } as const
+    if (isDeepStrictEqual(log.state.configsOf(resource), configs)) return Effect.void
+    const change = (current: Configs): Configs =>
+      current.size === 0 || current.get(QUOTA_OWNER) === document.name ? configs : current
+    return Effect.flatMap(
+      changeConfigsWhile(log, isAsSeen, resource, change, auditOf(document.name, name)),
+      requireDone
+    )
+  }
+  for (const step of safeStepsOf(wanted))
+    yield* Effect.forEach(step, store, { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true })
+  const selected = notCarried.filter(({ entity }) => isIncluded(document.quotas, quotaEntityText(entity)))
+  return Array.from(
+    Map.groupBy(selected, ({ name, reason }) => `${name}, because ${reason}`),
+    ([why, some]) => `the quota ${why}: ${namesText(some.map(({ entity }) => quotaEntityText(entity)))}`
+  )
+})
+
+/**
+ * A client with a high quota of its own must not be subject to a default in between. An entity is therefore set before
+ * those that it overrides, and removed after them.
+ */
+export const safeStepsOf = (wanted: CarriedQuotas["wanted"]): ReadonlyArray<ReadonlyArray<[string, Configs]>> => {
+  const levels = [...Map.groupBy(wanted, ([name]) => precedenceOf(quotaEntityOf(name)))]
+    .toSorted(([left], [right]) => left - right)
+    .map(([, level]) => level)
+  return [
+    ...levels.map((level) => level.filter(([, { size }]) => size > 0)),
+    ...levels.map((level) => level.filter(([, { size }]) => size === 0)).toReversed()
+  ]
+}
+
+/** An administrator of the source controls these quotas, so their changes are audited like those of a client. */
+const auditOf =
+  (mirror: string, name: string) =>
+  (before: Configs, after: Configs): Effect.Effect<void> =>
+    before === after
+      ? Effect.void
+      : auditChange(
+          "audit.alter_quotas",
+          { principal: `Mirror:${mirror}` },
+          {
+            entity: Object.fromEntries(quotaEntityOf(name)),
+            set: Object.fromEntries(quotasIn(after).map(({ key, value }) => [key, value])),
+            removed: quotasIn(before).flatMap(({ key }) => (after.has(key) ? [] : [key]))
+          }
+        )
+
+const quotasOfMirror = (state: LogState, mirror: string): ReturnType<LogState["configured"]> =>
+  state.configured("quota").filter((resource) => state.configsOf(resource).get(QUOTA_OWNER) === mirror)
+
+/** Turns the mirror's quotas into ordinary ones, so that a later mirror with the same name does not remove them. */
+export const releaseQuotas = (
+  log: CommitLog["Service"],
+  mirror: string,
+  precondition: Precondition
+): Effect.Effect<void, Failure> => {
+  const release = (current: Configs): Configs =>
+    new Map(current.entries().filter(([key, value]) => key !== QUOTA_OWNER || value !== mirror))
+  return Effect.forEach(
+    quotasOfMirror(log.state, mirror),
+    (resource) => Effect.flatMap(changeConfigsWhile(log, precondition, resource, release), requireDone),
+    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+  )
+}
