@@ -70,20 +70,22 @@ export const observeAgent = Effect.fnUntraced(function* (
   const { logClock } = yield* FollowedLog
   const sequencer = yield* SequencerView
   const cluster = yield* ClusterView
-  yield* observe("ready", () => one(parts.notReady().length === 0 ? 1 : 0))
-  yield* observe("regionDrained", () => one(drainedRegions(state).has(parts.region) ? 1 : 0))
-  yield* observe("logLinesDropped", () => one(parts.logLinesDropped()))
-  yield* observe("logSeq", () => ofShard(state.seq))
-  yield* observe("clockAhead", () => one(logClock.wallAheadMs() / 1_000))
-  yield* observe("sequencerActing", () => ofShard(sequencer.isActing() ? 1 : 0))
-  yield* observe("sequencerEpoch", () => ofShard(sequencer.epoch()))
-  yield* observe("sequencerWaiting", () => ofShard(sequencer.waiting()))
-  yield* observe("residentRuns", () => ofShard(sequencer.residentRuns().used))
-  yield* observe("residentRunsMax", () => ofShard(sequencer.residentRuns().max))
-  yield* observe("commandsUnresolved", () => ofShard(sequencer.unresolved()))
-  yield* observe("topics", () => one(state.topics().length))
-  yield* observe("partitions", () => one(state.topics().reduce((sum, topic) => sum + topic.partitions.length, 0)))
-  yield* observe("agentsAlive", () => one(cluster.leaders(parts.listener).length))
+  yield* observe("meridian_ready", () => one(parts.notReady().length === 0 ? 1 : 0))
+  yield* observe("meridian_region_drained", () => one(drainedRegions(state).has(parts.region) ? 1 : 0))
+  yield* observe("meridian_log_lines_dropped", () => one(parts.logLinesDropped()))
+  yield* observe("meridian_log_seq", () => ofShard(state.seq))
+  yield* observe("meridian_clock_ahead", () => one(logClock.wallAheadMs() / 1_000))
+  yield* observe("meridian_sequencer_acting", () => ofShard(sequencer.isActing() ? 1 : 0))
+  yield* observe("meridian_sequencer_epoch", () => ofShard(sequencer.epoch()))
+  yield* observe("meridian_sequencer_waiting", () => ofShard(sequencer.waiting()))
+  yield* observe("meridian_index_resident_runs", () => ofShard(sequencer.residentRuns().used))
+  yield* observe("meridian_index_resident_runs_max", () => ofShard(sequencer.residentRuns().max))
+  yield* observe("meridian_commands_unsettled", () => ofShard(sequencer.unresolved()))
+  yield* observe("meridian_topics", () => one(state.topics().length))
+  yield* observe("meridian_partitions", () =>
+    one(state.topics().reduce((sum, topic) => sum + topic.partitions.length, 0))
+  )
+  yield* observe("meridian_agents_alive", () => one(cluster.leaders(parts.listener).length))
   yield* observeDatabase(parts)
   // All agents compute the same lag, so only one agent in each region reports it.
   yield* observeLag(() => cluster.leaders(parts.listener)[0]?.agentId === cluster.selfNodeId)
@@ -119,23 +121,23 @@ const observeLag = Effect.fnUntraced(function* (isReporting: () => boolean) {
 const observeArchive = Effect.gen(function* () {
   const { observe } = yield* Metrics
   const { progress, baseLagMs } = yield* ArchiveStatus
-  yield* observe("archiveLag", () => one(progress.lagMs / 1_000))
-  yield* observe("archiveBaseLag", () => one(baseLagMs() / 1_000))
+  yield* observe("meridian_archive_lag_seconds", () => one(progress.lagMs / 1_000))
+  yield* observe("meridian_archive_base_lag_seconds", () => one(baseLagMs() / 1_000))
 })
 
 const observeDatabase = Effect.fnUntraced(function* (parts: AgentParts) {
   const { observe } = yield* Metrics
-  yield* observe("metadataSurvivesRegion", () => {
+  yield* observe("meridian_metadata_survives_region_failure", () => {
     const { survival } = parts.database()
     return survival?.isRegionGoalExpected ? one(survival.goal === "region" ? 1 : 0) : []
   })
-  yield* observe("metadataHasStandby", () => {
+  yield* observe("meridian_metadata_synchronous_standby", () => {
     const { needsStandby, hasStandby } = parts.database()
     return needsStandby === true ? one(hasStandby === true ? 1 : 0) : []
   })
   const { writeOverdueMs } = yield* PeerDirectory
-  yield* observe("metadataWriteOverdue", () => one(writeOverdueMs() / 1000))
-  yield* observe("metadataCalls", () =>
+  yield* observe("meridian_metadata_write_overdue_seconds", () => one(writeOverdueMs() / 1000))
+  yield* observe("meridian_metadata_calls", () =>
     [...parts.metadataCalls].map(([key, value]) => {
       const [operation, outcome] = key.split(" ") as [string, string]
       return { value, attributes: { operation, outcome } }
@@ -149,9 +151,9 @@ const observeMembers = Effect.gen(function* () {
   const agentGroup = agentGroupOf(self)
   if (agentGroup !== undefined) {
     const attributes = { agent_group: agentGroup.name, read_only: String(agentGroup.isReadOnly) }
-    yield* observe("agentGroupInfo", () => [{ value: 1, attributes }])
+    yield* observe("meridian_agent_group_info", () => [{ value: 1, attributes }])
   }
-  yield* observe("members", () => {
+  yield* observe("meridian_members", () => {
     const byRegion = Map.groupBy(allMembers().filter(isProduction), ({ region }) => region)
     return [...byRegion].map(([region, { length }]) => ({ value: length, attributes: { member_region: region } }))
   })
@@ -190,15 +192,15 @@ const observeStores = Effect.fnUntraced(function* ({ buckets, region }: AgentPar
   const operations = buckets.flatMap(({ counters: { bucket, ...byOperation } }) =>
     Object.entries(byOperation).map(([operation, counters]) => ({ attributes: { bucket, operation }, counters }))
   )
-  yield* observe("bucketRequests", () =>
+  yield* observe("meridian_bucket_requests", () =>
     operations.map(({ attributes, counters }) => ({ value: counters.requests, attributes }))
   )
-  yield* observe("bucketBytes", () =>
+  yield* observe("meridian_bucket_bytes", () =>
     operations
       .filter(({ counters }) => counters.bytes > 0)
       .map(({ attributes, counters }) => ({ value: counters.bytes, attributes }))
   )
-  yield* observe("bucketRefused", () =>
+  yield* observe("meridian_bucket_refused", () =>
     buckets.map(({ bucket, refusedWhy }) => ({
       value: refusedWhy() === undefined ? 0 : 1,
       attributes: { bucket: bucket.name }
@@ -206,14 +208,14 @@ const observeStores = Effect.fnUntraced(function* ({ buckets, region }: AgentPar
   )
   const remote = buckets.filter(({ bucket }) => bucket.region !== region)
   const ofQuorum = Object.values((yield* QuorumStatus).counters.buckets)
-  yield* observe("crossRegionBytes", () => {
+  yield* observe("meridian_cross_region_bytes", () => {
     const relayed = { put: ofQuorum.reduce((sum, { relayedBytesSent }) => sum + relayedBytesSent, 0), get: 0 }
     return (["put", "get"] as const).map((operation) => ({
       value: remote.reduce((sum, { counters }) => sum + counters[operation].bytes, relayed[operation]),
       attributes: { operation }
     }))
   })
-  yield* observe("bucketErrors", () =>
+  yield* observe("meridian_bucket_errors", () =>
     operations.flatMap(({ attributes, counters }) =>
       Object.entries(failuresOf(counters))
         .filter(([, value]) => value > 0)
@@ -227,7 +229,7 @@ const observeQuorum = Effect.gen(function* () {
   const { observe } = yield* Metrics
   const { counters, buckets } = yield* QuorumStatus
   yield* observe(
-    "bucketWrites",
+    "meridian_bucket_writes",
     ofFields(counters.buckets, "outcome", {
       acked: "putAcks",
       late: "putLateAcks",
@@ -236,11 +238,11 @@ const observeQuorum = Effect.gen(function* () {
     })
   )
   yield* observe(
-    "relayedPutBytes",
+    "meridian_forwarded_put_bytes",
     ofFields(counters.buckets, "direction", { sent: "relayedBytesSent", stored: "relayedBytesStored" })
   )
   yield* observe(
-    "bucketReads",
+    "meridian_bucket_reads",
     ofFields(counters.buckets, "outcome", {
       ok: "readsOk",
       not_found: "readsNotFound",
@@ -250,16 +252,16 @@ const observeQuorum = Effect.gen(function* () {
       overtaken: "readsOvertaken"
     })
   )
-  yield* observe("bucketHealthy", () =>
+  yield* observe("meridian_bucket_healthy", () =>
     buckets().map(({ name, writes }) => ({ value: writes === "healthy" ? 1 : 0, attributes: { bucket: name } }))
   )
-  yield* observe("missingCopies", () => ofBuckets(counters.buckets, ({ missingCopies }) => missingCopies))
-  yield* observe("missingCopiesWaiting", () => one(counters.missingQueued))
-  yield* observe("missingCopiesDropped", () => one(counters.missingDropped))
-  yield* observe("lateCopyBytes", () => one(counters.lateBytes))
-  yield* observe("remoteReads", () => one(counters.remoteReads))
-  yield* observe("hedgedReads", () => one(counters.hedgedReads))
-  yield* observe("hedgesWon", () => one(counters.hedgesWon))
+  yield* observe("meridian_missing_copies", () => ofBuckets(counters.buckets, ({ missingCopies }) => missingCopies))
+  yield* observe("meridian_missing_copies_waiting", () => one(counters.missingQueued))
+  yield* observe("meridian_missing_copies_dropped", () => one(counters.missingDropped))
+  yield* observe("meridian_late_copy_bytes", () => one(counters.lateBytes))
+  yield* observe("meridian_remote_reads", () => one(counters.remoteReads))
+  yield* observe("meridian_hedged_reads", () => one(counters.hedgedReads))
+  yield* observe("meridian_hedges_won", () => one(counters.hedgesWon))
 })
 
 const REPAIR_OUTCOMES: Readonly<Record<string, keyof CopyCounters>> = {
@@ -276,11 +278,16 @@ const REPAIR_OUTCOMES: Readonly<Record<string, keyof CopyCounters>> = {
 const observeRepair = Effect.fnUntraced(function* (nowMs: () => number) {
   const { observe } = yield* Metrics
   const { counters, backlogs } = yield* RepairStatus
-  yield* observe("repairs", ofFields(counters, "outcome", REPAIR_OUTCOMES))
-  yield* observe("repairFailures", ofFields(counters, "operation", { read: "readFailures", write: "writeFailures" }))
-  yield* observe("repairBytes", () => ofBuckets(counters, ({ copiedBytes }) => copiedBytes))
-  yield* observe("repairWaiting", () => backlogs().map(({ bucket, rows }) => ({ value: rows, attributes: { bucket } })))
-  yield* observe("repairOldest", () =>
+  yield* observe("meridian_repairs", ofFields(counters, "outcome", REPAIR_OUTCOMES))
+  yield* observe(
+    "meridian_repair_failures",
+    ofFields(counters, "operation", { read: "readFailures", write: "writeFailures" })
+  )
+  yield* observe("meridian_repair_bytes", () => ofBuckets(counters, ({ copiedBytes }) => copiedBytes))
+  yield* observe("meridian_repair_waiting", () =>
+    backlogs().map(({ bucket, rows }) => ({ value: rows, attributes: { bucket } }))
+  )
+  yield* observe("meridian_repair_oldest_seconds", () =>
     backlogs().map(({ bucket, oldestMs }) => ({
       value: oldestMs === undefined ? 0 : Math.max(0, nowMs() - oldestMs) / 1_000,
       attributes: { bucket }
@@ -291,26 +298,26 @@ const observeRepair = Effect.fnUntraced(function* (nowMs: () => number) {
 const observeScrub = Effect.fnUntraced(function* (nowMs: () => number) {
   const { observe } = yield* Metrics
   const { counters, checkedToMs, verifiedAtMs, isFilling } = yield* BackgroundScrubStatus
-  yield* observe("scrubObjects", () => ofBuckets(counters, ({ objects }) => objects))
-  yield* observe("scrubBytes", () => ofBuckets(counters, ({ repairedBytes }) => repairedBytes))
-  yield* observe("scrubVerifiedBytes", () => ofBuckets(counters, ({ verifiedBytes }) => verifiedBytes))
-  yield* observe("scrubVerifiedAge", () =>
+  yield* observe("meridian_scrub_objects", () => ofBuckets(counters, ({ objects }) => objects))
+  yield* observe("meridian_scrub_bytes", () => ofBuckets(counters, ({ repairedBytes }) => repairedBytes))
+  yield* observe("meridian_scrub_verified_bytes", () => ofBuckets(counters, ({ verifiedBytes }) => verifiedBytes))
+  yield* observe("meridian_scrub_verified_age_seconds", () =>
     Object.keys(counters).flatMap((bucket) => {
       const atMs = verifiedAtMs(bucket)
       return atMs === undefined ? [] : [{ value: Math.max(0, nowMs() - atMs) / 1_000, attributes: { bucket } }]
     })
   )
-  yield* observe("scrubFindings", () =>
+  yield* observe("meridian_scrub_findings", () =>
     Object.entries(counters).flatMap(([bucket, { missing, damaged, repaired, orphansDeleted, foreign }]) =>
       Object.entries({ missing, damaged, replaced: repaired, orphan_deleted: orphansDeleted, foreign }).map(
         ([kind, value]) => ({ value, attributes: { bucket, kind } })
       )
     )
   )
-  yield* observe("bucketFilling", () =>
+  yield* observe("meridian_bucket_filling", () =>
     Object.keys(counters).map((bucket) => ({ value: isFilling(bucket) ? 1 : 0, attributes: { bucket } }))
   )
-  yield* observe("scrubBehind", () =>
+  yield* observe("meridian_scrub_behind_seconds", () =>
     Object.keys(counters).map((bucket) => {
       const toMs = checkedToMs(bucket)
       // The scrub checks only periods whose segment lists are closed. Until the first period is closed, it has nothing
@@ -332,22 +339,22 @@ const observeMoves = Effect.gen(function* () {
     damaged: "damaged",
     no_copy: "noCopy"
   } as const
-  yield* observe("moves", ofFields(counters.copied, "outcome", outcomes))
-  yield* observe("moveBytes", () => ofBuckets(counters.copied, ({ copiedBytes }) => copiedBytes))
-  yield* observe("moveRemoved", () => ofBuckets(counters.removed, (removed) => removed))
+  yield* observe("meridian_moves", ofFields(counters.copied, "outcome", outcomes))
+  yield* observe("meridian_move_bytes", () => ofBuckets(counters.copied, ({ copiedBytes }) => copiedBytes))
+  yield* observe("meridian_move_removed", () => ofBuckets(counters.removed, (removed) => removed))
   const ofTargets = (value: (of: MoveProgress) => number) =>
     progress().map((of) => ({ value: value(of), attributes: { bucket_set: of.bucketSet, bucket: of.bucket } }))
-  yield* observe("moveLag", () => ofTargets(({ lagMs }) => lagMs / 1_000))
-  yield* observe("moveStuck", () => ofTargets(({ stuck }) => stuck))
+  yield* observe("meridian_move_lag_seconds", () => ofTargets(({ lagMs }) => lagMs / 1_000))
+  yield* observe("meridian_move_stuck", () => ofTargets(({ stuck }) => stuck))
 })
 
 export const observeReads = Effect.gen(function* () {
   const { observe } = yield* Metrics
   const { counters, cacheBytes } = yield* RunReader
-  yield* observe("cacheHits", () => one(counters.cache.hits))
-  yield* observe("cacheMisses", () => one(counters.cache.misses))
-  yield* observe("cacheBytes", () => one(cacheBytes()))
-  yield* observe("corruptReads", () => one(counters.runsCorrupt))
+  yield* observe("meridian_cache_hits", () => one(counters.cache.hits))
+  yield* observe("meridian_cache_misses", () => one(counters.cache.misses))
+  yield* observe("meridian_cache_bytes", () => one(cacheBytes()))
+  yield* observe("meridian_corrupt_reads", () => one(counters.runsCorrupt))
   yield* observeBlocks
 })
 
@@ -357,11 +364,11 @@ const observeBlocks = Effect.gen(function* () {
   const { counters: quorum } = yield* QuorumStatus
   const by = (attribute: string, values: Readonly<Record<string, number>>): ReadonlyArray<Observation> =>
     Object.entries(values).map(([name, value]) => ({ value, attributes: { [attribute]: name } }))
-  yield* observe("blocksRead", () => {
+  yield* observe("meridian_blocks_read", () => {
     const { localReads: bucket, remoteReads } = quorum
     return by("from", { agent: counters.peerReads, bucket, remote_bucket: remoteReads })
   })
-  yield* observe("blockBytesRead", () => {
+  yield* observe("meridian_block_bytes_read", () => {
     const { peerReadBytes, peerReadBytesOtherZone } = counters
     return by("from", {
       agent: peerReadBytes - peerReadBytesOtherZone,
@@ -370,12 +377,12 @@ const observeBlocks = Effect.gen(function* () {
       remote_bucket: quorum.remoteReadBytes
     })
   })
-  yield* observe("blocksNotGiven", () =>
+  yield* observe("meridian_blocks_not_given", () =>
     by("reason", { failed: counters.peerReadsFailed, corrupt: counters.peerReadsCorrupt })
   )
-  yield* observe("blocksServed", () => {
+  yield* observe("meridian_blocks_served", () => {
     const { blocksServed, blocksServedFromCache: cache } = counters
     return by("from", { cache, bucket: blocksServed - cache })
   })
-  yield* observe("blockBytesServed", () => one(counters.blockBytesServed))
+  yield* observe("meridian_block_bytes_served", () => one(counters.blockBytesServed))
 })

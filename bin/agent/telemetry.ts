@@ -112,7 +112,7 @@ export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> =
     }),
     (histogram) => Effect.sync(() => histogram.disable())
   )
-  yield* metrics.observe("processMemory", () => {
+  yield* metrics.observe("meridian_process_memory_bytes", () => {
     const memory = process.memoryUsage()
     return [
       { value: memory.rss, attributes: { type: "resident" } },
@@ -120,7 +120,7 @@ export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> =
       { value: memory.external, attributes: { type: "external" } }
     ]
   })
-  yield* metrics.observe("processCpuSeconds", () => {
+  yield* metrics.observe("meridian_process_cpu_seconds", () => {
     const cpu = process.cpuUsage()
     return [
       { value: cpu.user / 1e6, attributes: { mode: "user" } },
@@ -142,10 +142,10 @@ export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> =
     delay.reset()
     return last
   }
-  yield* metrics.observe("eventLoopDelay", () =>
+  yield* metrics.observe("meridian_event_loop_delay_ms", () =>
     read().map(({ quantile, ms }) => ({ value: ms, attributes: { quantile } }))
   )
-  yield* metrics.observe("eventLoopDelaySeconds", () =>
+  yield* metrics.observe("meridian_event_loop_delay_seconds", () =>
     read().map(({ statistic, ms }) => ({ value: ms / 1_000, attributes: { statistic } }))
   )
 })

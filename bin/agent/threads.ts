@@ -30,15 +30,15 @@ export const observeThreads = Effect.fnUntraced(function* ({ workerThreads }: Se
       attributes: { priority }
     }))
   yield* metrics.observe(
-    "workerThreads",
+    "meridian_worker_threads",
     byPriority(({ threadCount }) => threadCount)
   )
   yield* metrics.observe(
-    "workerThreadBusySeconds",
+    "meridian_worker_thread_busy_seconds",
     byPriority(({ busyMs }) => busyMs / 1_000)
   )
   yield* metrics.observe(
-    "workerThreadsLost",
+    "meridian_worker_threads_lost",
     byPriority(({ lostCount }) => lostCount)
   )
   yield* trackLimit("worker_threads", workerThreads === 0 ? () => 0 : makeBusyShare(pool, workerThreads))
@@ -85,10 +85,10 @@ const callersOf = (stack = ""): string =>
 export const observeBufferPool = Effect.gen(function* () {
   const metrics = yield* Metrics
   const { counters } = bufferPool
-  yield* metrics.observe("bufferPoolBytes", () => [
+  yield* metrics.observe("meridian_buffer_pool_bytes", () => [
     { value: counters.allocatedBytes, attributes: { type: "leased" } },
     { value: bufferPool.residentBytes, attributes: { type: "resident" } }
   ])
-  yield* metrics.observe("bufferPoolOverflows", () => [{ value: counters.overflows }])
-  yield* metrics.observe("bufferPoolLeaks", () => [{ value: counters.leaks }])
+  yield* metrics.observe("meridian_buffer_pool_overflows", () => [{ value: counters.overflows }])
+  yield* metrics.observe("meridian_buffer_pool_leaks", () => [{ value: counters.leaks }])
 })

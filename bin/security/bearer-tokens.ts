@@ -43,7 +43,9 @@ export const watchBearerTokens = Effect.fnUntraced(function* (
       subjectClaim: settings.tokenSubjectClaim,
       clockSkewSeconds: settings.tokenClockSkewSeconds
     }),
-    observe: Effect.flatMap(Metrics, (metrics) => metrics.observe("jwksAge", () => [{ value: keySet.ageMs / 1_000 }]))
+    observe: Effect.flatMap(Metrics, (metrics) =>
+      metrics.observe("meridian_jwks_age_seconds", () => [{ value: keySet.ageMs / 1_000 }])
+    )
   }
 })
 

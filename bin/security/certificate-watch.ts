@@ -122,13 +122,13 @@ export class CertificateWatch {
   readonly observe: Effect.Effect<void, never, Metrics | Scope.Scope> = Effect.gen({ self: this }, function* () {
     const metrics = yield* Metrics
     const { files, clock } = this.#options
-    yield* metrics.observe("certificateExpirySeconds", () =>
+    yield* metrics.observe("meridian_certificate_expiry_seconds", () =>
       this.#inUse.expiring.map(({ file, certificate }) => ({
         value: (certificate.validToDate.getTime() - clock.currentTimeMillisUnsafe()) / 1_000,
         attributes: { field: file.field }
       }))
     )
-    yield* metrics.observe("certificateRenewalRefused", () => [
+    yield* metrics.observe("meridian_certificate_renewal_refused", () => [
       { value: this.#refusedWhy === undefined ? 0 : 1, attributes: { field: files.field } }
     ])
   })

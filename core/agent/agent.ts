@@ -250,7 +250,7 @@ const superviseListeners = Effect.fnUntraced(function* (
   const connectionCount = (): number => listeners.reduce((sum, { count }) => sum + count(), 0)
   const unusedConnectionCount = (): number =>
     listeners.reduce((sum, { name, countUnused }) => sum + (cluster.isAdvertised(name) ? 0 : countUnused()), 0)
-  yield* metrics.observe("connectionsOpen", () => [{ value: connectionCount() }])
+  yield* metrics.observe("meridian_connections_open", () => [{ value: connectionCount() }])
   const endQuiet = (quietMs: number) =>
     Effect.forEach(listeners, (listener) => listener.endQuiet(quietMs), { discard: true })
   return { port: listeners[0]!.port, connectionCount, unusedConnectionCount, endQuiet }
@@ -301,7 +301,7 @@ const listenAt = Effect.fnUntraced(function* (
     },
     onRefused
   })
-  yield* (yield* Metrics).observe("listenerConnections", () => [
+  yield* (yield* Metrics).observe("meridian_listener_connections", () => [
     { value: connections.count(), attributes: { listener, protocol } }
   ])
   return { ...connections, name: listener, port }
@@ -316,13 +316,13 @@ const observe = Effect.fnUntraced(function* (
   }
 ) {
   const { requestBudget, fetchBudget, fetchSessions } = observed
-  yield* metrics.observe("requestBytesInFlight", () => [{ value: requestBudget.heldBytes }])
-  yield* metrics.observe("fetchBytesInFlight", () => [{ value: fetchBudget.held }])
+  yield* metrics.observe("meridian_request_bytes_in_flight", () => [{ value: requestBudget.heldBytes }])
+  yield* metrics.observe("meridian_fetch_bytes_in_flight", () => [{ value: fetchBudget.held }])
   yield* trackLimit("produce_memory", () => requestBudget.produceUsage)
   yield* trackLimit("fetch_memory", () => fetchBudget.usage)
-  yield* metrics.observe("fetchSessions", () => [{ value: fetchSessions.count }])
-  yield* metrics.observe("fetchSessionPartitions", () => [{ value: fetchSessions.partitionCount }])
-  yield* metrics.observe("fetchSessionsEvicted", () => [{ value: fetchSessions.evictedCount }])
+  yield* metrics.observe("meridian_fetch_sessions", () => [{ value: fetchSessions.count }])
+  yield* metrics.observe("meridian_fetch_session_partitions", () => [{ value: fetchSessions.partitionCount }])
+  yield* metrics.observe("meridian_fetch_sessions_evicted", () => [{ value: fetchSessions.evictedCount }])
 })
 
 /** Publishes the counters of an agent's share sessions as metrics, and reports the usage of their limits. */
@@ -331,15 +331,15 @@ const observeShares = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
   const { observe } = yield* Metrics
   const { records } = shares.telemetry
-  yield* observe("shareSessions", () => [{ value: shares.size }])
-  yield* observe("shareDelivered", () => [{ value: records.delivered }])
-  yield* observe("shareRedelivered", () => [{ value: records.redelivered }])
-  yield* observe("shareAcknowledged", () =>
+  yield* observe("meridian_share_sessions", () => [{ value: shares.size }])
+  yield* observe("meridian_share_delivered_records", () => [{ value: records.delivered }])
+  yield* observe("meridian_share_redelivered_records", () => [{ value: records.redelivered }])
+  yield* observe("meridian_share_acknowledged_records", () =>
     ACKNOWLEDGEMENT_NAMES.map((type) => ({ value: records[type], attributes: { type } }))
   )
-  yield* observe("shareExpired", () =>
+  yield* observe("meridian_share_expired_records", () =>
     EXPIRY_REASONS.map((reason) => ({ value: records[reason], attributes: { reason } }))
   )
-  yield* observe("shareDiscarded", () => [{ value: records.discarded }])
+  yield* observe("meridian_share_discarded_records", () => [{ value: records.discarded }])
   yield* trackLimit("share_sessions", () => shares.usage)
 })

@@ -64,10 +64,10 @@ export const observedTraffic = Effect.fnUntraced(function* (
   { observe }: Metrics["Service"]
 ) {
   const traffic = new TopicTraffic(agentLimits.topicSeriesMax, (name) => state.topicByName(name) !== undefined)
-  yield* observe("topicProduceRecords", () => traffic.observe("produceRecords"))
-  yield* observe("topicProduceBytes", () => traffic.observe("produceBytes"))
-  yield* observe("topicFetchRecords", () => traffic.observe("fetchRecords"))
-  yield* observe("topicFetchBytes", () => traffic.observe("fetchBytes"))
+  yield* observe("meridian_topic_produce_records", () => traffic.observe("produceRecords"))
+  yield* observe("meridian_topic_produce_bytes", () => traffic.observe("produceBytes"))
+  yield* observe("meridian_topic_fetch_records", () => traffic.observe("fetchRecords"))
+  yield* observe("meridian_topic_fetch_bytes", () => traffic.observe("fetchBytes"))
   return traffic
 })
 

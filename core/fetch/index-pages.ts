@@ -176,10 +176,10 @@ const make = Effect.gen(function* () {
   }
   const plans = yield* Semaphore.make(fetchLimits.pagedPlansInFlight)
   const { observe } = yield* Metrics
-  yield* observe("indexPageHits", () => [{ value: state.counters.hits }])
-  yield* observe("indexPageReads", () => [{ value: state.counters.reads }])
-  yield* observe("indexPageReadsFailed", () => [{ value: state.counters.readsFailed }])
-  yield* observe("indexPageCacheBytes", () => [{ value: state.bytes }])
+  yield* observe("meridian_index_page_hits", () => [{ value: state.counters.hits }])
+  yield* observe("meridian_index_page_reads", () => [{ value: state.counters.reads }])
+  yield* observe("meridian_index_page_reads_failed", () => [{ value: state.counters.readsFailed }])
+  yield* observe("meridian_index_page_cache_bytes", () => [{ value: state.bytes }])
   return IndexPages.of({
     cached: (partition, offset) => {
       const span = generationAt(partition, offset)

@@ -36,7 +36,7 @@ export class BlockServer extends Context.Service<
     Effect.gen(function* () {
       const { observe } = yield* Metrics
       const server = makeBlockServer(yield* RunReader)
-      yield* observe("peerBlockBytesInFlight", () => [{ value: server.bytesInFlight() }])
+      yield* observe("meridian_peer_block_bytes_in_flight", () => [{ value: server.bytesInFlight() }])
       return server
     })
   )

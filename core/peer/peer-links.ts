@@ -71,7 +71,7 @@ export const make = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(() => Effect.sync(() => retireAll(links)))
   const sweep = Effect.sync(() => sweepLinks(links, options))
   yield* startBackgroundTask({ work: sweep, pauseMs: peerLimits.peerLinkSweepMs })
-  yield* metrics.observe("peerLinks", () => countStates(links))
+  yield* metrics.observe("meridian_peer_links", () => countStates(links))
   const streams = { open: 0 }
   return PeerLinks.of({
     link: (agent, traffic = "log") => linkTo(links, { agent, traffic }, contextOf),

@@ -58,7 +58,7 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
     counters
   })
   yield* observe(metrics, counters, connections.count)
-  yield* metrics.observe("peerRequestBytesInFlight", () => [{ value: requestBudget.heldBytes }])
+  yield* metrics.observe("meridian_peer_request_bytes_in_flight", () => [{ value: requestBudget.heldBytes }])
 
   const { self, clusterId, handlers, security = NO_PEER_SECURITY } = options
   const refusalsOf = refusalLog(clock, counters)
@@ -135,20 +135,20 @@ const makeCounters = (): PeerCounters => {
 }
 
 const observe = Effect.fnUntraced(function* (metrics: Metrics["Service"], counters: PeerCounters, open: () => number) {
-  yield* metrics.observe("peerConnectionsOpen", () => [{ value: open() }])
-  yield* metrics.observe("peerConnections", () => [
+  yield* metrics.observe("meridian_peer_connections_open", () => [{ value: open() }])
+  yield* metrics.observe("meridian_peer_connections", () => [
     { value: counters.connectionsAccepted, attributes: { outcome: "accepted" } },
     { value: counters.connectionsRefused, attributes: { outcome: "refused" } },
     { value: counters.connectionsFailed, attributes: { outcome: "failed" } }
   ])
-  yield* metrics.observe("peerSocketsPaused", () => [{ value: counters.socketsPaused }])
-  yield* metrics.observe("peerRequests", () => [
+  yield* metrics.observe("meridian_peer_sockets_paused", () => [{ value: counters.socketsPaused }])
+  yield* metrics.observe("meridian_peer_requests", () => [
     { value: counters.requests, attributes: { outcome: "answered" } },
     { value: counters.requestsUnsupported, attributes: { outcome: "unsupported" } },
     { value: counters.requestsMalformed, attributes: { outcome: "malformed" } },
     { value: counters.requestsDefective, attributes: { outcome: "defective" } }
   ])
-  yield* metrics.observe("peerBytes", () => [
+  yield* metrics.observe("meridian_peer_bytes", () => [
     { value: counters.requestBytes, attributes: { direction: "read" } },
     { value: counters.responseBytes, attributes: { direction: "written" } }
   ])

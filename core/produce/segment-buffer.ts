@@ -83,7 +83,9 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
   for (const part of [asyncPath, inline, forwarding?.lane]) if (part !== undefined) fork(part.run)
 
   const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight)
-  yield* metrics.observe("segmentsInFlight", () => [{ value: inFlight().reduce((sum, count) => sum + count, 0) }])
+  yield* metrics.observe("meridian_segments_in_flight", () => [
+    { value: inFlight().reduce((sum, count) => sum + count, 0) }
+  ])
   yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
   const { append, markLost } = router
   const { sharedIds, probeSource } = forwarding ?? {}

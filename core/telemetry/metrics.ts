@@ -26,7 +26,8 @@ import {
   type ObservedSpec,
   Series,
   shownAs,
-  spec
+  spec,
+  named
 } from "./metrics/metric-spec.ts"
 import { SHARE_METRICS } from "./metrics/shares.ts"
 import { STORAGE_METRICS } from "./metrics/storage.ts"
@@ -140,40 +141,29 @@ export const COUNTERS = {
   )
 } as const satisfies Record<string, MetricSpec>
 
-/** The metrics that callbacks read (`Metrics.observe`). */
-export const OBSERVED = {
+/** The metrics that callbacks read (`Metrics.observe`), by their exported names. */
+export const OBSERVED = named({
   ...GROUP_OBSERVED,
   ...SHARE_METRICS,
   ...TRANSACTION_OBSERVED,
   ...SNAPSHOT_OBSERVED,
   ...TOPIC_METRICS,
-  connectionsOpen: gauge("meridian_connections_open", "{connection}", "Open Kafka connections."),
-  requestBytesInFlight: gauge(
-    "meridian_request_bytes_in_flight",
-    "By",
-    "Bytes of requests that have been read but have no response yet."
-  ),
-  fetchBytesInFlight: gauge(
-    "meridian_fetch_bytes_in_flight",
-    "By",
-    "Bytes of fetch responses that have not been sent yet."
-  ),
-  segmentsInFlight: gauge(
-    "meridian_segments_in_flight",
+  meridian_connections_open: gauge("{connection}", "Open Kafka connections."),
+  meridian_request_bytes_in_flight: gauge("By", "Bytes of requests that have been read but have no response yet."),
+  meridian_fetch_bytes_in_flight: gauge("By", "Bytes of fetch responses that have not been sent yet."),
+  meridian_segments_in_flight: gauge(
     "{segment}",
     "Segments being written to their buckets or waiting for their commit."
   ),
   ...BUCKET_METRICS,
 
-  costDollars: counter(
-    "meridian_cost_dollars",
+  meridian_cost_dollars: counter(
     "{USD}",
     "The cost of this agent's object store requests at list prices, excluding storage, by kind: `put`, `get`, `list`, `transfer`. The kind `inline` has no bucket, and estimates the transfer of inline writes between regions.",
     "bucket",
     "kind"
   ),
-  costDollarsPerHour: gauge(
-    "meridian_cost_dollars_per_hour",
+  meridian_cost_dollars_per_hour: gauge(
     "{USD}/h",
     "The hourly cost of this agent's object store requests and inline writes, at the rate of the last minute.",
     "bucket",
@@ -183,151 +173,126 @@ export const OBSERVED = {
   ...CLIENT_METRICS,
   ...STORAGE_METRICS,
   ...MIRROR_METRICS,
-  lateCopyBytes: gauge(
-    "meridian_late_copy_bytes",
+  meridian_late_copy_bytes: gauge(
     "By",
     "Memory held by bucket writes that are still running after their segment reached its quorum."
   ),
-  remoteReads: counter("meridian_remote_reads", "{read}", "Reads served by a bucket in another region."),
-  hedgedReads: counter("meridian_hedged_reads", "{read}", "Slow reads that were also sent to a second bucket."),
-  hedgesWon: counter("meridian_hedges_won", "{read}", "Hedged reads for which the second bucket responded first."),
-  cacheHits: counter("meridian_cache_hits", "{read}", "Reads served from the block cache."),
-  cacheMisses: counter("meridian_cache_misses", "{read}", "Reads that had to load a block."),
-  cacheBytes: gauge("meridian_cache_bytes", "By", "Memory used by the block cache."),
-  blocksRead: counter(
-    "meridian_blocks_read",
+  meridian_remote_reads: counter("{read}", "Reads served by a bucket in another region."),
+  meridian_hedged_reads: counter("{read}", "Slow reads that were also sent to a second bucket."),
+  meridian_hedges_won: counter("{read}", "Hedged reads for which the second bucket responded first."),
+  meridian_cache_hits: counter("{read}", "Reads served from the block cache."),
+  meridian_cache_misses: counter("{read}", "Reads that had to load a block."),
+  meridian_cache_bytes: gauge("By", "Memory used by the block cache."),
+  meridian_blocks_read: counter(
     "{block}",
     "Reads of a block, or of some of its runs, after a cache miss, by source: `agent` (the block's owner in this region), `bucket` (in this region), `remote_bucket`.",
     "from"
   ),
-  blockBytesRead: counter(
-    "meridian_block_bytes_read",
+  meridian_block_bytes_read: counter(
     "By",
     "Bytes of blocks and runs loaded after a cache miss, by source: `agent`, `agent_other_zone`, `bucket`, `remote_bucket`.",
     "from"
   ),
-  blocksNotGiven: counter(
-    "meridian_blocks_not_given",
+  meridian_blocks_not_given: counter(
     "{block}",
     "Requests to a block's owner that returned no valid runs, so that a bucket was read instead, by reason: `failed` (timeout or error), `corrupt`.",
     "reason"
   ),
-  blocksServed: counter(
-    "meridian_blocks_served",
+  meridian_blocks_served: counter(
     "{block}",
     "Requests from other agents for a block or for some of its runs that were served, by source: `cache`, `bucket`.",
     "from"
   ),
-  blockBytesServed: counter("meridian_block_bytes_served", "By", "Bytes of runs and blocks sent to other agents."),
-  peerBlockBytesInFlight: gauge(
-    "meridian_peer_block_bytes_in_flight",
+  meridian_block_bytes_served: counter("By", "Bytes of runs and blocks sent to other agents."),
+  meridian_peer_block_bytes_in_flight: gauge(
     "By",
     "Bytes of runs and blocks requested by other agents that are being loaded or have not been sent yet."
   ),
-  crossRegionBytes: counter(
-    "meridian_cross_region_bytes",
+  meridian_cross_region_bytes: counter(
     "By",
     "Bytes of segments written to and read from buckets in other regions, including relayed PUTs and writes that finish after the quorum.",
     "operation"
   ),
-  indexPageHits: counter(
-    "meridian_index_page_hits",
-    "{read}",
-    "Reads of old offsets whose index page was in the cache."
-  ),
-  indexPageReads: counter("meridian_index_page_reads", "{read}", "Index pages requested from the database."),
-  indexPageReadsFailed: counter(
-    "meridian_index_page_reads_failed",
+  meridian_index_page_hits: counter("{read}", "Reads of old offsets whose index page was in the cache."),
+  meridian_index_page_reads: counter("{read}", "Index pages requested from the database."),
+  meridian_index_page_reads_failed: counter(
     "{read}",
     "Index pages that could not be read because they were damaged or missing, or because the database did not respond."
   ),
-  indexPageCacheBytes: gauge("meridian_index_page_cache_bytes", "By", "Memory used by the index page cache."),
-  corruptReads: counter(
-    "meridian_corrupt_reads",
+  meridian_index_page_cache_bytes: gauge("By", "Memory used by the index page cache."),
+  meridian_corrupt_reads: counter(
     "{read}",
     "Runs (the batches of one partition in one segment) that failed validation when they were first read from a cached block. The agent reads them again and never serves the corrupt data."
   ),
-  logSeq: gauge(
-    "meridian_log_seq",
+  meridian_log_seq: gauge(
     "{entry}",
     "Sequence number of the last commit log entry that this agent has applied.",
     "shard"
   ),
-  clockAhead: gauge(
-    "meridian_clock_ahead",
+  meridian_clock_ahead: gauge(
     "s",
     "How far this machine's clock is ahead of the database's clock, or a negative value if it is behind. The commit log uses the database's clock."
   ),
-  sequencerActing: gauge(
-    "meridian_sequencer_acting",
+  meridian_sequencer_acting: gauge(
     "1",
     "1 while this agent considers itself the sequencer of the shard. A sequencer that was cut off from the network reports 1 until it learns that it was replaced.",
     "shard"
   ),
-  sequencerEpoch: gauge(
-    "meridian_sequencer_epoch",
+  meridian_sequencer_epoch: gauge(
     "{epoch}",
     "The latest epoch of the commit log that this agent has applied. It increases with each change of sequencer.",
     "shard"
   ),
-  sequencerWaiting: gauge(
-    "meridian_sequencer_waiting",
+  meridian_sequencer_waiting: gauge(
     "{command}",
     "Commands from all agents that are queued at this sequencer to be appended.",
     "shard"
   ),
-  residentRuns: gauge(
-    "meridian_index_resident_runs",
+  meridian_index_resident_runs: gauge(
     "{run}",
     "Runs whose locations are in memory and not yet in index pages. While the index flusher keeps up, the value stays below two thirds of `meridian_index_resident_runs_max`.",
     "shard"
   ),
-  residentRunsMax: gauge(
-    "meridian_index_resident_runs_max",
+  meridian_index_resident_runs_max: gauge(
     "{run}",
     "The number of runs in memory above which the sequencer holds back producers. It follows the memory of the smallest agent.",
     "shard"
   ),
-  commandsUnresolved: gauge(
-    "meridian_commands_unsettled",
+  meridian_commands_unsettled: gauge(
     "{command}",
     "Commands from this agent that are waiting for the sequencer's response.",
     "shard"
   ),
   ...DATABASE_METRICS,
   ...PEER_METRICS,
-  topics: gauge("meridian_topics", "{topic}", "Topics that exist."),
-  partitions: gauge("meridian_partitions", "{partition}", "Partitions that exist."),
-  agentsAlive: gauge("meridian_agents_alive", "{agent}", "Live agents that serve the clients of this agent's region."),
-  members: gauge(
-    "meridian_members",
+  meridian_topics: gauge("{topic}", "Topics that exist."),
+  meridian_partitions: gauge("{partition}", "Partitions that exist."),
+  meridian_agents_alive: gauge("{agent}", "Live agents that serve the clients of this agent's region."),
+  meridian_members: gauge(
     "{agent}",
     "Live production agents with any roles, by their region. Every agent reports the whole cluster.",
     "member_region"
   ),
-  agentGroupInfo: gauge(
-    "meridian_agent_group_info",
+  meridian_agent_group_info: gauge(
     "1",
     "1 on an agent of an agent group. Production agents do not report it.",
     "agent_group",
     "read_only"
   ),
-  roleMissing: gauge(
-    "meridian_role_missing",
+  meridian_role_missing: gauge(
     "1",
     "1 while no agent has a role that this agent's region or the cluster needs, so that other agents do the work.",
     "role"
   ),
-  ready: gauge("meridian_ready", "1", "1 while /ready responds with status 200."),
-  regionDrained: gauge("meridian_region_drained", "1", "1 while this agent's region is drained or evacuated."),
-  limitUsage: gauge(
-    "meridian_limit_usage_ratio",
+  meridian_ready: gauge("1", "1 while /ready responds with status 200."),
+  meridian_region_drained: gauge("1", "1 while this agent's region is drained or evacuated."),
+  meridian_limit_usage_ratio: gauge(
     "1",
     "The used part of a limit, where 1 is the whole limit. The sizing guide lists the limits. Only the sequencer reports the limits of the cluster, and a limit whose usage is unknown has no series.",
     "limit"
   ),
   ...PROCESS_METRICS
-} as const satisfies Record<string, ObservedSpec>
+})
 
 const LATENCY_MS = [1, 2, 5, 10, 20, 35, 50, 75, 100, 150, 250, 500, 1_000, 2_500, 5_000, 10_000] as const
 const SEGMENT_BYTES = [1_024, 8_192, 65_536, 262_144, 1_048_576, 2_097_152, 4_194_304, 8_388_608, 33_554_432] as const
@@ -414,18 +379,11 @@ const publish = (provider: MeterProvider, series: Series): Metrics["Service"] =>
       result.observe(counters[field])
     })
   }
-  const durable = Object.entries(OBSERVED).filter(([name]) => !isSeries(name))
-  const instruments = new Map(
-    durable.map(([name, { kind, name: instrument, unit, doc }]) => {
-      const options = { unit, description: doc }
-      return [
-        name,
-        kind === "counter"
-          ? meter.createObservableCounter(instrument, options)
-          : meter.createObservableGauge(instrument, options)
-      ]
-    })
-  )
+  const instrumentOf = ({ kind, name, unit, doc: description }: ObservedSpec): Observable =>
+    kind === "counter"
+      ? meter.createObservableCounter(name, { unit, description })
+      : meter.createObservableGauge(name, { unit, description })
+  const instruments = new Map<ObservedSpec, Observable>()
   return Metrics.of({
     counters,
     record: makeHistograms((spec) => {
@@ -444,7 +402,9 @@ const publish = (provider: MeterProvider, series: Series): Metrics["Service"] =>
     observe: (name, readWhole) => {
       const read = (): ReadonlyArray<Observation> => Array.from(readWhole(), withSafeLabels)
       const start = (): (() => void) =>
-        isSeries(name) ? series.observe(OBSERVED[name], read) : observeWith(instruments.get(name)!, read)
+        isSeries(name)
+          ? series.observe(OBSERVED[name], read)
+          : observeWith(instruments.getOrInsertComputed(OBSERVED[name], instrumentOf), read)
       return Effect.asVoid(Effect.acquireRelease(Effect.sync(start), (stop) => Effect.sync(stop)))
     }
   })

@@ -104,13 +104,13 @@ export const observeGarbageCollection = Effect.gen(function* () {
   const { collected, doneAtMs } = yield* CollectorStatus
   const { state } = yield* CommitLog
   const clock = yield* Clock.Clock
-  yield* observe("freedSegments", () => [{ value: collected.segments }])
-  yield* observe("freedBytes", () => [{ value: collected.bytes }])
-  yield* observe("garbageCollectionBehind", () => {
+  yield* observe("meridian_freed_segments", () => [{ value: collected.segments }])
+  yield* observe("meridian_freed_bytes", () => [{ value: collected.bytes }])
+  yield* observe("meridian_freeing_behind_seconds", () => {
     const nowMs = monotonicMsOf(clock)
     return [{ value: (nowMs - (doneAtMs() ?? nowMs)) / 1_000 }]
   })
-  yield* observe("keptTopicBytes", () => [
+  yield* observe("meridian_kept_topic_bytes", () => [
     { value: [...state.keptTopics.values()].reduce((bytes, { topic }) => bytes + sizeOfTopic(topic), 0) }
   ])
 })

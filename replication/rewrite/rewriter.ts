@@ -161,10 +161,10 @@ const observe = Effect.fnUntraced(function* (counters: RewriteCounters, backlogB
   const metrics = yield* Metrics
   const by = (name: string, values: Readonly<Record<string, number>>, others = {}) =>
     Object.entries(values).map(([label, value]) => ({ value, attributes: { ...others, [name]: label } }))
-  yield* metrics.observe("rewrites", () =>
+  yield* metrics.observe("meridian_rewrites", () =>
     Object.entries(counters.plans).flatMap(([kind, outcomes]) => by("outcome", outcomes, { kind }))
   )
-  yield* metrics.observe("rewriteReadBytes", () => by("source", counters.readBytes))
-  yield* metrics.observe("rewriteWrittenBytes", () => by("target", counters.writtenBytes))
-  yield* metrics.observe("mergeBacklogBytes", () => [{ value: backlogBytes() }])
+  yield* metrics.observe("meridian_rewrite_read_bytes", () => by("source", counters.readBytes))
+  yield* metrics.observe("meridian_rewrite_written_bytes", () => by("target", counters.writtenBytes))
+  yield* metrics.observe("meridian_merge_backlog_bytes", () => [{ value: backlogBytes() }])
 })

@@ -74,11 +74,11 @@ export const observeCost = Effect.fnUntraced(function* (
   const all = (valueOf: (one: (typeof series)[number]) => number) => (): ReadonlyArray<Observation> =>
     series.map((one) => ({ value: valueOf(one), attributes: one.attributes }))
   yield* observe(
-    "costDollars",
+    "meridian_cost_dollars",
     all((one) => one.dollars())
   )
   yield* observe(
-    "costDollarsPerHour",
+    "meridian_cost_dollars_per_hour",
     all((one) => one.rate.perHour())
   )
 })

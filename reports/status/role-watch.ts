@@ -44,7 +44,7 @@ export const watchRoles = Effect.fnUntraced(function* (regions: ReadonlyArray<Na
     }
     previous = found
   })
-  yield* (yield* Metrics).observe("roleMissing", () =>
+  yield* (yield* Metrics).observe("meridian_role_missing", () =>
     ROLES.map((role) => ({ value: reported.has(role) ? 1 : 0, attributes: { role } }))
   )
   yield* startBackgroundTask({ work: check, pauseMs: statusLimits.rolesCheckMs, pausesFirst: true })

@@ -128,8 +128,8 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
     log: commitLog,
     counters,
     connectionCount: agent.connectionCount,
-    requestBytesHeld: valueOf("requestBytesInFlight"),
-    fetchBytesHeld: valueOf("fetchBytesInFlight"),
+    requestBytesHeld: valueOf("meridian_request_bytes_in_flight"),
+    fetchBytesHeld: valueOf("meridian_fetch_bytes_in_flight"),
     closings,
     events
   }

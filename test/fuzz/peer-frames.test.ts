@@ -347,7 +347,7 @@ describe("hostile frames to the port for other agents", () => {
           if (turn > 2) for (const { peer } of all) peer.drain()
         }
         for (const { peer } of all) peer.hangUp()
-        for (let turn = 0; valueOf("peerConnectionsOpen") > 0 || turn < 3; turn++) await nextTurn()
+        for (let turn = 0; valueOf("meridian_peer_connections_open") > 0 || turn < 3; turn++) await nextTurn()
         for (const each of all) {
           const { peer, expected } = each
           const problem = answersProblem(peer.answers.map(decodeCorrelationId), expected)
@@ -359,7 +359,7 @@ describe("hostile frames to the port for other agents", () => {
           handlers.seen - seenBefore,
           all.reduce((sum, { expected }) => sum + expected.handled, 0)
         )
-        assert.strictEqual(valueOf("peerRequestBytesInFlight"), 0)
+        assert.strictEqual(valueOf("meridian_peer_request_bytes_in_flight"), 0)
         assert.strictEqual(handlers.running, 0)
         return all
       }
@@ -376,7 +376,7 @@ describe("hostile frames to the port for other agents", () => {
       }
       assert.isAbove(answers, FRAMES / 2, "a good part gets behind the decoder")
       assert.isAbove(closed, FRAMES / 50, "a good part closes its connection")
-      assert.strictEqual(valueOf("peerRequests", "defective"), 0)
+      assert.strictEqual(valueOf("meridian_peer_requests", "defective"), 0)
       const good = [APIVERSIONS, GOOD_HELLO, ...REQUESTS].map((frame, index) => framed(frame, index))
       const [served] = yield* Effect.promise(() => round([Buffer.concat(good)]))
       assert.strictEqual(served!.expected.answers, good.length)

@@ -502,12 +502,12 @@ const watchPeer = Effect.fnUntraced(function* (state: State) {
 const observe = Effect.fnUntraced(function* (state: State) {
   const metrics = yield* Metrics
   const { counters } = state
-  yield* metrics.observe("groups", () => countStates(state.acting))
-  yield* metrics.observe("groupMembers", () => [{ value: state.acting?.groups.used.members ?? 0 }])
-  yield* metrics.observe("groupRequestsWaiting", () => [{ value: state.waiting }])
-  yield* metrics.observe("groupRebalances", () => [{ value: counters.rebalances }])
-  yield* metrics.observe("offsetsCommitted", () => [{ value: counters.offsetsCommitted }])
-  yield* metrics.observe("offsetsExpired", () => [{ value: counters.offsetsExpired }])
+  yield* metrics.observe("meridian_groups", () => countStates(state.acting))
+  yield* metrics.observe("meridian_group_members", () => [{ value: state.acting?.groups.used.members ?? 0 }])
+  yield* metrics.observe("meridian_group_requests_waiting", () => [{ value: state.waiting }])
+  yield* metrics.observe("meridian_group_rebalances", () => [{ value: counters.rebalances }])
+  yield* metrics.observe("meridian_offsets_committed", () => [{ value: counters.offsetsCommitted }])
+  yield* metrics.observe("meridian_offsets_expired", () => [{ value: counters.offsetsExpired }])
 })
 
 const countStates = (acting: ActingCoordinator | undefined) => {

@@ -16,11 +16,11 @@ type Field = "lag" | "missed" | "uncommitted" | "uncounted"
 type Series = ReadonlyArray<Observation>
 
 export const LAG_METRICS = [
-  "consumerGroupLag",
-  "shareGroupLag",
-  "groupMissedRecords",
-  "groupUncommittedRecords",
-  "groupUncountedRecords"
+  "meridian_consumer_group_lag",
+  "meridian_share_group_lag",
+  "meridian_group_missed_records",
+  "meridian_group_uncommitted_records",
+  "meridian_group_uncounted_records"
 ] as const
 
 export type LagSeries = Readonly<Record<(typeof LAG_METRICS)[number], Series>>
@@ -37,11 +37,11 @@ export const lagSeriesOf = (state: LogState, seriesMax: number): LagSeries => {
       seriesMax
     )
   return {
-    consumerGroupLag: seriesOf(consumers.filter(hasPartitions), "lag", seriesMax, BY_PARTITION),
-    shareGroupLag: seriesOf(shares.filter(hasPartitions), "lag", seriesMax, BY_TOPIC),
-    groupMissedRecords: totalsOf("missed"),
-    groupUncommittedRecords: totalsOf("uncommitted"),
-    groupUncountedRecords: totalsOf("uncounted")
+    meridian_consumer_group_lag: seriesOf(consumers.filter(hasPartitions), "lag", seriesMax, BY_PARTITION),
+    meridian_share_group_lag: seriesOf(shares.filter(hasPartitions), "lag", seriesMax, BY_TOPIC),
+    meridian_group_missed_records: totalsOf("missed"),
+    meridian_group_uncommitted_records: totalsOf("uncommitted"),
+    meridian_group_uncounted_records: totalsOf("uncounted")
   }
 }
 

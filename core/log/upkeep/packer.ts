@@ -177,8 +177,8 @@ const submitPack = Effect.fnUntraced(function* ({ log }: Packer, command: PackRu
 const observeUnpacked = Effect.fnUntraced(function* ({ log }: Packer) {
   const { observe } = yield* Metrics
   const { unpacked } = log.state
-  yield* observe("unpackedBytes", () => [{ value: unpacked.byteLength + unpacked.deferredBytes }])
-  yield* observe("unpackedAge", () => {
+  yield* observe("meridian_unpacked_bytes", () => [{ value: unpacked.byteLength + unpacked.deferredBytes }])
+  yield* observe("meridian_unpacked_age_seconds", () => {
     const waitedMs = log.databaseMs() - (unpacked.waitingSinceMs ?? Infinity)
     return [{ value: Math.max(0, waitedMs) / 1_000 }]
   })

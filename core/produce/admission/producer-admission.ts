@@ -78,9 +78,9 @@ export const makeProducerAdmission = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const totalMax = (): number => log.stateLimits?.().producers ?? Infinity
   const admission = new ProducerAdmission(log.state, () => monotonicMsOf(clock), totalMax)
-  yield* metrics.observe("producers", () => [{ value: log.state.producersByOwner.total }])
-  yield* metrics.observe("principalProducersMax", () => [{ value: log.state.producersByOwner.largest }])
-  yield* metrics.observe("principalBatchesRefused", () => [{ value: admission.refusedCount }])
+  yield* metrics.observe("meridian_producers", () => [{ value: log.state.producersByOwner.total }])
+  yield* metrics.observe("meridian_principal_producers_max", () => [{ value: log.state.producersByOwner.largest }])
+  yield* metrics.observe("meridian_principal_batches_refused", () => [{ value: admission.refusedCount }])
   // Producers expire according to the timestamps of log entries. If all producers were being refused, no entries would
   // be appended, so no producer would expire and the refusals would never end. Every entry has a timestamp, and
   // allocating a block of producer ids is the least intrusive way to append one.

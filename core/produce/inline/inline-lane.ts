@@ -98,7 +98,9 @@ export class InlineLane implements Lane {
     const { log, clock, metrics, scope } = this.#services
     const unsubscribe = log.onApplied((entry) => this.#budget.noteApplied(entry, monotonicMsOf(clock)))
     yield* Effect.addFinalizer(() => Effect.sync(unsubscribe))
-    yield* metrics.observe("inlineBudget", () => [{ value: this.#budget.rate(monotonicMsOf(clock)) }])
+    yield* metrics.observe("meridian_inline_budget_bytes_per_second", () => [
+      { value: this.#budget.rate(monotonicMsOf(clock)) }
+    ])
     yield* trackLimit("inline_budget", () => this.#budget.usageOf("budget", monotonicMsOf(clock)))
     yield* trackLimit("inline_allowance", () => this.#budget.usageOf("allowance", monotonicMsOf(clock)))
     for (;;) {

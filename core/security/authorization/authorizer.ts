@@ -63,7 +63,7 @@ export const makeAuthorizer = Effect.fnUntraced(function* (
   const { aclMode: mode, allowsWithoutAcl } = settings
   const { rows } = log.state.security.acls
   const metrics = yield* Metrics
-  yield* metrics.observe("acls", () => [{ value: rows.size }])
+  yield* metrics.observe("meridian_acls", () => [{ value: rows.size }])
   if (mode === "off") {
     if (rows.size > 0) yield* logEvent("acl.not_enforced", { fix: "set acl.mode" })
     return undefined
@@ -86,13 +86,13 @@ export const makeAuthorizer = Effect.fnUntraced(function* (
     monotonicMs: () => monotonicMsOf(clock),
     log: (event) => void fork(logEvent(AUDIT_EVENTS[mode], event))
   })
-  yield* metrics.observe("aclDenials", () =>
+  yield* metrics.observe("meridian_acl_denials", () =>
     (["Topic", "Group", "Cluster", "TransactionalId"] as const).map((resource) => ({
       value: audit.countByType.get(resource) ?? 0,
       attributes: { mode, resource }
     }))
   )
-  yield* metrics.observe("auditEventsDropped", () => [{ value: audit.droppedEventCount }])
+  yield* metrics.observe("meridian_acl_audit_events_dropped", () => [{ value: audit.droppedEventCount }])
   return new Authorizer(mode, { index, superUsers, allowsWithoutAcl }, audit)
 })
 

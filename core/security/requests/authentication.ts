@@ -36,7 +36,7 @@ export const makeLogins = Effect.fnUntraced(function* ({ listeners, settings, ve
   const metrics = yield* Metrics
   const credentials = new CredentialLookup(yield* CommitLog, clock)
   const log = new LoginLog(clock, yield* FiberSet.makeRuntime<never, void, never>())
-  yield* metrics.observe("logins", () => log.counts)
+  yield* metrics.observe("meridian_logins", () => log.counts)
   const makeServer = (mechanism: Settings["saslMechanisms"][number]): TakeToken => {
     if (mechanism === "PLAIN") return plainServer(credentials, uuid())
     if (mechanism !== "OAUTHBEARER") return scramServer(mechanism, credentials, uuid)

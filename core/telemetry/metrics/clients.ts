@@ -1,113 +1,87 @@
 /** The metrics of client connections and consumer groups. They are part of OBSERVED (metrics.ts). */
-import { counter, gauge, type ObservedSpec } from "./metric-spec.ts"
+import { counter, gauge } from "./metric-spec.ts"
 
 export const CLIENT_METRICS = {
   // Listeners and their certificates
-  listenerConnections: gauge(
-    "meridian_listener_connections",
+  meridian_listener_connections: gauge(
     "{connection}",
     "Open connections of Kafka clients, by listener.",
     "listener",
     "protocol"
   ),
-  certificateExpirySeconds: gauge(
-    "meridian_certificate_expiry_seconds",
+  meridian_certificate_expiry_seconds: gauge(
     "s",
     "Time until a certificate expires, by topology field: the certificate in use, its `issuer`, or the last trusted CA certificate to expire.",
     "field"
   ),
-  certificateRenewalRefused: gauge(
-    "meridian_certificate_renewal_refused",
+  meridian_certificate_renewal_refused: gauge(
     "{renewal}",
     "1 while the changed certificate files are unusable and the agent keeps using the previous certificate.",
     "field"
   ),
 
   // Fetch sessions
-  fetchSessions: gauge(
-    "meridian_fetch_sessions",
+  meridian_fetch_sessions: gauge(
     "{session}",
     "Open fetch sessions. A session remembers a consumer's partitions between fetches."
   ),
-  fetchSessionPartitions: gauge(
-    "meridian_fetch_session_partitions",
-    "{partition}",
-    "Partitions in all fetch sessions."
-  ),
-  fetchSessionsEvicted: counter(
-    "meridian_fetch_sessions_evicted",
-    "{session}",
-    "Fetch sessions that were evicted to make room for others."
-  ),
+  meridian_fetch_session_partitions: gauge("{partition}", "Partitions in all fetch sessions."),
+  meridian_fetch_sessions_evicted: counter("{session}", "Fetch sessions that were evicted to make room for others."),
 
   // Limits for each principal. Principal names appear only in log events.
-  producers: gauge(
-    "meridian_producers",
+  meridian_producers: gauge(
     "{producer}",
     "Idempotent producers that the cluster tracks. A producer counts once for each partition that it writes to."
   ),
-  principalProducersMax: gauge(
-    "meridian_principal_producers_max",
+  meridian_principal_producers_max: gauge(
     "{producer}",
     "The highest number of tracked producers of any one principal. Compare it with `max.producers.per.principal`."
   ),
-  principalBatchesRefused: counter(
-    "meridian_principal_batches_refused",
+  meridian_principal_batches_refused: counter(
     "{batch}",
     "Batches from new producers that were rejected because their principal has too many producers."
   ),
 
   // Authorization
-  acls: gauge("meridian_acls", "{acl}", "ACLs of the cluster that this agent has loaded."),
-  aclDenials: counter(
-    "meridian_acl_denials",
+  meridian_acls: gauge("{acl}", "ACLs of the cluster that this agent has loaded."),
+  meridian_acl_denials: counter(
     "{denial}",
     "Resources to which a request was denied access, or would have been denied in shadow mode.",
     "mode",
     "resource"
   ),
-  auditEventsDropped: counter(
-    "meridian_acl_audit_events_dropped",
+  meridian_acl_audit_events_dropped: counter(
     "{event}",
     "Access denials that were not logged because too many occurred within one second."
   ),
 
   // Authentication
-  logins: counter(
-    "meridian_logins",
+  meridian_logins: counter(
     "{login}",
     "SASL authentications by result: `accepted`, `renewed`, `refused`, `unavailable`, `incomplete` or `expired`.",
     "mechanism",
     "result"
   ),
-  jwksAge: gauge(
-    "meridian_jwks_age_seconds",
+  meridian_jwks_age_seconds: gauge(
     "s",
     "Time since the identity provider's keys were last loaded, or since the agent started if the keys have never been loaded."
   )
-} as const satisfies Record<string, ObservedSpec>
+}
 
 export const GROUP_OBSERVED = {
-  groups: gauge("meridian_groups", "{group}", "Groups that this agent coordinates.", "state"),
-  groupMembers: gauge(
-    "meridian_group_members",
+  meridian_groups: gauge("{group}", "Groups that this agent coordinates.", "state"),
+  meridian_group_members: gauge(
     "{member}",
     "Members of the groups that this agent coordinates, including pending members that have only been given an id."
   ),
-  groupRequestsWaiting: gauge(
-    "meridian_group_requests_waiting",
+  meridian_group_requests_waiting: gauge(
     "{request}",
     "Group requests that are waiting for the coordinator's response."
   ),
-  groupRebalances: counter("meridian_group_rebalances", "{rebalance}", "Rebalances that this agent has started."),
-  offsetsCommitted: counter(
-    "meridian_offsets_committed",
-    "{offset}",
-    "Offsets committed by groups that this agent coordinates."
-  ),
-  offsetsExpired: counter(
-    "meridian_offsets_expired",
+  meridian_group_rebalances: counter("{rebalance}", "Rebalances that this agent has started."),
+  meridian_offsets_committed: counter("{offset}", "Offsets committed by groups that this agent coordinates."),
+  meridian_offsets_expired: counter(
     "{offset}",
     "Committed offsets that were deleted because they were unused for `offsets.retention.minutes`."
   )
-} as const satisfies Record<string, ObservedSpec>
+}

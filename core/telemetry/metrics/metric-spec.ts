@@ -1,5 +1,6 @@
 /** Definitions of metrics, for the tables in metrics.ts [pure]. */
 import { type Attributes } from "@opentelemetry/api"
+import { Record } from "effect"
 
 export interface MetricSpec {
   readonly name: string
@@ -38,15 +39,15 @@ export const shownAs = (spec: HistogramSpec): ReadonlyArray<ShownHistogram> => {
 
 export const spec = (name: string, unit: string, doc: string): MetricSpec => ({ name, unit, doc })
 
+type Unnamed = Omit<ObservedSpec, "name">
+
+/** Gives each metric of a table its key as its name. */
+export const named = <Name extends string>(table: Readonly<Record<Name, Unnamed>>): Record<Name, ObservedSpec> =>
+  Record.map(table, (metric, name) => ({ ...metric, name }))
+
 const observed =
   (kind: ObservedSpec["kind"]) =>
-  (name: string, unit: string, doc: string, ...attributes: ReadonlyArray<string>): ObservedSpec => ({
-    kind,
-    name,
-    unit,
-    doc,
-    attributes
-  })
+  (unit: string, doc: string, ...attributes: ReadonlyArray<string>): Unnamed => ({ kind, unit, doc, attributes })
 
 export const counter = observed("counter")
 export const gauge = observed("gauge")

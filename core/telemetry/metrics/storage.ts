@@ -1,109 +1,88 @@
 /** The metrics of the tasks that rewrite and delete records. They are part of OBSERVED (metrics.ts). */
-import { counter, gauge, type ObservedSpec } from "./metric-spec.ts"
+import { counter, gauge } from "./metric-spec.ts"
 
 export const STORAGE_METRICS = {
   // Inline runs that wait for their pack
-  unpackedBytes: gauge(
-    "meridian_unpacked_bytes",
+  meridian_unpacked_bytes: gauge(
     "By",
     "Bytes of inline records and transaction markers that are stored only in the commit log, and not yet in a bucket. At 16 MiB, all records are written to segments. At 32 MiB, no more transactions can end."
   ),
-  inlineBudget: gauge(
-    "meridian_inline_budget_bytes_per_second",
+  meridian_inline_budget_bytes_per_second: gauge(
     "By/s",
     "The rate that the whole cluster may write inline, as this agent estimates it. It is below `meridian.inline.max.bytes.per.second` while the database is slow."
   ),
-  unpackedAge: gauge(
-    "meridian_unpacked_age_seconds",
+  meridian_unpacked_age_seconds: gauge(
     "s",
     "Age of the oldest inline record or transaction marker that is not yet in a bucket, or 0 if there is none. It is normally less than 11 s."
   ),
 
   // The archive of the log
-  archiveLag: gauge(
-    "meridian_archive_lag_seconds",
+  meridian_archive_lag_seconds: gauge(
     "s",
     "Age of the oldest row of the log that this agent does not know to be archived, or 0 if there is none. The sequencer's value is exact, and is normally less than 10 s."
   ),
-  archiveBaseLag: gauge(
-    "meridian_archive_base_lag_seconds",
+  meridian_archive_base_lag_seconds: gauge(
     "s",
     "Time for which the archive's newest base has lacked rows. It normally returns to 0 after 10 minutes, and is 0 on all agents but the sequencer."
   ),
 
   // Merging, compaction and moves
-  rewrites: counter(
-    "meridian_rewrites",
+  meridian_rewrites: counter(
     "{plan}",
     "Rewrites that this agent has planned, by kind (`merge`, `compact`, `move`) and outcome: `swapped` (readers use the new segments) or `dropped` (the plan finished too late or was out of date).",
     "kind",
     "outcome"
   ),
-  rewriteReadBytes: counter(
-    "meridian_rewrite_read_bytes",
+  meridian_rewrite_read_bytes: counter(
     "By",
     "Bytes that this agent has read for merging, compaction and moves, by source: `own` (the bucket of the agent's region), `any` (another bucket, because the region's bucket had no valid copy).",
     "source"
   ),
-  rewriteWrittenBytes: counter(
-    "meridian_rewrite_written_bytes",
+  meridian_rewrite_written_bytes: counter(
     "By",
     "Bytes of merged, compacted and moved segments that this agent has written, by target: `own` (the agent's region), `other` (a region without agents).",
     "target"
   ),
-  mergeBacklogBytes: gauge(
-    "meridian_merge_backlog_bytes",
+  meridian_merge_backlog_bytes: gauge(
     "By",
     "Bytes of records that are listed in index pages and are waiting for their first merge. Topics that `merge.transfer.percent` excludes from merging do not count. All agents report the same value."
   ),
-  moveRemainingBytes: gauge(
-    "meridian_move_remaining_bytes",
+  meridian_move_remaining_bytes: gauge(
     "By",
     "Bytes of records that are not yet stored where their topic's placement requires. All agents report the same value."
   ),
-  movingTopics: gauge(
-    "meridian_moving_topics",
+  meridian_moving_topics: gauge(
     "{topic}",
     "Topics whose move to a new placement has not ended, by phase: `copying`, `paused` (the topic is deleted), `cleaning` (old copies may remain). All agents report the same value.",
     "phase"
   ),
 
   // Log compaction
-  compactionBytes: counter(
-    "meridian_compaction_cleaned_bytes",
+  meridian_compaction_cleaned_bytes: counter(
     "By",
     "Bytes of compacted topics that this agent has compacted for its region."
   ),
-  compactionRemoved: counter(
-    "meridian_compaction_removed_records",
+  meridian_compaction_removed_records: counter(
     "{record}",
     "Records that this agent has removed by compaction. Each region compacts its own copy and counts the records separately."
   ),
-  compactionFailing: gauge(
-    "meridian_compaction_failing",
+  meridian_compaction_failing: gauge(
     "{partition}",
     "Partitions whose compaction has failed six times in a row. It is 0 on agents that do not plan compaction."
   ),
 
   // Garbage collection
-  freedSegments: counter(
-    "meridian_freed_segments",
+  meridian_freed_segments: counter(
     "{segment}",
     "Segments that this agent has deleted from all their buckets because they were no longer referenced."
   ),
-  freedBytes: counter(
-    "meridian_freed_bytes",
+  meridian_freed_bytes: counter(
     "By",
     "Bytes of the segments that garbage collection has deleted, counting one copy of each."
   ),
-  garbageCollectionBehind: gauge(
-    "meridian_freeing_behind_seconds",
+  meridian_freeing_behind_seconds: gauge(
     "s",
     "How far this agent is behind with its share of garbage collection. It has done all work that was due this long ago. The value is 0 if the agent has no share."
   ),
-  keptTopicBytes: gauge(
-    "meridian_kept_topic_bytes",
-    "By",
-    "Bytes of deleted topics that are still in their grace period."
-  )
-} as const satisfies Record<string, ObservedSpec>
+  meridian_kept_topic_bytes: gauge("By", "Bytes of deleted topics that are still in their grace period.")
+}

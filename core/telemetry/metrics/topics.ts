@@ -1,62 +1,41 @@
 /** Metrics by topic and group. Their series disappear with the topic or group (`Series`). */
-import { counter, gauge, type ObservedSpec } from "./metric-spec.ts"
+import { counter, gauge } from "./metric-spec.ts"
 
 export const TOPIC_METRICS = {
-  topicProduceRecords: counter(
-    "meridian_topic_produce_records",
+  meridian_topic_produce_records: counter(
     "{record}",
     'Records acknowledged to producers, by topic. All topics after the first 1,000 share one series, topic="(other)".',
     "topic"
   ),
-  topicProduceBytes: counter(
-    "meridian_topic_produce_bytes",
-    "By",
-    "Bytes of record batches acknowledged to producers, by topic.",
-    "topic"
-  ),
-  topicFetchRecords: counter(
-    "meridian_topic_fetch_records",
-    "{record}",
-    "Records sent to consumers, by topic.",
-    "topic"
-  ),
-  topicFetchBytes: counter(
-    "meridian_topic_fetch_bytes",
-    "By",
-    "Bytes of record batches sent to consumers, by topic.",
-    "topic"
-  ),
-  consumerGroupLag: gauge(
-    "meridian_consumer_group_lag",
+  meridian_topic_produce_bytes: counter("By", "Bytes of record batches acknowledged to producers, by topic.", "topic"),
+  meridian_topic_fetch_records: counter("{record}", "Records sent to consumers, by topic.", "topic"),
+  meridian_topic_fetch_bytes: counter("By", "Bytes of record batches sent to consumers, by topic.", "topic"),
+  meridian_consumer_group_lag: gauge(
     "{record}",
     "Records that a group has not consumed and can still read. In a partition without a committed offset, all records count. One agent in each region reports it, so aggregate with `max`. If there would be more than 10,000 series, there is one series per group, without the labels `topic` and `partition`.",
     "group",
     "topic",
     "partition"
   ),
-  shareGroupLag: gauge(
-    "meridian_share_group_lag",
+  meridian_share_group_lag: gauge(
     "{record}",
     "Records that a share group has not finished, including the locked ones. One agent in each region reports it, so aggregate with `max`. If there would be more than 10,000 series, some groups have one series without the label `topic`.",
     "group",
     "topic"
   ),
-  groupMissedRecords: gauge(
-    "meridian_group_missed_records",
+  meridian_group_missed_records: gauge(
     "{record}",
     "Records that were deleted before a consumer group or share group had consumed them. The series exists only until the group moves past them. Aggregate with `max`.",
     "group"
   ),
-  groupUncommittedRecords: gauge(
-    "meridian_group_uncommitted_records",
+  meridian_group_uncommitted_records: gauge(
     "{record}",
     "The part of a group's lag in partitions in which it has no offset. The series exists only while there are such records. Aggregate with `max`.",
     "group"
   ),
-  groupUncountedRecords: gauge(
-    "meridian_group_uncounted_records",
+  meridian_group_uncounted_records: gauge(
     "{record}",
     "Records that a group's lag omits, because the group has no offset in their partitions and may never read them. While the series exists, the lag is a lower bound. Aggregate with `max`.",
     "group"
   )
-} as const satisfies Record<string, ObservedSpec>
+}

@@ -20,15 +20,13 @@ export const TRANSACTION_COUNTERS = {
 }
 
 export const TRANSACTION_OBSERVED = {
-  transactionalIds: gauge("meridian_transactional_ids", "{id}", "Transactional ids in the whole cluster."),
-  transactionsOpen: gauge("meridian_transactions_open", "{transaction}", "Open transactions in the whole cluster."),
-  oldestTransactionAge: gauge(
-    "meridian_oldest_transaction_age_seconds",
+  meridian_transactional_ids: gauge("{id}", "Transactional ids in the whole cluster."),
+  meridian_transactions_open: gauge("{transaction}", "Open transactions in the whole cluster."),
+  meridian_oldest_transaction_age_seconds: gauge(
     "s",
     "Age of the oldest open transaction in the whole cluster, or 0 if none is open. `meridian status` shows its transactional id."
   ),
-  lastStableOffsetLag: gauge(
-    "meridian_last_stable_offset_lag",
+  meridian_last_stable_offset_lag: gauge(
     "{offset}",
     "The largest distance between a partition's last stable offset and its high watermark. A `read_committed` consumer cannot read these offsets yet."
   )
@@ -43,9 +41,8 @@ export const SNAPSHOT_COUNTERS = {
 }
 
 export const SNAPSHOT_OBSERVED = {
-  snapshots: gauge("meridian_snapshots", "{snapshot}", "Snapshots in the whole cluster."),
-  snapshotTopicBytes: gauge(
-    "meridian_snapshot_topic_bytes",
+  meridian_snapshots: gauge("{snapshot}", "Snapshots in the whole cluster."),
+  meridian_snapshot_topic_bytes: gauge(
     "By",
     "Size of all topics that are in a snapshot. Retention and compaction are paused for these topics, so the value grows until their snapshots expire."
   )

@@ -104,9 +104,9 @@ const observeRisks = Effect.fnUntraced(function* (repairer: Repairer) {
       attributes: { origin }
     }))
   }
-  yield* metrics.observe("atRiskBytes", byOrigin("bytes", 1))
-  yield* metrics.observe("atRiskAge", byOrigin("oldestAgeMs", 1 / 1_000))
-  yield* metrics.observe("atRiskRepairs", () => [{ value: repairer.repaired }])
+  yield* metrics.observe("meridian_at_risk_bytes", byOrigin("bytes", 1))
+  yield* metrics.observe("meridian_at_risk_age_seconds", byOrigin("oldestAgeMs", 1 / 1_000))
+  yield* metrics.observe("meridian_at_risk_repairs", () => [{ value: repairer.repaired }])
   yield* trackLimit("segments_at_risk", () => log.state.atRisk.size / logLimits.segmentsAtRiskMax)
 })
 

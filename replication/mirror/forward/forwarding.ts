@@ -116,7 +116,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   yield* startBackgroundTask(yield* makeChangeTask(log, Effect.map(keepClients, lane.wake)))
   fork(lease.run(log, lane.wake))
   yield* claims.start(log)
-  yield* (yield* Metrics).observe("mirrorWaitingBytes", () =>
+  yield* (yield* Metrics).observe("meridian_mirror_waiting_write_bytes", () =>
     forwarders.size + lane.bytes === 0 ? [] : [{ value: lane.bytes }]
   )
   const clientOf = (mirror: string) => forwarders.get(mirror)?.client?.source

@@ -36,26 +36,26 @@ export const observeMirrors = Effect.gen(function* () {
       )
     })
   const readers = {
-    mirrorLag: each(lagIn("records")),
-    mirrorLagBytes: each(lagIn("bytes")),
-    mirrorLagSeconds: each(lagIn("seconds")),
-    mirrorUnknownLag: each(unknownLags),
-    mirrorContactAge: each((report) => contactAge(report, log.databaseMs())),
-    mirrorBytes: each(({ bytesCopied }) => [{ value: bytesCopied }]),
-    mirrorForwardedRecords: each(forwardedIn("records")),
-    mirrorForwardedBytes: each(forwardedIn("bytes")),
-    mirrorForwardFailures: each(forwardedIn("failedBatches")),
-    mirrorLost: missed("lost"),
-    mirrorExpired: missed("expired"),
-    mirrorGroups: controlled(({ groups }) => groupStates(groups)),
-    mirrorFedGroups: controlled(({ fedGroups = [] }) => groupStates(fedGroups)),
-    mirrorGroupAge: controlled((control) => syncAges(control, log.databaseMs())),
-    mirrorLate: controlled(lateRecords),
-    mirrorFeedLag: fed(byTopic((total, { lagRecords }) => total + lagRecords)),
-    mirrorFeedLagSeconds: fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))),
-    mirrorFeedStopped: fed(stoppedFeeds),
-    mirrorFedBytes: each(({ feed }) => (feed === undefined ? [] : [{ value: feed.bytesFed }])),
-    mirrorProblems: each(problemCount)
+    meridian_mirror_lag_records: each(lagIn("records")),
+    meridian_mirror_lag_bytes: each(lagIn("bytes")),
+    meridian_mirror_lag_seconds: each(lagIn("seconds")),
+    meridian_mirror_unknown_lag_partitions: each(unknownLags),
+    meridian_mirror_source_contact_age_seconds: each((report) => contactAge(report, log.databaseMs())),
+    meridian_mirror_copied_bytes: each(({ bytesCopied }) => [{ value: bytesCopied }]),
+    meridian_mirror_forwarded_records: each(forwardedIn("records")),
+    meridian_mirror_forwarded_bytes: each(forwardedIn("bytes")),
+    meridian_mirror_forward_failed_batches: each(forwardedIn("failedBatches")),
+    meridian_mirror_lost_records: missed("lost"),
+    meridian_mirror_expired_records: missed("expired"),
+    meridian_mirror_groups: controlled(({ groups }) => groupStates(groups)),
+    meridian_mirror_fed_groups: controlled(({ fedGroups = [] }) => groupStates(fedGroups)),
+    meridian_mirror_group_sync_age_seconds: controlled((control) => syncAges(control, log.databaseMs())),
+    meridian_mirror_late_records: controlled(lateRecords),
+    meridian_mirror_feed_lag_records: fed(byTopic((total, { lagRecords }) => total + lagRecords)),
+    meridian_mirror_feed_lag_seconds: fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))),
+    meridian_mirror_feed_stopped_partitions: fed(stoppedFeeds),
+    meridian_mirror_fed_bytes: each(({ feed }) => (feed === undefined ? [] : [{ value: feed.bytesFed }])),
+    meridian_mirror_troubles: each(problemCount)
   }
   for (const [name, read] of Record.toEntries(readers)) yield* observe(name, read)
 })

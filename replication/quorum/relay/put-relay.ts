@@ -86,7 +86,7 @@ export const make = Effect.fnUntraced(function* (options: PutRelayOptions) {
     outcomes: { stored: 0, refused: 0, failed: 0 },
     avoided: undefined
   }
-  yield* (yield* Metrics).observe("relayedPuts", () =>
+  yield* (yield* Metrics).observe("meridian_forwarded_puts", () =>
     Object.entries(relay.outcomes).map(([outcome, value]) => ({ value, attributes: { outcome } }))
   )
   if (!options.isEnabled) return undefined

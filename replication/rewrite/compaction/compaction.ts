@@ -60,9 +60,9 @@ export const makeCompaction = (tools: RewriteTools, options: CompactionOptions):
 
 export const observeCompaction = Effect.fnUntraced(function* ({ counters, failingCount }: Compaction) {
   const metrics = yield* Metrics
-  yield* metrics.observe("compactionBytes", () => [{ value: counters.bytesCleaned }])
-  yield* metrics.observe("compactionRemoved", () => [{ value: counters.recordsRemoved }])
-  yield* metrics.observe("compactionFailing", () => [{ value: failingCount() }])
+  yield* metrics.observe("meridian_compaction_cleaned_bytes", () => [{ value: counters.bytesCleaned }])
+  yield* metrics.observe("meridian_compaction_removed_records", () => [{ value: counters.recordsRemoved }])
+  yield* metrics.observe("meridian_compaction_failing", () => [{ value: failingCount() }])
 })
 
 interface CleanerParts {

@@ -207,10 +207,10 @@ const generationAbove = ({ rewrittenRanges }: PartitionState, generation: number
 /** Publishes the metrics of moves. */
 export const observeMoves = Effect.fnUntraced(function* (state: LogState) {
   const metrics = yield* Metrics
-  yield* metrics.observe("moveRemainingBytes", () => [
+  yield* metrics.observe("meridian_move_remaining_bytes", () => [
     { value: movesOf(state).reduce((bytes, { remainingBytes }) => bytes + remainingBytes, 0) }
   ])
-  yield* metrics.observe("movingTopics", () => {
+  yield* metrics.observe("meridian_moving_topics", () => {
     const byPhase = Map.groupBy(movesOf(state), ({ phase }) => phase)
     return MOVE_PHASES.map((phase) => ({ value: byPhase.get(phase)?.length ?? 0, attributes: { phase } }))
   })

@@ -29,16 +29,24 @@ export const checkBounds = (
   // Async writes that have returned have an allowance of their own.
   const putsMax = limits.putsInFlightPerBucket * (hasPlacements ? 2 : 1)
   const bounds: ReadonlyArray<readonly [what: string, value: number, max: number]> = [
-    ["requestBytesInFlight", gauges.value("requestBytesInFlight"), settings.requestBytesInFlight],
-    ["fetchBytesInFlight", gauges.value("fetchBytesInFlight"), settings.fetchBytesInFlight],
+    [
+      "meridian_request_bytes_in_flight",
+      gauges.value("meridian_request_bytes_in_flight"),
+      settings.requestBytesInFlight
+    ],
+    ["meridian_fetch_bytes_in_flight", gauges.value("meridian_fetch_bytes_in_flight"), settings.fetchBytesInFlight],
     // A response that exceeds the budget is granted while no other response holds memory.
     [
-      "peerBlockBytesInFlight",
-      gauges.value("peerBlockBytesInFlight"),
+      "meridian_peer_block_bytes_in_flight",
+      gauges.value("meridian_peer_block_bytes_in_flight"),
       Math.max(servedBytesMaxOf(settings.cacheBytes), limits.peerBlockBytesMax)
     ],
-    ["segmentsInFlight", gauges.value("segmentsInFlight"), settings.segmentsInFlight * (hasPlacements ? LANES : 1)],
-    ["connectionsOpen", gauges.value("connectionsOpen"), settings.connectionsMax],
+    [
+      "meridian_segments_in_flight",
+      gauges.value("meridian_segments_in_flight"),
+      settings.segmentsInFlight * (hasPlacements ? LANES : 1)
+    ],
+    ["meridian_connections_open", gauges.value("meridian_connections_open"), settings.connectionsMax],
     ["unfinishedPuts", Math.max(...buckets.map(({ unfinishedPuts }) => unfinishedPuts)), putsMax],
     // Each bucket may hold one segment more, and a segment may exceed its size by one request.
     [
@@ -47,7 +55,7 @@ export const checkBounds = (
       limits.lateCopyBytes + buckets.length * (settings.segmentBytes + REQUEST_BYTES_MAX)
     ],
     [
-      "residentRuns",
+      "meridian_index_resident_runs",
       residentRuns,
       RESIDENT_RUNS_REFUSE + ENTRY_RUNS_MAX + (hasPlacements ? logLimits.inlineRunsReserve : 0)
     ],
@@ -62,12 +70,12 @@ export const checkBounds = (
 export const stillHeld = (name: string, { gauges }: RunningAgent): ReadonlyArray<string> =>
   (
     [
-      "requestBytesInFlight",
-      "fetchBytesInFlight",
-      "peerBlockBytesInFlight",
-      "segmentsInFlight",
-      "groupRequestsWaiting",
-      "connectionsOpen"
+      "meridian_request_bytes_in_flight",
+      "meridian_fetch_bytes_in_flight",
+      "meridian_peer_block_bytes_in_flight",
+      "meridian_segments_in_flight",
+      "meridian_group_requests_waiting",
+      "meridian_connections_open"
     ] as const
   )
     .filter((what) => gauges.value(what) !== 0)

@@ -63,7 +63,7 @@ export class Placed {
       placements.appliedEverywhere(Math.min(...seqs), EPOCH_MS + world.nowMs)
     }
     for (const { process, running } of cluster.agents) {
-      const puts = running?.gauges.value("relayedPuts") ?? 0
+      const puts = running?.gauges.value("meridian_forwarded_puts") ?? 0
       if (puts === 0) continue
       this.count("relayed PUTs", puts - (this.#relayedPuts.get(process!) ?? 0))
       this.#relayedPuts.set(process!, puts)

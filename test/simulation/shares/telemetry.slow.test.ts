@@ -21,20 +21,31 @@ const start = () => {
 it("counts every outcome, but does not discard a last attempt that a closing session accepts", () => {
   const { queue, worker, events, gauges } = start()
   queue.add(7)
-  assert.deepEqual([worker.fetch(), gauges.value("shareSessions")], ["0-6#1", 1])
+  assert.deepEqual([worker.fetch(), gauges.value("meridian_share_sessions")], ["0-6#1", 1])
   assert.equal(worker.acknowledge([0, 3, ACCEPT, REJECT, RELEASE, RENEW]), "NONE")
   assert.equal(worker.acknowledge([1, 2, ACCEPT]), "INVALID_RECORD_STATE")
   queue.script.run(16_000)
   assert.deepEqual([worker.fetch(), worker.acknowledge([2, 3, RELEASE])], ["2-6#2", "NONE"])
   worker.sessionEpoch = -1
   assert.deepEqual([worker.acknowledge([4, 5, ACCEPT]), queue.progress()], ["NONE", [7, 0]])
-  const names = ["shareDelivered", "shareRedelivered", "shareDiscarded", "shareSessions"]
+  const names = [
+    "meridian_share_delivered_records",
+    "meridian_share_redelivered_records",
+    "meridian_share_discarded_records",
+    "meridian_share_sessions"
+  ]
   assert.deepEqual(
     names.map((name) => gauges.value(name)),
     [12, 5, 3, 0]
   )
-  assert.deepEqual(gauges.by("shareAcknowledged", "type"), { gap: 0, accept: 3, release: 3, reject: 1, renew: 1 })
-  assert.deepEqual(gauges.by("shareExpired", "reason"), { timeout: 4, session_closed: 1 })
+  assert.deepEqual(gauges.by("meridian_share_acknowledged_records", "type"), {
+    gap: 0,
+    accept: 3,
+    release: 3,
+    reject: 1,
+    renew: 1
+  })
+  assert.deepEqual(gauges.by("meridian_share_expired_records", "reason"), { timeout: 4, session_closed: 1 })
   assert.deepEqual(events(), [
     "Warn: share.records_discarded group=workers topic=orders partition=0 firstOffset=2 records=2 deliveryCount=2 othersSinceLast=0"
   ])

@@ -34,11 +34,14 @@ describe("blocks by where they came from", () => {
         world.store.read(address, { offset: 0, length: 100 }, () => true),
         { startImmediately: true }
       )
-      assert.strictEqual(told("blocksRead", "bucket"), 0)
+      assert.strictEqual(told("meridian_blocks_read", "bucket"), 0)
       yield* TestClock.adjust(50)
       yield* Fiber.join(read)
       assert.deepStrictEqual(
-        ["bucket", "remote_bucket"].map((from) => [told("blocksRead", from), told("blockBytesRead", from)]),
+        ["bucket", "remote_bucket"].map((from) => [
+          told("meridian_blocks_read", from),
+          told("meridian_block_bytes_read", from)
+        ]),
         [
           [0, 0],
           [1, 100]

@@ -20,7 +20,7 @@ describe("the event loop's delay", () => {
       const { metrics, observed } = observedMetrics()
       using enable = vi.spyOn(Object.getPrototypeOf(monitorEventLoopDelay()), "enable")
       yield* Effect.provideService(observeProcess, Metrics, metrics)
-      const delays = () => observed("eventLoopDelay").map(({ value }) => value)
+      const delays = () => observed("meridian_event_loop_delay_ms").map(({ value }) => value)
       assert.deepStrictEqual(delays(), [0, 0, 0])
       const histogram = enable.mock.contexts[0] as ELDHistogram
       const nextSample = Effect.suspend(() => {

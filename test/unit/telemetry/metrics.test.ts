@@ -58,9 +58,9 @@ describe("metrics", () => {
       const { observe } = yield* Metrics
       const scope = yield* Scope.make()
       let writes = 1
-      yield* observe("bucketWrites", () => [{ value: writes, attributes: { bucket: "b1", outcome: "acked" } }]).pipe(
-        Scope.provide(scope)
-      )
+      yield* observe("meridian_bucket_writes", () => [
+        { value: writes, attributes: { bucket: "b1", outcome: "acked" } }
+      ]).pipe(Scope.provide(scope))
       writes = 7
       assert.strictEqual(sample(yield* text, "meridian_bucket_writes_total", ['bucket="b1"', 'outcome="acked"']), 7)
       yield* Scope.close(scope, Exit.void)
@@ -92,7 +92,7 @@ describe("metrics", () => {
     return Effect.gen(function* () {
       const { observe } = yield* Metrics
       let topics = Array.from({ length: 3_000 }, (_, index) => `topic-${index}`)
-      yield* observe("topicFetchBytes", () => topics.map((topic) => ({ value: 1, attributes: { topic } })))
+      yield* observe("meridian_topic_fetch_bytes", () => topics.map((topic) => ({ value: 1, attributes: { topic } })))
       assert.lengthOf((yield* text).match(/^meridian_topic_fetch_bytes_total\{/gm) ?? [], 3_000)
       topics = ["left"]
       assert.deepStrictEqual((yield* text).match(/^meridian_topic_fetch_bytes_total\{topic="[^"]*"/gm), [
@@ -106,8 +106,8 @@ describe("metrics", () => {
     return Effect.gen(function* () {
       const { observe } = yield* Metrics
       const observations = [1, 2].map((value) => ({ value, attributes: { group: "x".repeat(32_000) + value } }))
-      yield* observe("consumerGroupLag", () => observations)
-      yield* observe("bucketWrites", () => observations)
+      yield* observe("meridian_consumer_group_lag", () => observations)
+      yield* observe("meridian_bucket_writes", () => observations)
       const labels = (yield* text).match(/group="x[^"]*"/g) ?? []
       assert.deepStrictEqual([labels.length, new Set(labels).size], [4, 2])
       for (const label of labels) assert.isBelow(label.length, 300)
@@ -120,8 +120,8 @@ describe("metrics", () => {
       const { observe } = yield* Metrics
       const names = ["\u001b[2J", "\\u001b[2J", "\u009b", "\u202e", "\r", "\u007f", "\u0007".repeat(999), "größe"]
       const observations = names.map((group) => ({ value: 1, attributes: { group } }))
-      yield* observe("consumerGroupLag", () => observations)
-      yield* observe("bucketWrites", () => observations)
+      yield* observe("meridian_consumer_group_lag", () => observations)
+      yield* observe("meridian_bucket_writes", () => observations)
       const shown = yield* text
       assert.notMatch(shown.replaceAll("\n", ""), /\p{C}/u)
       const labels = [...new Set(shown.match(/group="[^"]*"/g))]
@@ -155,8 +155,8 @@ describe("metrics", () => {
       assert.notStrictEqual(unit, "")
     }
     assert.strictEqual(new Set(metrics.map((metric) => metric.name)).size, metrics.length)
-    assert.include(TOPIC_METRICS.topicProduceRecords.doc, agentLimits.topicSeriesMax.toLocaleString("en"))
-    for (const { doc } of [TOPIC_METRICS.consumerGroupLag, TOPIC_METRICS.shareGroupLag])
+    assert.include(TOPIC_METRICS.meridian_topic_produce_records.doc, agentLimits.topicSeriesMax.toLocaleString("en"))
+    for (const { doc } of [TOPIC_METRICS.meridian_consumer_group_lag, TOPIC_METRICS.meridian_share_group_lag])
       assert.include(doc, programLimits.groupLagSeriesMax.toLocaleString("en"))
   })
 

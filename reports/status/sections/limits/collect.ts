@@ -43,7 +43,7 @@ export const section = defineSection(
   Effect.gen(function* () {
     const usages = yield* LimitUsage
     const { isActing } = yield* SequencerView
-    yield* (yield* Metrics).observe("limitUsage", () =>
+    yield* (yield* Metrics).observe("meridian_limit_usage_ratio", () =>
       Object.entries(usages.ratios()).map(([limit, value]) => ({ value, attributes: { limit } }))
     )
     const report = (): typeof LimitsReport.Type => ({ limits: usages.ratios(), saturatedLimits: [...usages.saturated] })

@@ -154,14 +154,14 @@ export const observeTransactions = Effect.fnUntraced(function* (
     }
   })
   yield* Effect.addFinalizer(() => Effect.sync(stopCounting))
-  yield* observe("transactionalIds", () => [{ value: state.transactions.count }])
-  yield* observe("transactionsOpen", () => [{ value: state.transactions.openValues().length }])
-  yield* observe("oldestTransactionAge", () => {
+  yield* observe("meridian_transactional_ids", () => [{ value: state.transactions.count }])
+  yield* observe("meridian_transactions_open", () => [{ value: state.transactions.openValues().length }])
+  yield* observe("meridian_oldest_transaction_age_seconds", () => {
     const nowMs = databaseMs()
     const agesMs = state.transactions.openValues().map(({ open }) => nowMs - open.startedAtMs)
     return [{ value: agesMs.reduce((oldest, ageMs) => Math.max(oldest, ageMs), 0) / 1_000 }]
   })
-  yield* observe("lastStableOffsetLag", () => [{ value: largestStableOffsetLag(state)?.lag ?? 0 }])
+  yield* observe("meridian_last_stable_offset_lag", () => [{ value: largestStableOffsetLag(state)?.lag ?? 0 }])
 })
 
 /** The log does not record why a transaction was aborted, so any abort after the timeout counts as a timeout. */

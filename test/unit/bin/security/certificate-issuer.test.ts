@@ -152,7 +152,7 @@ it.live("the certificate is renewed daily and ends with its issuer, whose expiry
     assert.equal(yield* after(0.9), first)
     assert.notEqual(yield* after(0.2), first)
     assert.deepStrictEqual([daysLeft(), watch.warnings()], [7, []])
-    const [{ value, attributes }] = observed("certificateExpirySeconds")
+    const [{ value, attributes }] = observed("meridian_certificate_expiry_seconds")
     assert.deepStrictEqual([Math.round(value / 86_400), attributes], [49, { field: "security.tls.issuer.certificate" }])
 
     provide({ ...own, key: rsa.key })

@@ -152,11 +152,11 @@ describe("a renewal", () => {
         const { watch, directory, settle, valueOf } = yield* watching()
         spoil(directory)
         yield* settle
-        assert.deepStrictEqual([watch.identity(), valueOf("certificateRenewalRefused")], [FIRST, 1])
+        assert.deepStrictEqual([watch.identity(), valueOf("meridian_certificate_renewal_refused")], [FIRST, 1])
         assert.match(watch.warnings().join(), warning)
         write(directory, FIRST)
         yield* settle
-        assert.deepStrictEqual([watch.warnings(), valueOf("certificateRenewalRefused")], [[], 0])
+        assert.deepStrictEqual([watch.warnings(), valueOf("meridian_certificate_renewal_refused")], [[], 0])
       })
     )
   }
@@ -172,7 +172,7 @@ describe("a renewal", () => {
       assert.deepStrictEqual([watch.identity(), watch.warnings()], [EARLY, []])
       clock.nowMs += 80 * DAY_MS
       assert.match(watch.warnings().join(), /"CN=early" expires at/)
-      assert.equal(Math.round(valueOf("certificateExpirySeconds") / 86_400), 8)
+      assert.equal(Math.round(valueOf("meridian_certificate_expiry_seconds") / 86_400), 8)
     })
   )
 

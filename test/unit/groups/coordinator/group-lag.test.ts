@@ -116,7 +116,7 @@ describe("the lag of a share group", () => {
   it("includes the partitions without a start offset if the group starts at the earliest record", () => {
     const state = stateOf([], { shares, configs: { "share.auto.offset.reset": "earliest" } })
     assert.include(surveyLags(state).ofShareGroup(group), { lag: 200, missed: 800, uncommitted: 100 })
-    assert.deepEqual(linesOf(lagSeriesOf(state, 5).shareGroupLag), ["jobs trimmed 200"])
+    assert.deepEqual(linesOf(lagSeriesOf(state, 5).meridian_share_group_lag), ["jobs trimmed 200"])
   })
 
   it("is otherwise a lower bound", () => {
@@ -131,7 +131,7 @@ describe("the series of the lag", () => {
     groupOf("billing", { orders: [99, 120] }),
     groupOf("audit", { clicks: [4] })
   ])
-  const lagsOf = (seriesMax: number) => linesOf(lagSeriesOf(state, seriesMax).consumerGroupLag)
+  const lagsOf = (seriesMax: number) => linesOf(lagSeriesOf(state, seriesMax).meridian_consumer_group_lag)
 
   it("have the distance to the end, by partition", () => {
     assert.deepEqual(lagsOf(100), [

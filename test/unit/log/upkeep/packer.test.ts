@@ -178,7 +178,7 @@ describe("the packer", () => {
       }
       const [deferred] = second.log.state.unpacked.deferred.values()
       assert.isAbove(first.log.state.topicById(TOPIC)!.partitions[0]!.residentOffset, 1)
-      assert.deepEqual(second.observed("unpackedBytes"), [{ value: deferred!.bytes.length }])
+      assert.deepEqual(second.observed("meridian_unpacked_bytes"), [{ value: deferred!.bytes.length }])
       assert.include(logs.events("Info"), "pack.deferred")
 
       yield* transact(first)
@@ -198,15 +198,15 @@ describe("the packer", () => {
       yield* wait(2_000)
       assert.deepEqual(logs.events("Warn"), ["pack.failed"])
       assert.isAtMost(buckets.puts.length, 2_000 / INTERVAL_MS + 1)
-      assert.deepEqual(second.observed("unpackedBytes"), [{ value: 2 * MARKER_BYTES }])
-      assert.closeTo(second.observed("unpackedAge")[0]!.value, 2, 0.1)
+      assert.deepEqual(second.observed("meridian_unpacked_bytes"), [{ value: 2 * MARKER_BYTES }])
+      assert.closeTo(second.observed("meridian_unpacked_age_seconds")[0]!.value, 2, 0.1)
       buckets.isDown = false
       yield* until(() => isPacked(second))
       assert.equal(new Set(buckets.puts).size, buckets.puts.length, "a segment id is never reused")
       assert.deepEqual(markerSegments(second), [buckets.puts.at(-1)])
       assert.deepEqual(logs.events("Info"), ["task.recovered"])
       assert.deepEqual(
-        [...second.observed("unpackedBytes"), ...second.observed("unpackedAge")],
+        [...second.observed("meridian_unpacked_bytes"), ...second.observed("meridian_unpacked_age_seconds")],
         [{ value: 0 }, { value: 0 }]
       )
     })

@@ -34,7 +34,7 @@ describe("an agent's cost", () => {
       const told = (name: ObservedName, bucket: string, kind: string): number =>
         observed(name).find(({ attributes }) => attributes?.["bucket"] === bucket && attributes["kind"] === kind)!.value
       yield* TestClock.adjust(60_000)
-      assert.strictEqual(told("costDollarsPerHour", "near", "put"), 0)
+      assert.strictEqual(told("meridian_cost_dollars_per_hour", "near", "put"), 0)
       near!.put.requests += 1_000
       near!.get.requests += 500
       near!.head.requests += 500
@@ -43,18 +43,18 @@ describe("an agent's cost", () => {
       relayed.far.relayedBytesSent += GIB / 2
       metrics.counters.inlineBytes += GIB
       yield* TestClock.adjust(60_000)
-      assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
-      assert.closeTo(told("costDollars", "near", "get"), 0.0004, 1e-12)
-      assert.strictEqual(told("costDollars", "near", "transfer"), 0)
-      assert.closeTo(told("costDollars", "far", "transfer"), 0.02, 1e-12)
+      assert.closeTo(told("meridian_cost_dollars", "near", "put"), 0.005, 1e-12)
+      assert.closeTo(told("meridian_cost_dollars", "near", "get"), 0.0004, 1e-12)
+      assert.strictEqual(told("meridian_cost_dollars", "near", "transfer"), 0)
+      assert.closeTo(told("meridian_cost_dollars", "far", "transfer"), 0.02, 1e-12)
       // An inline byte goes to a replica, to the other region's agents, and half of the time to a remote sequencer.
-      assert.closeTo(told("costDollars", "", "inline"), 2.5 * 0.02, 1e-12)
+      assert.closeTo(told("meridian_cost_dollars", "", "inline"), 2.5 * 0.02, 1e-12)
       // The whole cost arose in the last minute, so the hourly cost is sixty times as high.
-      assert.closeTo(told("costDollarsPerHour", "near", "put"), 0.3, 1e-9)
-      assert.closeTo(told("costDollarsPerHour", "far", "transfer"), 1.2, 1e-9)
+      assert.closeTo(told("meridian_cost_dollars_per_hour", "near", "put"), 0.3, 1e-9)
+      assert.closeTo(told("meridian_cost_dollars_per_hour", "far", "transfer"), 1.2, 1e-9)
       yield* TestClock.adjust(120_000)
-      assert.strictEqual(told("costDollarsPerHour", "near", "put"), 0)
-      assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
+      assert.strictEqual(told("meridian_cost_dollars_per_hour", "near", "put"), 0)
+      assert.closeTo(told("meridian_cost_dollars", "near", "put"), 0.005, 1e-12)
     }).pipe(Effect.scoped)
   )
 

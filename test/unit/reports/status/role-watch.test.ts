@@ -28,7 +28,8 @@ const startWatch = Effect.gen(function* () {
     others = members
     return TestClock.adjust(checks * statusLimits.rolesCheckMs)
   }
-  const published = () => observed("roleMissing").flatMap(({ value, attributes }) => (value ? [attributes.role] : []))
+  const published = () =>
+    observed("meridian_role_missing").flatMap(({ value, attributes }) => (value ? [attributes.role] : []))
   return { logs, checkWith, published }
 })
 

@@ -201,11 +201,11 @@ describe("the share groups in the status", () => {
   it("have the same lag in the metrics, by topic if the limit on series allows it", () => {
     const topicById = (id) => topics.find(({ name }) => name === id)
     const state = { shares, topicById, groups: () => [], configsOf: () => new Map() }
-    assert.deepEqual(lagSeriesOf(state, 2).shareGroupLag, [
+    assert.deepEqual(lagSeriesOf(state, 2).meridian_share_group_lag, [
       { value: 10, attributes: { group: "workers", topic: "orders" } },
       { value: 7, attributes: { group: "workers", topic: "mails" } }
     ])
-    assert.deepEqual(lagSeriesOf(state, 1).shareGroupLag, [{ value: 17, attributes: { group: "workers" } }])
+    assert.deepEqual(lagSeriesOf(state, 1).meridian_share_group_lag, [{ value: 17, attributes: { group: "workers" } }])
   })
 
   it("are not mentioned if there are none", () => {

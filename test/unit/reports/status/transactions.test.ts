@@ -118,7 +118,12 @@ it.effect("the metrics describe open transactions on every agent, and count ende
       Metrics,
       metrics
     )
-    const gauges = ["transactionalIds", "transactionsOpen", "oldestTransactionAge", "lastStableOffsetLag"] as const
+    const gauges = [
+      "meridian_transactional_ids",
+      "meridian_transactions_open",
+      "meridian_oldest_transaction_age_seconds",
+      "meridian_last_stable_offset_lag"
+    ] as const
     assert.deepStrictEqual(
       gauges.map((name) => observed(name)[0]!.value),
       [1, 1, 7, 5]
