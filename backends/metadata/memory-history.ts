@@ -35,10 +35,7 @@ export class MemoryHistory {
 
   writeCheckpointChunk(written: CheckpointChunk): void {
     const { shard, seq, chunk, chunkCount, body } = written
-    const ofShard = this.chunks.get(shard) ?? new Map<number, Map<number, Chunk>>()
-    this.chunks.set(shard, ofShard)
-    const ofSeq = ofShard.get(seq) ?? new Map<number, Chunk>()
-    ofShard.set(seq, ofSeq)
+    const ofSeq = this.chunks.getOrInsert(shard, new Map()).getOrInsert(seq, new Map())
     if (!ofSeq.has(chunk)) ofSeq.set(chunk, { count: chunkCount, bytes: copyBytes(body) })
   }
 
@@ -53,11 +50,7 @@ export class MemoryHistory {
       .sort((left, right) => right.seq - left.seq)
   }
 
-  readCheckpointChunk(at: {
-    readonly shard: number
-    readonly seq: number
-    readonly chunk: number
-  }): Uint8Array | undefined {
+  readCheckpointChunk(at: Pick<CheckpointChunk, "shard" | "seq" | "chunk">): Uint8Array | undefined {
     const found = this.chunks.get(at.shard)?.get(at.seq)?.get(at.chunk)
     return found === undefined ? undefined : copyBytes(found.bytes)
   }
@@ -89,9 +82,7 @@ export class MemoryHistory {
 
   writeSegmentLists(lists: ReadonlyArray<SegmentList>): void {
     for (const list of lists) {
-      const key = `${list.shard}/${list.bucketSet}`
-      const known = this.lists.get(key) ?? []
-      this.lists.set(key, known)
+      const known = this.lists.getOrInsert(`${list.shard}/${list.bucketSet}`, [])
       if (known.some((other) => compareLists(other, list) === 0)) continue
       known.push({ ...list, list: copyBytes(list.list) })
       known.sort(compareLists)

@@ -16,6 +16,7 @@ import {
   type PartitionOffset
 } from "#core/ports/metadata-store.ts"
 import { BEFORE_FIRST_PAGE, collectPages, deleteInOrder } from "./page-ranges.ts"
+import { countWhile } from "#core/model/collections/sorted-values.ts"
 
 type PageKey = Pick<IndexPage, "topicId" | "partition">
 
@@ -104,31 +105,15 @@ export class MemoryPages {
 
   /** Returns the partition's pages, and adds the partition if it is new. */
   private pagesToExtend({ topicId, partition }: PageKey): Array<StoredPage> {
-    let topic = this.topics.get(topicId)
-    if (topic === undefined) this.topics.set(topicId, (topic = { partitions: new Map(), sortedPartitions: undefined }))
-    let pages = topic.partitions.get(partition)
-    if (pages === undefined) {
-      topic.partitions.set(partition, (pages = []))
-      topic.sortedPartitions = undefined
-    }
-    return pages
+    const topic = this.topics.getOrInsert(topicId, { partitions: new Map(), sortedPartitions: undefined })
+    if (!topic.partitions.has(partition)) topic.sortedPartitions = undefined
+    return topic.partitions.getOrInsert(partition, [])
   }
 }
 
 const rowOf = ({ topicId, partition }: PageKey, stored: StoredPage): IndexPage => {
   const { baseOffset, nextOffset, maxTimestampMs, bytes } = stored
   return { topicId, partition, baseOffset, nextOffset, maxTimestampMs, page: Buffer.from(bytes, "latin1") }
-}
-
-/** Counts the leading items that satisfy the condition. No later item may satisfy it. */
-const countWhile = <Item>(items: ReadonlyArray<Item>, condition: (item: Item) => boolean): number => {
-  let low = 0
-  for (let high = items.length; low < high;) {
-    const middle = (low + high) >>> 1
-    if (condition(items[middle]!)) low = middle + 1
-    else high = middle
-  }
-  return low
 }
 
 const countThrough = (pages: ReadonlyArray<StoredPage>, offset: number): number =>

@@ -30,6 +30,7 @@ import { MemoryPages } from "./memory-pages.ts"
 import { checkingArguments } from "./argument-check.ts"
 import { anchorOf, firstSeqOf } from "./row-anchor.ts"
 import { withTimeouts } from "./timeouts.ts"
+import { countWhile } from "#core/model/collections/sorted-values.ts"
 
 interface Membership {
   readonly agent: AgentRecord
@@ -132,21 +133,10 @@ export const makeDatabase: Effect.Effect<MemoryDatabase> = Effect.sync(() => {
 
 const withNow = <A>(f: (nowMs: number) => A): Effect.Effect<A> => Effect.map(Clock.currentTimeMillis, f)
 
-const rowsOf = (tables: Tables, shard: number): Rows => {
-  if (!tables.commitLog.has(shard)) tables.commitLog.set(shard, [])
-  return tables.commitLog.get(shard)!
-}
+const rowsOf = (tables: Tables, shard: number): Rows => tables.commitLog.getOrInsert(shard, [])
 
 /** Returns the index at which the row with this seq is, or would be inserted. */
-const indexOf = (rows: Rows, seq: number): number => {
-  let [low, high] = [0, rows.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (rows[middle]!.seq < seq) low = middle + 1
-    else high = middle
-  }
-  return low
-}
+const indexOf = (rows: Rows, seq: number): number => countWhile(rows, (row) => row.seq < seq)
 
 const hasRow = (rows: Rows, { seq, nonce }: LogTail): boolean => {
   const found = rows[indexOf(rows, seq)]

@@ -146,6 +146,5 @@ const firstDigests = new Map<string, string | undefined>()
  */
 const hasProgramChanged = (program: URL): boolean => {
   const digest = existsSync(program) ? hash("sha256", readFileSync(program)) : undefined
-  if (!firstDigests.has(program.href)) firstDigests.set(program.href, digest)
-  return digest !== firstDigests.get(program.href)
+  return digest !== firstDigests.getOrInsert(program.href, digest)
 }

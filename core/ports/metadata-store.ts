@@ -386,11 +386,9 @@ export interface MetadataCalls {
   /** Lists the complete checkpoints, newest first. */
   readonly checkpoints: (shard: number) => Effect.Effect<ReadonlyArray<CheckpointInfo>, MetadataError>
   /** Returns undefined if the chunk does not exist. */
-  readonly readCheckpointChunk: (options: {
-    readonly shard: number
-    readonly seq: number
-    readonly chunk: number
-  }) => Effect.Effect<Uint8Array | undefined, MetadataError>
+  readonly readCheckpointChunk: (
+    options: Pick<CheckpointChunk, "shard" | "seq" | "chunk">
+  ) => Effect.Effect<Uint8Array | undefined, MetadataError>
   /**
    * Deletes chunks of checkpoints with a seq below `before`, oldest first and at most
    * `portLimits.checkpointChunksPerDelete`, and returns how many it deleted. It is idempotent. If `which` is

@@ -153,12 +153,8 @@ export class SegmentBuilder {
    * comparing partition numbers is cheaper than comparing topic ids.
    */
   #sortedRuns(): ReadonlyArray<OpenRun> {
-    const runs: Array<OpenRun> = []
-    for (const topicId of [...this.#topics.keys()].sort()) {
-      const ofTopic = [...this.#topics.get(topicId)!.values()].sort((a, b) => a.partition - b.partition)
-      for (const run of ofTopic) runs.push(run)
-    }
-    return runs
+    const runsOf = (topicId: Uuid) => [...this.#topics.get(topicId)!.values()].sort((a, b) => a.partition - b.partition)
+    return [...this.#topics.keys()].sort().flatMap(runsOf)
   }
 
   #getOrCreateRun(entry: SegmentBatch): OpenRun {

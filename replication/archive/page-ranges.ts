@@ -9,6 +9,7 @@ import { type PartitionRange, type TopicPartition } from "#core/log/format/parti
 import { abortPageKeyOf, jumpPageKeyOf, oldCopyPageKeysOf, pageKeyOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { abortsStartOf } from "#core/log/state/transaction-log.ts"
+import { countWhile } from "#core/model/collections/sorted-values.ts"
 
 export type RangeSet = ReadonlyArray<PartitionRange>
 
@@ -97,15 +98,8 @@ export const clip = ({ topicId, partition, ...offsets }: PartitionRange, bounds:
 })
 
 /** Returns the index of the last item at or before the place, or -1. The items must be sorted. */
-export const lastIndexUpTo = (items: ReadonlyArray<PagePlace>, place: PagePlace): number => {
-  let [low, high] = [0, items.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (comparePlaces(items[middle]!, place) <= 0) low = middle + 1
-    else high = middle
-  }
-  return low - 1
-}
+export const lastIndexUpTo = (items: ReadonlyArray<PagePlace>, place: PagePlace): number =>
+  countWhile(items, (item) => comparePlaces(item, place) <= 0) - 1
 
 /** Estimates which fraction of the set's pages is also in `needed`. Each range counts the same. */
 export const fractionNeeded = (set: RangeSet, needed: RangeSet): number => {

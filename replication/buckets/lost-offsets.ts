@@ -102,8 +102,7 @@ const searchToEnd = Effect.fnUntraced(function* (
 })
 
 const cursorOf = ({ cursors }: Search, partition: PartitionState): Cursor => {
-  if (!cursors.has(partition)) cursors.set(partition, { partition, offset: 0, ranges: [], isAfterLocal: false })
-  return cursors.get(partition)!
+  return cursors.getOrInsert(partition, { partition, offset: 0, ranges: [], isAfterLocal: false })
 }
 
 const searchPages = (source: IndexSource, search: Search, cursors: ReadonlyArray<Cursor>) => {

@@ -211,8 +211,7 @@ const queryAgent = Effect.fnUntraced(function* (
   const response = yield* requestReport(links, agent, regionLimits.reportWaitMs)
   if (response.kind === "silent") {
     const nowMs = yield* monotonicMs
-    const sinceMs = silentSinceMs.get(agent.session) ?? nowMs
-    silentSinceMs.set(agent.session, sinceMs)
+    const sinceMs = silentSinceMs.getOrInsert(agent.session, nowMs)
     return { kind: "silent", why: response.why, forMs: nowMs - sinceMs }
   }
   silentSinceMs.delete(agent.session)

@@ -28,16 +28,15 @@ const IS_UNUSED = `NOT EXISTS (SELECT FROM @.log_bodies JOIN @.commit_log USING 
 /** Extends an append, whose last placeholder is `last`, with a part and a body. */
 const withBody = ({ name, sql, postgresSql = sql }: Statement, last: number): Statement =>
   write(
-    `${name}-with-body`,
     `WITH appended AS (${postgresSql} RETURNING shard, seq, nonce) INSERT INTO log_bodies (part, shard, seq, nonce, body)
-     SELECT $${last + 1}::INT4, shard, seq, nonce, $${last + 2}::BYTEA FROM appended`
+     SELECT $${last + 1}::INT4, shard, seq, nonce, $${last + 2}::BYTEA FROM appended`,
+    `${name}-with-body`
   )
 
 export const ringStatements = {
   // Autovacuum is off, because it would write the pages to the WAL again. The ring gets the privileges of `commit_log`.
   // The function runs as its owner, so its search path omits the ring's schema ("@."), where users may create functions.
   create: change(
-    "migration-ring",
     `DO $ring$ DECLARE number INT4; granted RECORD; BEGIN
        IF to_regclass('log_bodies') IS NOT NULL THEN RETURN; END IF;
        CREATE TABLE log_bodies (part INT4 NOT NULL, shard INT4 NOT NULL, seq INT8 NOT NULL, nonce UUID NOT NULL,
@@ -66,21 +65,22 @@ export const ringStatements = {
            END LOOP;
          END $truncate$ $create$, '@.', quote_ident(current_schema()) || '.');
        GRANT EXECUTE ON FUNCTION truncate_log_bodies TO PUBLIC;
-     END $ring$`
+     END $ring$`,
+    "migration-ring"
   ),
   state: session(
-    "ring-state",
     `SELECT to_regclass('log_bodies') IS NOT NULL AS "exists", min(number) AS "emptyPart" FROM ${PARTS} AS number
      WHERE has_table_privilege(to_regclass('log_bodies'), 'INSERT')
-       AND has_table_privilege(to_regclass('log_bodies'), 'SELECT') AND ${partBytesIn("")} = 0`
+       AND has_table_privilege(to_regclass('log_bodies'), 'SELECT') AND ${partBytesIn("")} = 0`,
+    "ring-state"
   ),
   append: withBody(logStatements.append, 10),
   guardedAppend: withBody(guardedAppend, 11),
-  read: read("read-bodies", "SELECT nonce, body FROM log_bodies WHERE shard = $1::INT4 AND seq = ANY($2::INT8[])"),
+  read: read("SELECT nonce, body FROM log_bodies WHERE shard = $1::INT4 AND seq = ANY($2::INT8[])", "read-bodies"),
   // An older snapshot would miss an append that commits just before the lock. The commit does not wait for a standby,
   // because it would hold the locks meanwhile, and the next trim repeats a truncation that a failover has lost.
   truncate: {
-    ...change("truncate-bodies", ""),
+    ...change("", "truncate-bodies"),
     sql: "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;\nSET LOCAL synchronous_commit = local;\nSELECT truncate_log_bodies()"
   }
 }

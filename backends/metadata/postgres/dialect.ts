@@ -36,17 +36,17 @@ export const DIALECTS: Readonly<Record<DialectName, Dialect>> = {
     versionMin: 15,
     versionOf: /^PostgreSQL (\d+)/,
     // Each append also sets `synchronous_commit` itself, so appends are durable behind a pooler too.
-    setUp: [session("set-up-durability", `SELECT ${DURABLE_SESSION}`)],
+    setUp: [session(`SELECT ${DURABLE_SESSION}`, "set-up-durability")],
     role: [
       session(
-        "role",
-        `SELECT pg_is_in_recovery() AS "isStandby", nullif(current_setting('meridian.region', true), '') AS region`
+        `SELECT pg_is_in_recovery() AS "isStandby", nullif(current_setting('meridian.region', true), '') AS region`,
+        "role"
       )
     ],
     timeline: session(
-      "timeline",
       `SELECT system_identifier::TEXT AS "systemId", substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) AS "number"
-       FROM pg_control_system()`
+       FROM pg_control_system()`,
+      "timeline"
     )
   },
   cockroachdb: {

@@ -14,11 +14,13 @@ import {
   type IndexPageCursor,
   type IndexPageQuery,
   type SegmentList,
-  type ShardNote
+  type ShardNote,
+  type CheckpointChunk
 } from "#core/ports/metadata-store.ts"
 import { type StatementResult } from "./connection.ts"
 import { columnsOf, type Operations, rowsOf, type Run } from "./database.ts"
 import { historyStatements } from "./statements.ts"
+import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 
 export const historyOperations = {
   writeCheckpointChunk: async (run, written) => {
@@ -26,19 +28,13 @@ export const historyOperations = {
     await run(historyStatements.writeCheckpointChunk, shard, seq, chunk, chunkCount, body.length, body)
   },
   checkpoints: async (run, shard) => rowsOf<CheckpointInfo>(await run(historyStatements.checkpoints, shard)),
-  readCheckpointChunk: async (run, { shard, seq, chunk }) => {
-    const found = rowsOf<{ readonly body: Uint8Array }>(
-      await run(historyStatements.readCheckpointChunk, shard, seq, chunk)
-    )
-    return found[0]?.body
-  },
+  readCheckpointChunk: async (run, { shard, seq, chunk }) =>
+    rowsOf<CheckpointChunk>(await run(historyStatements.readCheckpointChunk, shard, seq, chunk))[0]?.body,
   deleteCheckpoints: async (run, { shard, before, which, except }) => {
     const most = portLimits.checkpointChunksPerDelete
-    const deleted =
-      which === "all"
-        ? run(historyStatements.deleteCheckpointChunks, shard, before, except ?? 0, most)
-        : run(historyStatements.deleteIncompleteChunks, shard, before, except ?? 0, most)
-    return (await deleted).count
+    const statement =
+      which === "all" ? historyStatements.deleteCheckpointChunks : historyStatements.deleteIncompleteChunks
+    return (await run(statement, shard, before, except ?? 0, most)).count
   },
   writeIndexPages: async (run, pages) => {
     for (const some of splitBySize(pages, ({ page }) => page)) {
@@ -106,24 +102,8 @@ const findPage = (run: Run, topicId: string, partition: number, query: IndexPage
 }
 
 /** Splits rows into groups that each fit into one statement. In an array parameter, each byte takes two hex digits. */
-export function* splitBySize<Row>(
-  rows: ReadonlyArray<Row>,
-  bytesOf: (row: Row) => Uint8Array
-): Generator<ReadonlyArray<Row>> {
-  let some: Array<Row> = []
-  let bytes = 0
-  for (const row of rows) {
-    const size = bytesOf(row).length * 2
-    if (some.length > 0 && bytes + size > metadataStoreLimits.postgresStatementBytesMax) {
-      yield some
-      some = []
-      bytes = 0
-    }
-    some.push(row)
-    bytes += size
-  }
-  if (some.length > 0) yield some
-}
+export const splitBySize = <Row>(rows: ReadonlyArray<Row>, bytesOf: (row: Row) => Uint8Array) =>
+  groupsWithin(rows, (row) => bytesOf(row).length * 2, metadataStoreLimits.postgresStatementBytesMax)
 
 const LIST_KEY = ["shard", "bucketSet", "periodMs", "throughSeq"] as const
 

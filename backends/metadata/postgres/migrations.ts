@@ -10,7 +10,7 @@
  * key, so that an append writes one row in one place.
  */
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
-import { change, ENDED, isHeld, session, type Statement, write } from "./statements.ts"
+import { change, ENDED, isHeld, session, type Statement, write, namedByKey } from "./statements.ts"
 import { type LevelledMigration } from "#backends/metadata/schema-level.ts"
 
 interface Migration extends LevelledMigration {
@@ -215,7 +215,7 @@ const withInlineParts = (statement: Statement): Statement => {
 
 /** Returns the statements of a migration, in order. */
 export const statementsOf = ({ version, statements }: Migration): ReadonlyArray<Statement> =>
-  statements.map((sql, index) => withInlineParts(change(`migration-${version}-${index + 1}`, sql)))
+  statements.map((sql, index) => withInlineParts(change(sql, `migration-${version}-${index + 1}`)))
 
 /** The existing table that a statement alters or indexes. */
 export const tableChangedBy = ({ sql }: Statement): string | undefined =>
@@ -223,15 +223,15 @@ export const tableChangedBy = ({ sql }: Statement): string | undefined =>
 
 /** For CockroachDB only: see migration-guard.ts. */
 export const createTablesUnlocked: Statement = session(
-  "create-tables-unlocked",
-  "SET create_table_with_schema_locked = off"
+  "SET create_table_with_schema_locked = off",
+  "create-tables-unlocked"
 )
 
 export const unlockTable = (table: string): Statement =>
-  change("unlock-table", `ALTER TABLE ${table} SET (schema_locked = false)`)
+  change(`ALTER TABLE ${table} SET (schema_locked = false)`, "unlock-table")
 
 export const bootstrapStatements: ReadonlyArray<Statement> = BOOTSTRAP.map((sql, index) =>
-  change(`migration-beginning-${index + 1}`, sql)
+  change(sql, `migration-beginning-${index + 1}`)
 )
 
 const GUARD_ENDS = `now() + INTERVAL '${metadataStoreLimits.migrationGuardMs} milliseconds'`
@@ -240,31 +240,19 @@ const GUARD_ENDS = `now() + INTERVAL '${metadataStoreLimits.migrationGuardMs} mi
  * The migration guard is one row that is acquired by compare-and-set, because advisory locks have no effect on
  * CockroachDB.
  */
-export const migrationStatements = {
+export const migrationStatements = namedByKey({
   makeGuard: write(
-    "make-guard",
     `INSERT INTO migration_guard (id, holder, expires_at) VALUES (1, $1::UUID, now()) ON CONFLICT (id) DO NOTHING`
   ),
   takeGuard: write(
-    "take-guard",
     `UPDATE migration_guard SET holder = $1::UUID, expires_at = ${GUARD_ENDS} WHERE id = 1 AND NOT ${isHeld(2 * metadataStoreLimits.migrationGuardMs)}`
   ),
-  keepGuard: write(
-    "keep-guard",
-    `UPDATE migration_guard SET expires_at = ${GUARD_ENDS} WHERE id = 1 AND holder = $1::UUID`
-  ),
-  leaveGuard: write(
-    "leave-guard",
-    `UPDATE migration_guard SET expires_at = ${ENDED} WHERE id = 1 AND holder = $1::UUID`
-  ),
+  keepGuard: write(`UPDATE migration_guard SET expires_at = ${GUARD_ENDS} WHERE id = 1 AND holder = $1::UUID`),
+  leaveGuard: write(`UPDATE migration_guard SET expires_at = ${ENDED} WHERE id = 1 AND holder = $1::UUID`),
   recordMigration: write(
-    "record-migration",
     "INSERT INTO migrations (version, name) VALUES ($1::INT4, $2::TEXT) ON CONFLICT (version) DO NOTHING"
   ),
-  recordIdentity: write(
-    "record-identity",
-    `INSERT INTO database_identity (id, database_id, cluster) VALUES (1, $1::UUID, $2::TEXT)
-     ON CONFLICT (id) DO NOTHING`
-  ),
-  recordRegionConfig: write("record-placement", "UPDATE database_identity SET placement = $1::TEXT WHERE id = 1")
-}
+  recordIdentity: write(`INSERT INTO database_identity (id, database_id, cluster) VALUES (1, $1::UUID, $2::TEXT)
+     ON CONFLICT (id) DO NOTHING`),
+  recordRegionConfig: write("UPDATE database_identity SET placement = $1::TEXT WHERE id = 1", "record-placement")
+})

@@ -11,7 +11,7 @@
  */
 import { type DatabaseRegions } from "#core/ports/database-survival.ts"
 import { quoteName } from "./failure.ts"
-import { change, session, type Statement } from "./statements.ts"
+import { change, session, type Statement, namedByKey } from "./statements.ts"
 
 export interface RegionConfig {
   readonly regions: ReadonlyArray<string>
@@ -32,17 +32,15 @@ const REGIONS_THAT_SURVIVE_ONE = 3
 
 export const expectsRegionGoal = ({ regions }: RegionConfig): boolean => regions.length >= REGIONS_THAT_SURVIVE_ONE
 
-export const regionQueries = {
+export const regionQueries = namedByKey({
   /** Lists the regions that the servers were started with (`--locality=region=…`). */
-  clusterRegions: session("cluster-regions", "SHOW REGIONS FROM CLUSTER"),
+  clusterRegions: session("SHOW REGIONS FROM CLUSTER"),
   /** Unlike SHOW REGIONS, SHOW DATABASES needs no admin role and does not query other nodes for their zones. */
-  databaseRegions: session(
-    "database-regions",
-    `SELECT survival_goal AS goal, primary_region AS "primaryRegion", secondary_region AS "secondaryRegion",
+  databaseRegions:
+    session(`SELECT survival_goal AS goal, primary_region AS "primaryRegion", secondary_region AS "secondaryRegion",
        array_to_string(regions, ',') AS regions
-     FROM [SHOW DATABASES] WHERE database_name = current_database()`
-  )
-}
+     FROM [SHOW DATABASES] WHERE database_name = current_database()`)
+})
 
 /**
  * Returns the statements that give the database its regions and its survival goal. The list is empty if it already has
@@ -71,11 +69,11 @@ export const regionStatements = (
   ]
   return clauses
     .filter((clause) => clause !== false)
-    .map((clause, index) => change(`placement-${index + 1}`, `ALTER DATABASE ${quoteName(database)} ${clause}`))
+    .map((clause, index) => change(`ALTER DATABASE ${quoteName(database)} ${clause}`, `placement-${index + 1}`))
 }
 
 export const globalTableStatements: ReadonlyArray<Statement> = ["migrations", "database_identity"].map((table) =>
-  change(`global-${table}`, `ALTER TABLE ${table} SET LOCALITY GLOBAL`)
+  change(`ALTER TABLE ${table} SET LOCALITY GLOBAL`, `global-${table}`)
 )
 
 /**
@@ -89,8 +87,8 @@ export const logTtlSteps: ReadonlyArray<{ readonly readZone: Statement; readonly
   }
 ).map(([name, table]) => ({
   // Its column `target` is the object whose zone configuration applies: the table, its database, or the default range.
-  readZone: session(`${name}-zone`, `SHOW ZONE CONFIGURATION FROM TABLE ${table}`),
-  shorten: change(`${name}-ttl`, `ALTER TABLE ${table} CONFIGURE ZONE USING gc.ttlseconds = 600`)
+  readZone: session(`SHOW ZONE CONFIGURATION FROM TABLE ${table}`, `${name}-zone`),
+  shorten: change(`ALTER TABLE ${table} CONFIGURE ZONE USING gc.ttlseconds = 600`, `${name}-ttl`)
 }))
 
 export const LOG_TTL_SQL = logTtlSteps.map(({ shorten }) => shorten.sql).join("; ")

@@ -13,6 +13,8 @@
  * failover, this check keeps it from accepting a row after them. The check reads no slot whose row is still in flight,
  * so concurrent appends neither wait for each other nor conflict under serializable isolation.
  */
+import { Record } from "effect"
+import { kebabCase } from "effect/String"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -29,9 +31,14 @@ export interface Statement {
   readonly isPrepared: boolean
 }
 
+/** Names each statement of a table after its key, unless it has a name: `pageSince` becomes `page-since`. */
+export const namedByKey = <Key extends string>(table: Record<Key, Statement>): Readonly<Record<Key, Statement>> =>
+  Record.map(table, (statement, key) => ({ ...statement, name: statement.name || kebabCase(key) }))
+
+/** The name is omitted only in a table of `namedByKey`. */
 const define =
   (kind: Statement["kind"], isPrepared: boolean) =>
-  (name: string, sql: string): Statement => ({ name, sql: onOneLine(sql), kind, isPrepared })
+  (sql: string, name = ""): Statement => ({ name, sql: onOneLine(sql), kind, isPrepared })
 
 export const read = define("read", true)
 export const write = define("write", true)
@@ -108,7 +115,7 @@ const SETUP =
 const DURABLE_APPEND = `${APPEND} SELECT ${APPENDED} FROM ${DURABLY} WHERE ${IS_ANCHORED}`
 
 /** Only PostgreSQL gets this statement. */
-export const guardedAppend = write("guarded-append", `${DURABLE_APPEND} AND ${SETUP} = $11::TEXT`)
+export const guardedAppend = write(`${DURABLE_APPEND} AND ${SETUP} = $11::TEXT`, "guarded-append")
 
 const LOG_ROW = `shard, seq, epoch, nonce, prev_nonce AS "prevNonce", is_kept AS "isKept", entry`
 /** The running sum limits the size of the result. The first row is always returned, whatever its size. */
@@ -118,48 +125,39 @@ const FROM_NEXT_ROWS = `
       WHERE shard = $1::INT4 AND seq > $2::INT8 ORDER BY seq LIMIT $3::INT8) AS candidates) AS counted
   WHERE bytes <= $4::INT8 OR bytes = length(entry) ORDER BY seq`
 
-export const logStatements = {
+export const logStatements = namedByKey({
   append: {
-    ...write("append", `${APPEND} SELECT ${APPENDED} WHERE ${IS_ANCHORED}`),
+    ...write(`${APPEND} SELECT ${APPENDED} WHERE ${IS_ANCHORED}`),
     postgresSql: onOneLine(DURABLE_APPEND)
   },
   /** It names each slot, so that CockroachDB does not scan the slots of other rows that are in flight. */
-  discard: write(
-    "discard",
-    `DELETE FROM commit_log WHERE shard = $1::INT4 AND seq = ANY($2::INT8[]) AND nonce = ANY($3::UUID[])
-       AND ${hasAnchor("$4", "$5", "$6")}`
-  ),
+  discard: write(`DELETE FROM commit_log WHERE shard = $1::INT4 AND seq = ANY($2::INT8[]) AND nonce = ANY($3::UUID[])
+       AND ${hasAnchor("$4", "$5", "$6")}`),
   read: {
-    ...read("read", `SELECT ${LOG_ROW} ${FROM_NEXT_ROWS}`),
+    ...read(`SELECT ${LOG_ROW} ${FROM_NEXT_ROWS}`),
     postgresSql: onOneLine(`SELECT ${LOG_ROW}, ${HAS_STANDBY} AS "hasStandby" ${FROM_NEXT_ROWS}`)
   },
-  tail: read("tail", "SELECT seq, nonce FROM commit_log WHERE shard = $1::INT4 ORDER BY seq DESC LIMIT 1"),
+  tail: read("SELECT seq, nonce FROM commit_log WHERE shard = $1::INT4 ORDER BY seq DESC LIMIT 1"),
   /**
    * The start time, in microseconds, distinguishes servers. The postmaster survives the crash of a backend, but the crash
    * resets the statistics. Every user may read both times. CockroachDB loses no commits, so its id never changes.
    */
   serverId: {
-    ...read("server-id", "SELECT '' AS id"),
+    ...read("SELECT '' AS id"),
     postgresSql: onOneLine(`SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ',
       (SELECT extract(epoch FROM stats_reset) FROM pg_stat_bgwriter)) AS id`)
   },
   /** Each statement runs in its own transaction, so `now()` is the time at which the statement started. */
-  now: read("now", `SELECT (extract(epoch FROM now()) * 1000)::INT8 AS "nowMs"`),
+  now: read(`SELECT (extract(epoch FROM now()) * 1000)::INT8 AS "nowMs"`),
   /** Finds the highest seq that one `trim` deletes. It limits the rows to $3, and their bytes to $4. */
-  trimmable: read(
-    "trimmable",
-    `SELECT max(seq) AS last FROM (SELECT seq, size, sum(size) OVER (ORDER BY seq) AS bytes
+  trimmable: read(`SELECT max(seq) AS last FROM (SELECT seq, size, sum(size) OVER (ORDER BY seq) AS bytes
        FROM (SELECT seq, length(entry) AS size FROM commit_log
          WHERE shard = $1::INT4 AND seq <= $2::INT8 AND NOT is_kept ORDER BY seq LIMIT $3::INT8) AS oldest) AS counted
-     WHERE bytes - size < $4::INT8`
-  ),
-  cut: write(
-    "cut",
-    `DELETE FROM commit_log WHERE shard = $1::INT4 AND seq IN
-       (SELECT seq FROM commit_log WHERE shard = $1::INT4 AND seq > $2::INT8 ORDER BY seq DESC LIMIT $3::INT8)`
-  ),
-  trim: write("trim", "DELETE FROM commit_log WHERE shard = $1::INT4 AND seq <= $2::INT8 AND NOT is_kept")
-}
+     WHERE bytes - size < $4::INT8`),
+  cut: write(`DELETE FROM commit_log WHERE shard = $1::INT4 AND seq IN
+       (SELECT seq FROM commit_log WHERE shard = $1::INT4 AND seq > $2::INT8 ORDER BY seq DESC LIMIT $3::INT8)`),
+  trim: write("DELETE FROM commit_log WHERE shard = $1::INT4 AND seq <= $2::INT8 AND NOT is_kept")
+})
 
 /** Takes one of the process's advisory locks. It sets its own timeout, because a pooled session has none. */
 const inTurn = (lock: number): string =>
@@ -175,23 +173,23 @@ const inTurn = (lock: number): string =>
  */
 export const confirmStatements = {
   rows: write(
-    "confirm-rows-on-standby",
     `SELECT seq FROM commit_log CROSS JOIN ${DURABLY} CROSS JOIN ${inTurn(1)}
      WHERE shard = $2::INT4 AND seq BETWEEN $3::INT8 AND $4::INT8 AND nonce = ANY($5::UUID[])
-     FOR KEY SHARE OF commit_log`
+     FOR KEY SHARE OF commit_log`,
+    "confirm-rows-on-standby"
   ),
   commits: write(
-    "confirm-commits-on-standby",
     `SELECT ${SERVER_KEY} FROM database_identity CROSS JOIN ${DURABLY} CROSS JOIN ${inTurn(2)}
-     FOR KEY SHARE OF database_identity`
+     FOR KEY SHARE OF database_identity`,
+    "confirm-commits-on-standby"
   )
 }
 
 /** Only a recovery on PostgreSQL sends these statements (server-pin.ts). */
-export const transactionStatements = {
-  begin: session("begin", "BEGIN ISOLATION LEVEL READ COMMITTED"),
-  commit: session("commit", "COMMIT")
-}
+export const transactionStatements = namedByKey({
+  begin: session("BEGIN ISOLATION LEVEL READ COMMITTED"),
+  commit: session("COMMIT")
+})
 
 const LIST_OF_COUNT = `l.shard = t.shard AND l.bucket_set = t.bucket_set AND l.period_ms = t.period_ms
   AND l.through_seq = t.through_seq AND l.segment_count = t.count_before`
@@ -214,58 +212,39 @@ const pagesOfEach = (bound: string, subquery: string): string =>
 
 const PAGES_AFTER = "topic_id = $1::UUID AND (partition_index, base_offset) > ($2::INT4, $3::INT8)"
 
-export const historyStatements = {
-  writeCheckpointChunk: write(
-    "write-checkpoint-chunk",
-    `INSERT INTO checkpoints (shard, seq, chunk, chunk_count, size, body)
-     VALUES ($1::INT4, $2::INT8, $3::INT4, $4::INT4, $5::INT4, $6::BYTEA) ON CONFLICT (shard, seq, chunk) DO NOTHING`
-  ),
-  checkpoints: read(
-    "checkpoints",
-    `SELECT seq, count(*) AS "chunkCount", sum(size) AS bytes FROM checkpoints WHERE shard = $1::INT4
-     GROUP BY seq HAVING count(*) = max(CASE WHEN chunk = 0 THEN chunk_count END) ORDER BY seq DESC`
-  ),
+export const historyStatements = namedByKey({
+  writeCheckpointChunk: write(`INSERT INTO checkpoints (shard, seq, chunk, chunk_count, size, body)
+     VALUES ($1::INT4, $2::INT8, $3::INT4, $4::INT4, $5::INT4, $6::BYTEA) ON CONFLICT (shard, seq, chunk) DO NOTHING`),
+  checkpoints: read(`SELECT seq, count(*) AS "chunkCount", sum(size) AS bytes FROM checkpoints WHERE shard = $1::INT4
+     GROUP BY seq HAVING count(*) = max(CASE WHEN chunk = 0 THEN chunk_count END) ORDER BY seq DESC`),
   readCheckpointChunk: read(
-    "read-checkpoint-chunk",
     "SELECT body FROM checkpoints WHERE shard = $1::INT4 AND seq = $2::INT8 AND chunk = $3::INT4"
   ),
-  deleteCheckpointChunks: write(
-    "delete-checkpoint-chunks",
-    `DELETE FROM checkpoints WHERE shard = $1::INT4 AND (seq, chunk) IN
+  deleteCheckpointChunks: write(`DELETE FROM checkpoints WHERE shard = $1::INT4 AND (seq, chunk) IN
        (SELECT seq, chunk FROM checkpoints WHERE shard = $1::INT4 AND seq < $2::INT8 AND seq <> $3::INT8
-        ORDER BY seq, chunk LIMIT $4::INT8)`
-  ),
+        ORDER BY seq, chunk LIMIT $4::INT8)`),
   // The same statement finds the incomplete checkpoints and deletes their chunks, so it cannot delete chunks that are
   // written after it has started.
-  deleteIncompleteChunks: write(
-    "delete-incomplete-chunks",
-    `DELETE FROM checkpoints WHERE shard = $1::INT4 AND (seq, chunk) IN
+  deleteIncompleteChunks: write(`DELETE FROM checkpoints WHERE shard = $1::INT4 AND (seq, chunk) IN
        (SELECT seq, chunk FROM checkpoints WHERE shard = $1::INT4 AND seq < $2::INT8 AND seq <> $3::INT8 AND seq IN
           (SELECT seq FROM checkpoints WHERE shard = $1::INT4 GROUP BY seq
            HAVING count(*) <> coalesce(max(CASE WHEN chunk = 0 THEN chunk_count END), 0))
-        ORDER BY seq, chunk LIMIT $4::INT8)`
-  ),
+        ORDER BY seq, chunk LIMIT $4::INT8)`),
   // The rows are sorted, so that two agents that write the same pages cannot deadlock.
-  writeIndexPages: write(
-    "write-index-pages",
-    `INSERT INTO index_pages (topic_id, partition_index, base_offset, next_offset, max_timestamp_ms, page)
+  writeIndexPages:
+    write(`INSERT INTO index_pages (topic_id, partition_index, base_offset, next_offset, max_timestamp_ms, page)
      SELECT t.topic_id, t.partition_index, t.base_offset, t.next_offset, t.max_timestamp_ms, t.page
      FROM unnest($1::UUID[], $2::INT4[], $3::INT8[], $4::INT8[], $5::INT8[], $6::BYTEA[])
        AS t (topic_id, partition_index, base_offset, next_offset, max_timestamp_ms, page)
      ORDER BY t.topic_id, t.partition_index, t.base_offset
-     ON CONFLICT (topic_id, partition_index, base_offset) DO NOTHING`
-  ),
-  pageOfOffset: read(
-    "page-of-offset",
-    `SELECT ${PAGE} FROM index_pages
+     ON CONFLICT (topic_id, partition_index, base_offset) DO NOTHING`),
+  pageOfOffset: read(`SELECT ${PAGE} FROM index_pages
      WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND base_offset <= $3::INT8
-     ORDER BY base_offset DESC LIMIT 1`
-  ),
+     ORDER BY base_offset DESC LIMIT 1`),
   // Each range costs at most two index lookups. The lateral subqueries here and in `deleteIndexPagesBefore` take their
   // limit from a column, because CockroachDB turns a lateral subquery with a constant limit into a join that reads all
   // pages of the partition.
   pagesOfRanges: read(
-    "pages-of-ranges",
     pagesOfEach(
       "to_offset",
       `(SELECT ${PAGE_FIELDS} FROM index_pages WHERE ${OF_RANGE} AND base_offset <= t.from_offset
@@ -281,7 +260,6 @@ export const historyStatements = {
   // timestamps, so `+ 0` keeps it from reading all older pages in the order of their offsets. A search then reads the
   // index entries of the newer pages, unless the first page matches.
   pagesOfSearches: read(
-    "pages-of-searches",
     pagesOfEach(
       "since_ms",
       `(SELECT ${PAGE_FIELDS} FROM index_pages WHERE ${OF_RANGE} AND t.since_ms IS NOT NULL AND base_offset = coalesce(
@@ -295,36 +273,22 @@ export const historyStatements = {
     )
   ),
   // The subquery finds the page in an index that has no page bodies, so only one page is read.
-  pageSince: read(
-    "page-since",
-    `SELECT ${PAGE} FROM index_pages
+  pageSince: read(`SELECT ${PAGE} FROM index_pages
      WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND base_offset =
        (SELECT min(base_offset) FROM index_pages
         WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND max_timestamp_ms >= $3::INT8
-          AND base_offset >= $4::INT8)`
-  ),
-  pageOfLargestTimestamp: read(
-    "page-of-largest-timestamp",
-    `SELECT ${PAGE} FROM index_pages
+          AND base_offset >= $4::INT8)`),
+  pageOfLargestTimestamp: read(`SELECT ${PAGE} FROM index_pages
      WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND base_offset >= $3::INT8
-     ORDER BY max_timestamp_ms DESC, base_offset LIMIT 1`
-  ),
-  cutIndexPages: write(
-    "cut-index-pages",
-    `DELETE FROM index_pages
-     WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND next_offset > $3::INT8 AND base_offset < $4::INT8`
-  ),
+     ORDER BY max_timestamp_ms DESC, base_offset LIMIT 1`),
+  cutIndexPages: write(`DELETE FROM index_pages
+     WHERE topic_id = $1::UUID AND partition_index = $2::INT4 AND next_offset > $3::INT8 AND base_offset < $4::INT8`),
   // Both deletions lock their rows in the order of the primary key, so that they cannot deadlock.
-  deleteIndexPages: write(
-    "delete-index-pages",
-    `DELETE FROM index_pages WHERE ${PAGES_AFTER} AND (partition_index, base_offset) IN
+  deleteIndexPages: write(`DELETE FROM index_pages WHERE ${PAGES_AFTER} AND (partition_index, base_offset) IN
        (SELECT partition_index, base_offset FROM index_pages WHERE ${PAGES_AFTER}
         ORDER BY partition_index, base_offset LIMIT $4::INT8 FOR UPDATE)
-     RETURNING partition_index AS "partition", base_offset AS "baseOffset"`
-  ),
-  deleteIndexPagesBefore: write(
-    "delete-index-pages-before",
-    `DELETE FROM index_pages USING
+     RETURNING partition_index AS "partition", base_offset AS "baseOffset"`),
+  deleteIndexPagesBefore: write(`DELETE FROM index_pages USING
        (SELECT t.topic_id, t.partition_index, found.base_offset
         FROM unnest($1::UUID[], $2::INT4[], $3::INT8[]) AS t (topic_id, partition_index, end_offset)
         CROSS JOIN LATERAL (SELECT base_offset FROM index_pages
@@ -332,34 +296,22 @@ export const historyStatements = {
           ORDER BY base_offset LIMIT least(t.end_offset, $4::INT8) FOR UPDATE) AS found
         LIMIT $4::INT8) AS chosen
      WHERE index_pages.topic_id = chosen.topic_id AND index_pages.partition_index = chosen.partition_index
-       AND index_pages.base_offset = chosen.base_offset`
-  ),
-  shrinkSegmentLists: write(
-    "shrink-segment-lists",
-    `UPDATE segment_lists AS l SET segment_count = t.segment_count, list = t.list
+       AND index_pages.base_offset = chosen.base_offset`),
+  shrinkSegmentLists: write(`UPDATE segment_lists AS l SET segment_count = t.segment_count, list = t.list
      FROM unnest($1::INT4[], $2::TEXT[], $3::INT8[], $4::INT8[], $5::INT4[], $6::INT4[], $7::BYTEA[])
        AS t (shard, bucket_set, period_ms, through_seq, count_before, segment_count, list)
-     WHERE ${LIST_OF_COUNT}`
-  ),
-  deleteSegmentLists: write(
-    "delete-segment-lists",
-    `DELETE FROM segment_lists AS l
+     WHERE ${LIST_OF_COUNT}`),
+  deleteSegmentLists: write(`DELETE FROM segment_lists AS l
      USING unnest($1::INT4[], $2::TEXT[], $3::INT8[], $4::INT8[], $5::INT4[])
        AS t (shard, bucket_set, period_ms, through_seq, count_before)
-     WHERE ${LIST_OF_COUNT}`
-  ),
-  writeSegmentLists: write(
-    "write-segment-lists",
-    `INSERT INTO segment_lists (shard, bucket_set, period_ms, through_seq, segment_count, list)
+     WHERE ${LIST_OF_COUNT}`),
+  writeSegmentLists: write(`INSERT INTO segment_lists (shard, bucket_set, period_ms, through_seq, segment_count, list)
      SELECT t.shard, t.bucket_set, t.period_ms, t.through_seq, t.segment_count, t.list
      FROM unnest($1::INT4[], $2::TEXT[], $3::INT8[], $4::INT8[], $5::INT4[], $6::BYTEA[])
        AS t (shard, bucket_set, period_ms, through_seq, segment_count, list)
-     ON CONFLICT (shard, bucket_set, period_ms, through_seq) DO NOTHING`
-  ),
+     ON CONFLICT (shard, bucket_set, period_ms, through_seq) DO NOTHING`),
   // The size of the result is limited in the same way as in `read`.
-  segmentLists: read(
-    "segment-lists",
-    `SELECT shard, bucket_set AS "bucketSet", period_ms AS "periodMs", through_seq AS "throughSeq",
+  segmentLists: read(`SELECT shard, bucket_set AS "bucketSet", period_ms AS "periodMs", through_seq AS "throughSeq",
        segment_count AS "segmentCount", list
      FROM (SELECT shard, bucket_set, period_ms, through_seq, segment_count, list,
          sum(length(list)) OVER (ORDER BY period_ms, through_seq) AS bytes
@@ -367,98 +319,66 @@ export const historyStatements = {
          WHERE shard = $1::INT4 AND bucket_set = $2::TEXT AND period_ms >= $3::INT8 AND period_ms < $4::INT8
            AND (period_ms, through_seq) > ($5::INT8, $6::INT8)
          ORDER BY period_ms, through_seq LIMIT $7::INT8) AS candidates) AS counted
-     WHERE bytes <= $8::INT8 OR bytes = length(list) ORDER BY period_ms, through_seq`
-  ),
-  noteProgress: write(
-    "note-progress",
-    `INSERT INTO progress (name, value) VALUES ($1::TEXT, $2::INT8)
-     ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE excluded.value > progress.value`
-  ),
-  progress: read("progress", "SELECT value FROM progress WHERE name = $1::TEXT"),
-  noteShard: write(
-    "note-shard",
-    `INSERT INTO shards (shard, epoch, holder, holder_region, home_region, trimmed_seq)
+     WHERE bytes <= $8::INT8 OR bytes = length(list) ORDER BY period_ms, through_seq`),
+  noteProgress: write(`INSERT INTO progress (name, value) VALUES ($1::TEXT, $2::INT8)
+     ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE excluded.value > progress.value`),
+  progress: read("SELECT value FROM progress WHERE name = $1::TEXT"),
+  noteShard: write(`INSERT INTO shards (shard, epoch, holder, holder_region, home_region, trimmed_seq)
      VALUES ($1::INT4, $2::INT8, $3::TEXT, $4::TEXT, $5::TEXT, $6::INT8)
      ON CONFLICT (shard) DO UPDATE SET epoch = excluded.epoch, holder = excluded.holder,
        holder_region = excluded.holder_region, home_region = excluded.home_region, trimmed_seq = excluded.trimmed_seq
      WHERE excluded.epoch > shards.epoch
-       OR (excluded.epoch = shards.epoch AND excluded.trimmed_seq >= shards.trimmed_seq)`
-  ),
-  shardNotes: read(
-    "shard-notes",
-    `SELECT shard, epoch, holder, holder_region AS "holderRegion", home_region AS "homeRegion",
-       trimmed_seq AS "trimmedSeq" FROM shards ORDER BY shard`
-  )
-}
+       OR (excluded.epoch = shards.epoch AND excluded.trimmed_seq >= shards.trimmed_seq)`),
+  shardNotes: read(`SELECT shard, epoch, holder, holder_region AS "holderRegion", home_region AS "homeRegion",
+       trimmed_seq AS "trimmedSeq" FROM shards ORDER BY shard`)
+})
 
 const AGENT_COLUMNS =
   'node_id AS "nodeId", name, session, region, zone, host, port, peer_host AS "peerHost", peer_port AS "peerPort"'
 
 const RENEW = `UPDATE agents SET expires_at = ${endAfter("$3")} WHERE node_id = $1::INT4 AND session = $2::UUID`
 
-export const memberStatements = {
+export const memberStatements = namedByKey({
   // Registers an agent name that already exists, and keeps its node id. The statement does nothing if the name belongs
   // to another session that has not expired.
-  reenter: write(
-    "reenter",
-    `UPDATE agents SET session = $2::UUID, region = $3::TEXT, zone = $4::TEXT, host = $5::TEXT, port = $6::INT4,
+  reenter:
+    write(`UPDATE agents SET session = $2::UUID, region = $3::TEXT, zone = $4::TEXT, host = $5::TEXT, port = $6::INT4,
        peer_host = $7::TEXT, peer_port = $8::INT4, expires_at = ${endAfter("$9")}
      WHERE name = $1::TEXT AND (session = $2::UUID OR NOT ${isHeld(`greatest(${portLimits.membershipOfNameEndMs}, 2 * $9::INT8)`)})
-     RETURNING node_id AS "nodeId"`
-  ),
+     RETURNING node_id AS "nodeId"`),
   // Rows are never deleted, so a node id is never reused. If several agents compete for the same id, only one gets it.
-  enter: write(
-    "enter",
-    `INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at)
+  enter: write(`INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at)
      SELECT coalesce(max(node_id), 0) + 1, $1::TEXT, $2::UUID, $3::TEXT, $4::TEXT, $5::TEXT, $6::INT4, $7::TEXT,
        $8::INT4, ${endAfter("$9")} FROM agents
-     ON CONFLICT DO NOTHING RETURNING node_id AS "nodeId"`
-  ),
-  agentNamed: read("agent-named", `SELECT ${AGENT_COLUMNS} FROM agents WHERE name = $1::TEXT`),
+     ON CONFLICT DO NOTHING RETURNING node_id AS "nodeId"`),
+  agentNamed: read(`SELECT ${AGENT_COLUMNS} FROM agents WHERE name = $1::TEXT`),
   // This update finds the row by its primary key. A lookup by the index on `name` would cost CockroachDB another round
   // trip to the leaseholder. The row would stay locked for that much longer, and the lock blocks every listing of the
   // agents.
-  renew: { ...write("renew", RENEW), postgresSql: onOneLine(`${RENEW} RETURNING ${SERVER_KEY}, ${DURABLY}`) },
-  leave: write(
-    "leave",
-    `UPDATE agents SET expires_at = ${ENDED}, session = '${UUID_ZERO}'::UUID
-     WHERE name = $1::TEXT AND session = $2::UUID`
-  ),
-  agents: read(
-    "agents",
-    `SELECT ${AGENT_COLUMNS} FROM agents WHERE ${isHeld(portLimits.membershipEndMaxMs)} ORDER BY node_id`
-  )
-}
+  renew: { ...write(RENEW), postgresSql: onOneLine(`${RENEW} RETURNING ${SERVER_KEY}, ${DURABLY}`) },
+  leave: write(`UPDATE agents SET expires_at = ${ENDED}, session = '${UUID_ZERO}'::UUID
+     WHERE name = $1::TEXT AND session = $2::UUID`),
+  agents: read(`SELECT ${AGENT_COLUMNS} FROM agents WHERE ${isHeld(portLimits.membershipEndMaxMs)} ORDER BY node_id`)
+})
 
-export const copyStatements = {
-  recordMissingCopies: write(
-    "record-missing-copies",
-    // The rows are grouped because one statement must not change a row twice. They are sorted so that two statements
-    // cannot deadlock.
-    `INSERT INTO missing_copies (segment_id, bucket, object_key, is_damaged)
+export const copyStatements = namedByKey({
+  recordMissingCopies: write(`INSERT INTO missing_copies (segment_id, bucket, object_key, is_damaged)
      SELECT t.segment_id, t.bucket, min(t.object_key), bool_or(t.is_damaged)
      FROM unnest($1::UUID[], $2::TEXT[], $3::TEXT[], $4::BOOL[]) AS t (segment_id, bucket, object_key, is_damaged)
      GROUP BY t.segment_id, t.bucket ORDER BY t.segment_id, t.bucket
      ON CONFLICT (segment_id, bucket) DO UPDATE SET is_damaged = true
-     WHERE excluded.is_damaged AND NOT missing_copies.is_damaged`
-  ),
-  missingCopies: read(
-    "missing-copies",
-    `SELECT segment_id AS "segmentId", object_key AS "objectKey", bucket, is_damaged AS "isDamaged" FROM missing_copies
-     WHERE (segment_id, bucket) > ($1::UUID, $2::TEXT) ORDER BY segment_id, bucket LIMIT $3::INT8`
-  ),
-  damagedCopies: read(
-    "damaged-copies",
-    `SELECT segment_id AS "segmentId", object_key AS "objectKey", bucket, is_damaged AS "isDamaged" FROM missing_copies
-     WHERE segment_id = ANY($1::UUID[]) AND is_damaged`
-  ),
-  forgetMissingCopies: write(
-    "forget-missing-copies",
-    `DELETE FROM missing_copies USING unnest($1::UUID[], $2::TEXT[], $3::BOOL[]) AS t (segment_id, bucket, is_damaged)
+     WHERE excluded.is_damaged AND NOT missing_copies.is_damaged`),
+  missingCopies:
+    read(`SELECT segment_id AS "segmentId", object_key AS "objectKey", bucket, is_damaged AS "isDamaged" FROM missing_copies
+     WHERE (segment_id, bucket) > ($1::UUID, $2::TEXT) ORDER BY segment_id, bucket LIMIT $3::INT8`),
+  damagedCopies:
+    read(`SELECT segment_id AS "segmentId", object_key AS "objectKey", bucket, is_damaged AS "isDamaged" FROM missing_copies
+     WHERE segment_id = ANY($1::UUID[]) AND is_damaged`),
+  forgetMissingCopies:
+    write(`DELETE FROM missing_copies USING unnest($1::UUID[], $2::TEXT[], $3::BOOL[]) AS t (segment_id, bucket, is_damaged)
      WHERE missing_copies.segment_id = t.segment_id AND missing_copies.bucket = t.bucket
-       AND (t.is_damaged OR NOT missing_copies.is_damaged)`
-  )
-}
+       AND (t.is_damaged OR NOT missing_copies.is_damaged)`)
+})
 
 /** The statements that empty one table in the order of its primary key. */
 export interface Clearing {
@@ -478,42 +398,29 @@ const clearing = (table: string, columns: Readonly<Record<string, keyof typeof L
   const rows = `FROM ${table} WHERE (${key}) >= (${keyAt(1)})`
   return {
     lowestKey: types.map((type) => LOWEST[type]),
-    find: read(`clearable-${name}`, `SELECT ${key} ${rows} ORDER BY ${key} LIMIT $${types.length + 1}::INT8`),
-    remove: write(`clear-${name}`, `DELETE ${rows} AND (${key}) <= (${keyAt(types.length + 1)})`)
+    find: read(`SELECT ${key} ${rows} ORDER BY ${key} LIMIT $${types.length + 1}::INT8`, `clearable-${name}`),
+    remove: write(`DELETE ${rows} AND (${key}) <= (${keyAt(types.length + 1)})`, `clear-${name}`)
   }
 }
 
 /** These statements copy a database to the archive, and from the archive into another database. */
-export const transferStatements = {
-  progressNotes: read(
-    "progress-notes",
-    "SELECT name, value FROM progress WHERE name > $1::TEXT ORDER BY name LIMIT $2::INT8"
-  ),
-  knownAgents: read(
-    "known-agents",
-    `SELECT node_id AS "nodeId", name, host, port FROM agents
-     WHERE node_id > $1::INT4 ORDER BY node_id LIMIT $2::INT8`
-  ),
-  loadRows: write(
-    "load-rows",
-    `${APPEND} SELECT t.shard, t.seq, t.epoch, t.nonce, t.prev_nonce, t.is_kept, t.entry
+export const transferStatements = namedByKey({
+  progressNotes: read("SELECT name, value FROM progress WHERE name > $1::TEXT ORDER BY name LIMIT $2::INT8"),
+  knownAgents: read(`SELECT node_id AS "nodeId", name, host, port FROM agents
+     WHERE node_id > $1::INT4 ORDER BY node_id LIMIT $2::INT8`),
+  loadRows: write(`${APPEND} SELECT t.shard, t.seq, t.epoch, t.nonce, t.prev_nonce, t.is_kept, t.entry
      FROM unnest($1::INT4[], $2::INT8[], $3::INT8[], $4::UUID[], $5::UUID[], $6::BOOL[], $7::BYTEA[])
        AS t (shard, seq, epoch, nonce, prev_nonce, is_kept, entry)
-     ON CONFLICT (shard, seq) DO NOTHING`
-  ),
-  loadNotes: write(
-    "load-notes",
-    `INSERT INTO progress (name, value) SELECT t.name, t.value FROM unnest($1::TEXT[], $2::INT8[]) AS t (name, value)
-     ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE excluded.value > progress.value`
-  ),
-  loadAgents: write(
-    "load-agents",
-    `INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at)
+     ON CONFLICT (shard, seq) DO NOTHING`),
+  loadNotes:
+    write(`INSERT INTO progress (name, value) SELECT t.name, t.value FROM unnest($1::TEXT[], $2::INT8[]) AS t (name, value)
+     ON CONFLICT (name) DO UPDATE SET value = excluded.value WHERE excluded.value > progress.value`),
+  loadAgents:
+    write(`INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at)
      SELECT t.node_id, t.name, '${UUID_ZERO}'::UUID, '', '', t.host, t.port, '', 0, ${ENDED}
      FROM unnest($1::INT4[], $2::TEXT[], $3::TEXT[], $4::INT4[]) AS t (node_id, name, host, port)
-     ON CONFLICT DO NOTHING`
-  )
-}
+     ON CONFLICT DO NOTHING`)
+})
 
 export const clearings: ReadonlyArray<Clearing> = [
   clearing("commit_log", { shard: "INT4", seq: "INT8" }),
@@ -529,49 +436,40 @@ export const clearings: ReadonlyArray<Clearing> = [
  * Statements that set up a session or query the server and the schema. One of the `setUp…` statements runs on each new
  * connection.
  */
-export const sessionStatements = {
-  setUpTimeout: session("set-up-timeout", `SET statement_timeout = ${metadataStoreLimits.postgresStatementMs}`),
-  setUpMigrationTimeout: session(
-    "set-up-migration-timeout",
-    `SET statement_timeout = ${metadataStoreLimits.migrationStatementMs}`
-  ),
-  version: session("version", `SELECT version() AS version, pg_backend_pid() AS "processId"`),
-  readOnly: session("read-only", "SHOW transaction_read_only"),
-  identity: session("identity", `SELECT database_id AS "databaseId", cluster, placement FROM database_identity`),
-  schemaVersion: session("schema-version", "SELECT coalesce(max(version), 0) AS version FROM migrations"),
-  mayCreateTables: session(
-    "may-create-tables",
-    `SELECT has_schema_privilege(current_schema(), 'CREATE') AS "mayCreate"`
-  ),
-  privileges: read(
-    "privileges",
-    `SELECT t.name AS "table", has_table_privilege(t.name, 'SELECT') AS "mayRead",
+export const sessionStatements = namedByKey({
+  setUpTimeout: session(`SET statement_timeout = ${metadataStoreLimits.postgresStatementMs}`),
+  setUpMigrationTimeout: session(`SET statement_timeout = ${metadataStoreLimits.migrationStatementMs}`),
+  version: session(`SELECT version() AS version, pg_backend_pid() AS "processId"`),
+  readOnly: session("SHOW transaction_read_only"),
+  identity: session(`SELECT database_id AS "databaseId", cluster, placement FROM database_identity`),
+  schemaVersion: session("SELECT coalesce(max(version), 0) AS version FROM migrations"),
+  mayCreateTables: session(`SELECT has_schema_privilege(current_schema(), 'CREATE') AS "mayCreate"`),
+  privileges: read(`SELECT t.name AS "table", has_table_privilege(t.name, 'SELECT') AS "mayRead",
        has_table_privilege(t.name, 'INSERT') AND has_table_privilege(t.name, 'UPDATE')
          AND has_table_privilege(t.name, 'DELETE') AS "mayWrite"
-     FROM unnest($1::TEXT[]) AS t (name)`
-  )
-}
+     FROM unnest($1::TEXT[]) AS t (name)`)
+})
 
 /**
  * Only PostgreSQL gets this statement. Every user may read `pg_stat_database`. Agents cannot use the connections that
  * are reserved for superusers.
  */
 export const readConnections = session(
-  "connections",
   `SELECT sum(numbackends)::INT8 AS used,
      current_setting('max_connections')::INT8 - current_setting('superuser_reserved_connections')::INT8 AS allowed
-   FROM pg_stat_database`
+   FROM pg_stat_database`,
+  "connections"
 )
 
 /** Only PostgreSQL gets this statement. Every user may see the standbys' names, but not their state. */
 export const readReplication = session(
-  "replication",
   `SELECT current_setting('synchronous_standby_names') AS "waitsFor", ${SETUP} AS setup,
      nullif(current_setting('meridian.region', true), '') AS region,
      current_setting('meridian.failover_seconds', true) AS "failoverSeconds",
      coalesce(json_agg(application_name ORDER BY application_name), '[]')::TEXT AS connected
-   FROM pg_stat_replication`
+   FROM pg_stat_replication`,
+  "replication"
 )
 
 /** Only PostgreSQL gets this statement. Every user may read the setting. */
-export const readStandbyNames = session("standby-names", `SELECT ${HAS_STANDBY} AS has_standby`)
+export const readStandbyNames = session(`SELECT ${HAS_STANDBY} AS has_standby`, "standby-names")

@@ -7,7 +7,7 @@
  */
 import { accessSync, constants, statSync } from "node:fs"
 import { dirname } from "node:path"
-import { DatabaseSync } from "node:sqlite"
+import { DatabaseSync, type StatementSync } from "node:sqlite"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { FORMAT_LEVEL_NOTE } from "#core/ports/format-note.ts"
@@ -235,3 +235,15 @@ export const inTransaction = <A>(database: DatabaseSync, body: () => A): A => {
     throw error
   }
 }
+
+/** Prepares all statements of a table, so that a damaged schema is found when the database is opened. */
+export const prepareAll = <Key extends string>(database: DatabaseSync, table: Readonly<Record<Key, string>>) =>
+  Object.fromEntries(Object.entries<string>(table).map(([key, sql]) => [key, database.prepare(sql)])) as Record<
+    Key,
+    StatementSync
+  >
+
+/** Converts a row into an ordinary object, because SQLite's rows have no prototype. */
+export const rowOf = <Row>(row: object | undefined): Row | undefined => row && ({ ...row } as Row)
+
+export const rowsOf = <Row>(rows: ReadonlyArray<object>): Array<Row> => rows.map((row) => rowOf<Row>(row)!)

@@ -2,9 +2,8 @@
 import { type DatabaseSync } from "node:sqlite"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import type { KnownAgent, ProgressNote } from "#core/ports/metadata-store.ts"
 import type { Operations } from "./messages.ts"
-import { inTransaction } from "./open.ts"
+import { inTransaction, rowsOf } from "./open.ts"
 
 /** The tables that `clear` empties, each with the columns that identify a row. */
 const CLEARED = {
@@ -37,8 +36,8 @@ export const transferOperations = (database: DatabaseSync, noteProgress: Operati
     database.prepare(`DELETE FROM ${table} WHERE (${key}) IN (SELECT ${key} FROM ${table} LIMIT ${rowsPerClear})`)
   )
   return {
-    progressNotes: (after = "") => notesAfter.all(after).map((row) => ({ ...row })) as unknown as Array<ProgressNote>,
-    knownAgents: (after = 0) => agentsAfter.all(after).map((row) => ({ ...row })) as unknown as Array<KnownAgent>,
+    progressNotes: (after = "") => rowsOf(notesAfter.all(after)),
+    knownAgents: (after = 0) => rowsOf(agentsAfter.all(after)),
     load: ({ rows = [], notes = [], agents = [] }) =>
       inTransaction(database, () => {
         for (const { shard, seq, epoch, nonce, prevNonce, isKept, entry } of rows)

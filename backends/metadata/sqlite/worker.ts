@@ -16,15 +16,15 @@ import { firstWithin } from "#backends/metadata/first-within.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import type { AgentRecord, IndexPage, LogRow, LogTail, MissingCopy, SegmentList } from "#core/ports/metadata-store.ts"
+import type { IndexPage, LogRow, MissingCopy, SegmentList } from "#core/ports/metadata-store.ts"
 import type { FromWorker, Operations, Request, Response, SqliteOptions, ToWorker } from "./messages.ts"
 import { readIdentityBeforeOpening, OpenedFile } from "./file.ts"
 import { checkHost } from "./host.ts"
-import { historyOperations, prepareHistory } from "./history.ts"
+import { historyOperations } from "./history.ts"
 import { transferOperations } from "./transfer.ts"
 import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
 import { type Arguments, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
-import { failureOf, inTransaction, openDatabase, SqliteFailure, whileBusy } from "./open.ts"
+import { failureOf, inTransaction, openDatabase, SqliteFailure, whileBusy, prepareAll, rowOf, rowsOf } from "./open.ts"
 import { NOW_MS } from "./schema.ts"
 
 const isMember = (endMaxMs: number | string): string =>
@@ -32,70 +32,49 @@ const isMember = (endMaxMs: number | string): string =>
 
 const expiryOf = (ttlMs: string): string => `iif(${ttlMs} = 0, 0, ${NOW_MS} + ${ttlMs})`
 
-type Statements = ReturnType<typeof prepare>
+type Statements = Record<keyof typeof SQL, StatementSync>
 
 const AGENT_COLUMNS =
   "node_id AS nodeId, name, session, region, zone, host, port, peer_host AS peerHost, peer_port AS peerPort"
 
-const prepare = (database: DatabaseSync) => {
-  const statement = (sql: string): StatementSync => database.prepare(sql)
-  return {
-    append: statement(
-      `INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry)
-       SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7
-       WHERE ?9 - ?8 + 1 = (SELECT count(*) FROM commit_log
-         WHERE shard = ?1 AND seq BETWEEN ?8 AND ?9 AND nonce IN (SELECT value FROM json_each(?10)))
-       ON CONFLICT (shard, seq) DO NOTHING`
-    ),
-    discard: statement(
-      `DELETE FROM commit_log WHERE shard = ?1 AND seq = ?2 AND nonce = ?3
-       AND ?5 - ?4 + 1 = (SELECT count(*) FROM commit_log
-         WHERE shard = ?1 AND seq BETWEEN ?4 AND ?5 AND nonce IN (SELECT value FROM json_each(?6)))`
-    ),
-    read: statement(
-      `SELECT shard, seq, epoch, nonce, prev_nonce AS prevNonce, is_kept AS isKept, entry FROM commit_log
-       WHERE shard = ? AND seq > ? ORDER BY seq LIMIT ?`
-    ),
-    now: statement(`SELECT ${NOW_MS} AS nowMs`),
-    tail: statement("SELECT seq, nonce FROM commit_log WHERE shard = ? ORDER BY seq DESC LIMIT 1"),
-    register: statement(
-      `INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at_ms)
-       VALUES ((SELECT coalesce(max(node_id), 0) + 1 FROM agents), ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ${expiryOf("?9")})
-       ON CONFLICT (name) DO UPDATE SET session = excluded.session, region = excluded.region, zone = excluded.zone,
-         host = excluded.host, port = excluded.port, peer_host = excluded.peer_host, peer_port = excluded.peer_port,
-         expires_at_ms = excluded.expires_at_ms
-       WHERE agents.session = excluded.session OR NOT ${isMember(`max(${portLimits.membershipOfNameEndMs}, 2 * ?9)`)}
-       RETURNING node_id AS nodeId`
-    ),
-    renew: statement(`UPDATE agents SET expires_at_ms = ${expiryOf("?1")} WHERE name = ?2 AND session = ?3`),
-    deregister: statement(
-      `UPDATE agents SET expires_at_ms = 0, session = '${UUID_ZERO}' WHERE name = ? AND session = ?`
-    ),
-    agentNamed: statement(`SELECT ${AGENT_COLUMNS} FROM agents WHERE name = ?`),
-    agents: statement(
-      `SELECT ${AGENT_COLUMNS} FROM agents
-       WHERE ${isMember(portLimits.membershipEndMaxMs)} ORDER BY node_id`
-    ),
-    recordMissingCopy: statement(
-      `INSERT INTO missing_copies (segment_id, bucket, object_key, is_damaged) VALUES (?, ?, ?, ?)
-       ON CONFLICT (segment_id, bucket) DO UPDATE SET is_damaged = 1 WHERE excluded.is_damaged = 1`
-    ),
-    missingCopies: statement(
-      `SELECT segment_id AS segmentId, object_key AS objectKey, bucket, is_damaged AS isDamaged FROM missing_copies
-       WHERE (segment_id, bucket) > (?, ?) ORDER BY segment_id, bucket LIMIT ?`
-    ),
-    damagedCopies: statement(
-      `SELECT segment_id AS segmentId, object_key AS objectKey, bucket, is_damaged AS isDamaged FROM missing_copies
-       WHERE segment_id = ? AND is_damaged = 1`
-    ),
-    forgetMissingCopy: statement("DELETE FROM missing_copies WHERE segment_id = ? AND bucket = ? AND is_damaged <= ?")
-  }
+const SQL = {
+  append: `INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry)
+   SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7
+   WHERE ?9 - ?8 + 1 = (SELECT count(*) FROM commit_log
+     WHERE shard = ?1 AND seq BETWEEN ?8 AND ?9 AND nonce IN (SELECT value FROM json_each(?10)))
+   ON CONFLICT (shard, seq) DO NOTHING`,
+  discard: `DELETE FROM commit_log WHERE shard = ?1 AND seq = ?2 AND nonce = ?3
+   AND ?5 - ?4 + 1 = (SELECT count(*) FROM commit_log
+     WHERE shard = ?1 AND seq BETWEEN ?4 AND ?5 AND nonce IN (SELECT value FROM json_each(?6)))`,
+  read: `SELECT shard, seq, epoch, nonce, prev_nonce AS prevNonce, is_kept AS isKept, entry FROM commit_log
+   WHERE shard = ? AND seq > ? ORDER BY seq LIMIT ?`,
+  now: `SELECT ${NOW_MS} AS nowMs`,
+  tail: "SELECT seq, nonce FROM commit_log WHERE shard = ? ORDER BY seq DESC LIMIT 1",
+  register: `INSERT INTO agents (node_id, name, session, region, zone, host, port, peer_host, peer_port, expires_at_ms)
+   VALUES ((SELECT coalesce(max(node_id), 0) + 1 FROM agents), ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ${expiryOf("?9")})
+   ON CONFLICT (name) DO UPDATE SET session = excluded.session, region = excluded.region, zone = excluded.zone,
+     host = excluded.host, port = excluded.port, peer_host = excluded.peer_host, peer_port = excluded.peer_port,
+     expires_at_ms = excluded.expires_at_ms
+   WHERE agents.session = excluded.session OR NOT ${isMember(`max(${portLimits.membershipOfNameEndMs}, 2 * ?9)`)}
+   RETURNING node_id AS nodeId`,
+  renew: `UPDATE agents SET expires_at_ms = ${expiryOf("?1")} WHERE name = ?2 AND session = ?3`,
+  deregister: `UPDATE agents SET expires_at_ms = 0, session = '${UUID_ZERO}' WHERE name = ? AND session = ?`,
+  agentNamed: `SELECT ${AGENT_COLUMNS} FROM agents WHERE name = ?`,
+  agents: `SELECT ${AGENT_COLUMNS} FROM agents
+   WHERE ${isMember(portLimits.membershipEndMaxMs)} ORDER BY node_id`,
+  recordMissingCopy: `INSERT INTO missing_copies (segment_id, bucket, object_key, is_damaged) VALUES (?, ?, ?, ?)
+   ON CONFLICT (segment_id, bucket) DO UPDATE SET is_damaged = 1 WHERE excluded.is_damaged = 1`,
+  missingCopies: `SELECT segment_id AS segmentId, object_key AS objectKey, bucket, is_damaged AS isDamaged FROM missing_copies
+   WHERE (segment_id, bucket) > (?, ?) ORDER BY segment_id, bucket LIMIT ?`,
+  damagedCopies: `SELECT segment_id AS segmentId, object_key AS objectKey, bucket, is_damaged AS isDamaged FROM missing_copies
+   WHERE segment_id = ? AND is_damaged = 1`,
+  forgetMissingCopy: "DELETE FROM missing_copies WHERE segment_id = ? AND bucket = ? AND is_damaged <= ?"
 }
 
 const makeOperations = (
   database: DatabaseSync,
-  statements: Statements,
-  history = historyOperations(database, prepareHistory(database))
+  statements = prepareAll(database, SQL),
+  history = historyOperations(database)
 ): Operations => ({
   ...history,
   ...transferOperations(database, history.noteProgress),
@@ -116,10 +95,7 @@ const makeOperations = (
   confirm: () => undefined,
   verifyPrimary: () => undefined,
   serverId: () => "",
-  tail: (shard) => {
-    const row = statements.tail.get(shard) as unknown as LogTail | undefined
-    return row === undefined ? { seq: 0, nonce: UUID_ZERO } : { seq: row.seq, nonce: row.nonce }
-  },
+  tail: (shard) => rowOf(statements.tail.get(shard)) ?? { seq: 0, nonce: UUID_ZERO },
   now: () => Number(statements.now.get()!["nowMs"]),
   register: (agent, ttlMs) => {
     const { name, session, region, zone, host, port, peerHost, peerPort } = agent
@@ -132,11 +108,8 @@ const makeOperations = (
   deregister: (agent) => {
     statements.deregister.run(agent.name, agent.session)
   },
-  agentNamed: (name) => {
-    const row = statements.agentNamed.get(name)
-    return row === undefined ? undefined : ({ ...row } as unknown as AgentRecord)
-  },
-  agents: () => statements.agents.all().map((row) => ({ ...row })) as unknown as Array<AgentRecord>,
+  agentNamed: (name) => rowOf(statements.agentNamed.get(name)),
+  agents: () => rowsOf(statements.agents.all()),
   recordMissingCopies: (copies) =>
     inTransaction(database, () => {
       for (const { segmentId, bucket, objectKey, isDamaged } of copies) {
@@ -201,18 +174,12 @@ const executeAll = (
 /**
  * Returns the large buffers in the responses. Nothing else uses them, so they can be transferred to the agent's thread.
  */
-const transferablesOf = (responses: ReadonlyArray<Response>): Array<ArrayBuffer> => {
-  const buffers: Array<ArrayBuffer> = []
-  for (const response of responses) {
-    const value = "value" in response ? response.value : undefined
-    if (typeof value !== "object" || value === null) continue
-    for (const part of Array.isArray(value) ? (value as ReadonlyArray<object>).flat() : [value]) {
-      const bytes = largeBytesOf(part)
-      if (bytes !== undefined) buffers.push(bytes.buffer as ArrayBuffer)
-    }
-  }
-  return buffers
-}
+const transferablesOf = (responses: ReadonlyArray<Response>): Array<ArrayBuffer> =>
+  responses
+    .flatMap((response) =>
+      "value" in response && typeof response.value === "object" ? [response.value ?? []].flat(2) : []
+    )
+    .flatMap((part) => (largeBytesOf(part)?.buffer as ArrayBuffer | undefined) ?? [])
 
 /** Returns the bytes of a log row, an index page, a segment list or a checkpoint chunk. */
 const largeBytesOf = (part: object): Uint8Array | undefined =>
@@ -239,7 +206,7 @@ const serve = (): void => {
     const before = readIdentityBeforeOpening(options)
     warnings = requireSafeHost(options.file)
     database = openDatabase(options)
-    operations = whileBusy(() => makeOperations(database, prepare(database)))
+    operations = whileBusy(() => makeOperations(database))
     file = new OpenedFile(options.file, before)
   } catch (error) {
     post({ failed: failureOf(error, "read") })

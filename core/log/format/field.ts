@@ -120,12 +120,7 @@ export const record = <Value extends object>(fields: {
   }
 }
 
-export const indexIn = (dictionary: Dictionary, word: string): number => {
-  const known = dictionary.get(word)
-  if (known !== undefined) return known
-  dictionary.set(word, dictionary.size)
-  return dictionary.size - 1
-}
+export const indexIn = (dictionary: Dictionary, word: string): number => dictionary.getOrInsert(word, dictionary.size)
 
 export const readRef = (reader: EntryReader, words: ReadonlyArray<string>, name: string): string => {
   const index = reader.varint(name)

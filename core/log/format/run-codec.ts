@@ -188,10 +188,7 @@ export class RunReader {
   private buckets(): ReadonlyArray<string> {
     const buckets = this.reader.list("acked buckets", 1, () => this.name("acked bucket"))
     const key = JSON.stringify(buckets)
-    const known = this.bucketLists.get(key)
-    if (known !== undefined) return known
-    this.bucketLists.set(key, buckets)
-    return buckets
+    return this.bucketLists.getOrInsert(key, buckets)
   }
 
   private name(field: string): string {

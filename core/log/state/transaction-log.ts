@@ -15,6 +15,7 @@
  */
 import { logLimits } from "../limits.ts"
 import { type TransactionStep } from "#core/segment/run-summary.ts"
+import { countWhile } from "#core/model/collections/sorted-values.ts"
 
 export interface AbortedTransaction {
   readonly producerId: number
@@ -50,13 +51,7 @@ export class AbortList {
 
   /** Returns the number of transactions whose markers are below the offset. */
   countBefore(offset: number): number {
-    let low = 0
-    for (let high = this.#transactions.length; low < high;) {
-      const middle = (low + high) >>> 1
-      if (this.#transactions[middle]!.lastOffset < offset) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.#transactions, ({ lastOffset }) => lastOffset < offset)
   }
 
   /** Returns the transactions that overlap the span. */

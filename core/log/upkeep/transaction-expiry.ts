@@ -220,9 +220,7 @@ function* findSuperseded(producers: Producers): Generator<void, Producers> {
     const name = ID_IN_SERIES.exec(producer.transactionalId)?.[1]
     if (name === undefined) continue
     const key = `${producer.owner}/${name}`
-    const series = bySeries.get(key)
-    if (series === undefined) bySeries.set(key, [producer])
-    else series.push(producer)
+    bySeries.getOrInsert(key, []).push(producer)
   }
   return [...bySeries.values()].flatMap((series) => {
     const committed = series.filter(({ lastOutcome }) => lastOutcome === "committed")

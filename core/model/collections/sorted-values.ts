@@ -42,7 +42,7 @@ export class SortedValues<Value> {
     const values: Array<ReadonlyArray<Value>> = []
     let copied = 0
     for (const key of [...this.#pending.keys()].sort()) {
-      const at = this.#indexOf(key, copied)
+      const at = countWhile(this.#keys, (known) => known < key, copied)
       const value = this.#pending.get(key)
       keys.push(this.#keys.slice(copied, at), value === undefined ? [] : [key])
       values.push(this.#values.slice(copied, at), value === undefined ? [] : [value])
@@ -53,15 +53,18 @@ export class SortedValues<Value> {
     this.#values = ([] as Array<Value>).concat(...values, this.#values.slice(copied))
     this.#pending.clear()
   }
+}
 
-  /** Returns the index at which the key is, or would be inserted. That index must not be below `from`. */
-  #indexOf(key: string, from: number): number {
-    let low = from
-    for (let high = this.#keys.length; low < high;) {
-      const middle = (low + high) >>> 1
-      if (this.#keys[middle]! < key) low = middle + 1
-      else high = middle
-    }
-    return low
+/**
+ * Counts the leading items that satisfy the condition, by binary search. No later item may satisfy it. The first `from`
+ * items are known to do so.
+ */
+export const countWhile = <Item>(items: ReadonlyArray<Item>, condition: (item: Item) => boolean, from = 0): number => {
+  let low = from
+  for (let high = items.length; low < high;) {
+    const middle = (low + high) >>> 1
+    if (condition(items[middle]!)) low = middle + 1
+    else high = middle
   }
+  return low
 }

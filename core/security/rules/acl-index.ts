@@ -60,8 +60,7 @@ export class AclIndex {
     if (typeof acl === "string" || this.#byKey.has(key)) return
     const rule = { acl, host: canonicalHost(acl.host), operations: operationsOf(acl) }
     const byName = this.#byType.get(acl.resourceType)![acl.patternType]
-    const rules: Rules = byName.get(acl.resourceName) ?? new Map()
-    byName.set(acl.resourceName, rules)
+    const rules: Rules = byName.getOrInsert(acl.resourceName, new Map())
     for (const each of [rules, this.#byPrincipal])
       each.set(acl.principal, (each.get(acl.principal) ?? new Set<Rule>()).add(rule))
     this.#byKey.set(key, rule)

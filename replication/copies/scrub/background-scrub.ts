@@ -510,9 +510,7 @@ const makeScrubber = (scrub: BackgroundScrub, worker: Worker, set: TopologyBucke
 
 const gather = ({ findings }: Worker, finding: ScrubFinding): void => {
   const kind = finding.outcome?.kind === "no-copy" ? "lost" : finding.kind
-  const seen = findings.get(kind)
-  if (seen === undefined) findings.set(kind, { count: 1, first: finding })
-  else seen.count++
+  findings.getOrInsert(kind, { count: 0, first: finding }).count++
 }
 
 const logFindings = Effect.fnUntraced(function* ({ bucket, findings }: Worker): Effect.fn.Return<void> {

@@ -10,6 +10,7 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
+import { countWhile } from "#core/model/collections/sorted-values.ts"
 
 export interface CommittedOffset {
   readonly offset: number
@@ -216,14 +217,7 @@ export class OffsetTable implements GroupOffsets {
 
   /** Returns the index at which the topic is, or would be inserted. */
   private topicIndexOf(topicId: Uuid): number {
-    let low = 0
-    let high = this.list.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.list[middle]!.topicId < topicId) low = middle + 1
-      else high = middle
-    }
-    return low
+    return countWhile(this.list, (topic) => topic.topicId < topicId)
   }
 }
 

@@ -119,8 +119,7 @@ export const runsOfRewrite = (rewrite: OpenRewrite): ReadonlyMap<string, Readonl
     for (const [index, piece] of rewrite.plan.outputs[output]!.pieces.entries()) {
       const { baseOffset, nextOffset } = piece
       const written = rewrite.written[output]!.runs[index]!
-      const ofPartition = runs.get(partitionKeyOf(piece)) ?? []
-      runs.set(partitionKeyOf(piece), ofPartition)
+      const ofPartition = runs.getOrInsert(partitionKeyOf(piece), [])
       const place = { segment, byteOffset, baseOffset, nextOffset }
       ofPartition.push({ ...written, ...place, timestampType: "create", excluded: [], isCopied: true })
       byteOffset += written.byteLength

@@ -80,11 +80,9 @@ export class OpenTransaction {
 
   /** Returns the partitions by topic, in the order in which they were added. Their topics may have been deleted. */
   partitions(): ReadonlyArray<TopicPartition> {
-    const all: Array<TopicPartition> = []
-    for (const [topicId, partitions] of this.partitionsByTopic) {
-      for (const partition of partitions) all.push({ topicId, partition })
-    }
-    return all
+    return [...this.partitionsByTopic].flatMap(([topicId, all]) =>
+      Array.from(all, (partition) => ({ topicId, partition }))
+    )
   }
 
   groupIds(): Iterable<string> {
