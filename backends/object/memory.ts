@@ -67,7 +67,7 @@ const listObjects = (
   objects: ReadonlyMap<string, Buffer>,
   { prefix, after, limit }: ListRequest
 ): ReadonlyArray<ObjectHead> => {
-  const keys = [...objects.keys().filter((key) => key.startsWith(prefix) && (after === undefined || key > after))]
+  const keys = [...objects.keys()].filter((key) => key.startsWith(prefix) && (after === undefined || key > after))
   // Keys are ASCII, so string order is the same as byte order.
   keys.sort()
   return keys.slice(0, limit).map((key) => ({ key, objectBytes: objects.get(key)!.length }))

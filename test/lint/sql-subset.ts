@@ -93,14 +93,27 @@ const sharedSql = (): ReadonlySet<string> => {
 
 const folder = new URL("../../backends/metadata/postgres/", import.meta.url)
 
+/** Captures the text of a statement, or its name if a constant has the text. */
+const DEFINITION = /\b(?:read|write|session|change)\(\s*(?:"([^"]+)"|`([^`]+)`|\w+,\s*"([^"]+)")/g
+
+/** Matches the SQL that the text of a template can produce. */
+const patternOf = (text: string): RegExp => {
+  const parts = text
+    .trim()
+    .replaceAll(/\s*\n\s*/g, " ")
+    .split(/\$\{[^}]*(?:\}|$)/)
+  return new RegExp(`^${parts.map((part) => RegExp.escape(part)).join(".*")}$`)
+}
+
 /** Finds statements in the adapter's source that the catalog lacks, and files that call the driver directly. */
 export const unlisted = (): ReadonlyArray<string> => {
-  const listed = new Set([...statementsFor("postgres"), ...statementsFor("cockroachdb")].map(({ name }) => name))
+  const listed = [...statementsFor("postgres"), ...statementsFor("cockroachdb")]
+  const isListed = (text: string): boolean => listed.some(({ name, sql }) => name === text || patternOf(text).test(sql))
   return readdirSync(folder).flatMap((name) => {
     const source = readFileSync(new URL(name, folder), "utf8")
-    const made = [...source.matchAll(/\b(?:read|write|session|change)\(\s*"([^"]+)"/g)].map((match) => match[1] ?? "")
+    const made = [...source.matchAll(DEFINITION)].map((match) => match.slice(1).find(Boolean) ?? "")
     const sent = name === "connection.ts" || !source.includes(".query(") ? [] : [`${name} calls the driver itself`]
-    return [...made.filter((statement) => !listed.has(statement)).map((statement) => `${name}: ${statement}`), ...sent]
+    return [...made.filter((statement) => !isListed(statement)).map((statement) => `${name}: ${statement}`), ...sent]
   })
 }
 

@@ -39,7 +39,7 @@ export const makeObserver = ({ coverage, model, plan }: Swarm): ((effect: LogEff
       case "runs-inlined":
         return observe("transactions", effect.runs)
       case "offsets-committed":
-        return observe("meridian_groups", effect.offsets)
+        return observe("groups", effect.offsets)
       case "feed-advanced":
         return observe("reverse", effect.updates)
       case "partitions-created":
