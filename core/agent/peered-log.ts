@@ -3,7 +3,6 @@ import { Effect, Layer } from "effect"
 import { type Handler, makeHandlerLookup } from "#core/server/cluster-commands.ts"
 import { groupApis } from "./groups/group-apis.ts"
 import { type Settings } from "#core/config/settings.ts"
-import { coordinatorSettingsOf } from "#core/groups/coordinator/coordinator-settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { LogPeers } from "#core/log/log-peers.ts"
@@ -97,7 +96,7 @@ export const layer = (
   )
   const coordinator = Layer.unwrap(
     Effect.map(Authorization, ({ authorizer }) =>
-      GroupCoordinator.layer({ settings: coordinatorSettingsOf(options.settings), apis: groupApis, authorizer })
+      GroupCoordinator.layer({ settings: options.settings, apis: groupApis, authorizer })
     )
   ).pipe(Layer.provide(coordinatorPeersLayer({ shard })))
   return listening.pipe(

@@ -8,6 +8,8 @@
  */
 import { limits } from "#core/model/limits.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
+import { CLIENT_LIMIT_CONFIGS, clientLimitsProblem } from "./client-limits.ts"
+import { type GroupConfig } from "./group-config.ts"
 import { INLINE_CLUSTER_CONFIGS } from "./inline-config.ts"
 import { DEFAULT_PLACEMENT_DEFINITION } from "./placement-config.ts"
 import { TRANSACTION_CONFIGS } from "./transaction-configs.ts"
@@ -16,8 +18,8 @@ import { CONNECTION_CONFIGS, connectionConfigsProblem } from "./connection-limit
 import { KEPT_BROKER_CONFIGS, LISTENER_CONFIGS } from "./kept-broker-configs.ts"
 import { configLimits } from "./limits.ts"
 import { PRINCIPAL_CONFIGS } from "./principal-limits.ts"
-import { type Setting } from "./setting.ts"
-import { type Settings, settingByName, settingsTable } from "./settings.ts"
+import { configTypeOf } from "./setting.ts"
+import { defaultSettings, type Settings, settingByName, settingsTable } from "./settings.ts"
 import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "./topic-config.ts"
 
 /**
@@ -108,12 +110,26 @@ export const brokerSynonyms = (
 }
 
 /**
+ * Returns the fallback values of a group config, in order of precedence. Configs of a single agent are ignored, because
+ * any agent may become the coordinator.
+ */
+export const groupSynonyms = (
+  { name, brokerName = name, defaultValue }: GroupConfig,
+  { cluster }: DynamicConfigs,
+  settings: Settings
+): ReadonlyArray<ConfigSynonym> =>
+  dynamicConfigByName.has(brokerName)
+    ? brokerSynonyms(brokerName, { cluster, broker: new Map() }, settings)
+    : [{ name: brokerName, value: defaultValue, source: "default" }]
+
+/**
  * Validates all dynamic configs of one broker or of the cluster, in the same order as Kafka. Unlike Kafka, it rejects
  * unknown names, because there are no plugins that could use them.
  */
 export const brokerConfigsProblem = (
   configs: ReadonlyMap<string, string>,
-  scope: "cluster" | "broker"
+  scope: "cluster" | "broker",
+  settings: Settings = defaultSettings
 ): string | undefined => {
   const names = [...configs.keys()]
   const refuse = (problem: string, isRefused: (name: string) => boolean): string | undefined => {
@@ -133,7 +149,7 @@ export const brokerConfigsProblem = (
     const problem = configProblem({ defaultValue: "", ...dynamicConfigByName.get(name)! }, value)
     if (problem !== undefined) return problem
   }
-  const together = connectionConfigsProblem(configs)
+  const together = connectionConfigsProblem(configs) ?? clientLimitsProblem(configs, settings)
   if (together !== undefined) return together
   return (
     refuse(
@@ -181,6 +197,7 @@ export const DYNAMIC_CONFIGS: ReadonlyArray<DynamicConfig> = [
     check: atLeast(0),
     doc: "The default for the group config consumer.assignment.interval.ms."
   },
+  ...CLIENT_LIMIT_CONFIGS,
   ...CONNECTION_CONFIGS,
   ...PRINCIPAL_CONFIGS,
   ...TRANSACTION_CONFIGS,
@@ -245,7 +262,6 @@ const agentConfigs = (facts: BrokerFacts): ReadonlyArray<BrokerConfig> => {
       "static",
       "The replication factor that topics report."
     ),
-    fixed("delete.topic.enable", "true", "boolean", "default", "Topics can be deleted."),
     facts.settings.aclMode === "off"
       ? fixed("authorizer.class.name", "", "string", "default", "ACLs are not enforced.")
       : fixed(
@@ -268,16 +284,11 @@ const agentConfigs = (facts: BrokerFacts): ReadonlyArray<BrokerConfig> => {
 const settingConfigs = (settings: Settings): ReadonlyArray<BrokerConfig> =>
   settingsTable.map((setting) => ({
     name: setting.name,
-    type: typeOf(setting),
+    type: configTypeOf(setting),
     doc: setting.doc,
     isReadOnly: true,
     synonyms: settingSynonyms(setting.name, settings)!
   }))
-
-const typeOf = (setting: Setting): ConfigType => {
-  if (setting.type === "integer") return setting.unit === "count" ? "int" : "long"
-  return setting.type === "choice" || setting.type === "text" ? "string" : setting.type
-}
 
 const fixed = (
   name: string,

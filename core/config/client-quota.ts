@@ -12,19 +12,12 @@ type QuotaEntityType = "client-id" | "ip" | "user"
 /** Maps each entity type to a name. The name null is the default entity. */
 export type QuotaEntity = ReadonlyMap<string, string | null>
 
-export type QuotaKey =
-  | "connection_creation_rate"
-  | "consumer_byte_rate"
-  | "controller_mutation_rate"
-  | "producer_byte_rate"
-  | "request_percentage"
-
-/** The other quotas are only stored. */
-export const ENFORCED_QUOTA_KEYS: ReadonlySet<string> = new Set<QuotaKey>([
-  "consumer_byte_rate",
-  "producer_byte_rate",
-  "request_percentage"
-])
+/** The key of each quota that agents enforce. The other quotas are only stored. */
+export const ENFORCED_QUOTAS = {
+  produce: "producer_byte_rate",
+  fetch: "consumer_byte_rate",
+  request: "request_percentage"
+} as const
 
 /** The config of an entity that holds the name of the mirror that has copied its quotas. */
 export const QUOTA_OWNER = "mirror"

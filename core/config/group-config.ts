@@ -1,35 +1,40 @@
 /**
- * All group configs of Kafka 4.3 [pure].
+ * All group configs of Kafka 4.3, and the broker configs that provide their defaults and limits [pure].
  *
  * The configs of streams groups are only stored (docs/reference/kafka-compatibility.md).
  */
 import {
-  brokerSynonyms,
-  type ConfigSynonym,
-  type DynamicConfigs,
-  dynamicConfigByName,
-  settingSynonyms
-} from "./broker-config.ts"
-import { atLeast, type Check, type ConfigDefinition, configProblem, invalid, oneOf } from "./config-definition.ts"
-import { type Settings } from "./settings.ts"
+  atLeast,
+  between,
+  type Check,
+  type ConfigDefinition,
+  configProblem,
+  type DynamicConfig,
+  invalid,
+  oneOf,
+  shownValue
+} from "./config-definition.ts"
 
-interface GroupConfig extends ConfigDefinition {
+type Configs = ReadonlyMap<string, string>
+
+export interface GroupConfig extends ConfigDefinition {
   /** The broker config that provides the default, if there is one. */
   readonly brokerName?: string
+  /** The defaults of the broker configs that limit the value. */
   readonly min?: number
   readonly max?: number
+  /** The highest value that Kafka accepts for those broker configs. */
+  readonly ceiling?: number
   /** The broker config that provides the maximum, if its name does not follow the usual pattern. */
   readonly maxName?: string
-  /** The interval or timeout of a consumer group that this config sets. */
-  readonly time?: ConsumerGroupTime
   /** The config is stored and returned, but has no effect. docs/reference/kafka-compatibility.md explains why. */
   readonly isWithoutEffect?: true
 }
 
-type ConsumerGroupTime = "assignmentIntervalMs" | "heartbeatIntervalMs" | "sessionTimeoutMs"
+const NONE: Configs = new Map()
 
-/** Validates all configs of a group. */
-export const groupConfigsProblem = (configs: ReadonlyMap<string, string>): string | undefined => {
+/** Validates all configs of a group. `cluster` holds the cluster-wide dynamic broker configs, here and below. */
+export const groupConfigsProblem = (configs: Configs, cluster: Configs = NONE): string | undefined => {
   for (const name of configs.keys()) {
     if (!groupConfigByName.has(name)) return `Unknown group config name: ${name}`
   }
@@ -37,71 +42,59 @@ export const groupConfigsProblem = (configs: ReadonlyMap<string, string>): strin
     const problem = configProblem(groupConfigByName.get(name)!, value)
     if (problem !== undefined) return problem
   }
-  return findLimitProblem(configs) ?? timeoutProblem(configs)
+  const [exceeded] = GROUP_CONFIGS.flatMap(({ name }) =>
+    configs.has(name) ? (exceededLimitOf(name, configs.get(name)!, cluster) ?? []) : []
+  )
+  const [timeout] = ["consumer", "share", "streams"]
+    .filter((kind) => configs.has(`${kind}.session.timeout.ms`) || configs.has(`${kind}.heartbeat.interval.ms`))
+    .flatMap((kind) => timeoutProblem(configs, cluster, kind) ?? [])
+  return exceeded?.problem ?? timeout
 }
 
-/**
- * Returns the fallback values of a group config, in order of precedence. Configs of a single agent are ignored, because
- * any agent may become the coordinator.
- */
-export const groupSynonyms = (
-  { name, brokerName = name, defaultValue }: GroupConfig,
-  { cluster }: DynamicConfigs,
-  settings: Settings
-): ReadonlyArray<ConfigSynonym> =>
-  dynamicConfigByName.has(brokerName)
-    ? brokerSynonyms(brokerName, { cluster, broker: new Map() }, settings)
-    : (settingSynonyms(brokerName, settings) ?? [{ name: brokerName, value: defaultValue, source: "default" }])
-
-/** Returns the intervals and timeouts that the group's own configs set, falling back to the cluster's configs. */
-export const consumerGroupTimes = (
-  own: ReadonlyMap<string, string>,
-  cluster: ReadonlyMap<string, string>
-): { readonly [Time in ConsumerGroupTime]?: number } => {
-  const times: { [Time in ConsumerGroupTime]?: number } = {}
-  for (const { name, brokerName = name, time } of CONSUMER_GROUP_CONFIGS) {
-    const value = own.get(name) ?? cluster.get(brokerName)
-    if (value !== undefined) times[time!] = Number(value)
-  }
-  return times
+/** Returns the value for a group that does not set this config. It ignores the agents' `group.consumer.*` settings. */
+export const groupDefaultOf = (name: string, cluster: Configs): string => {
+  const { type, brokerName = name, defaultValue } = groupConfigByName.get(name)!
+  return shownValue(type, cluster.get(brokerName) ?? defaultValue)
 }
 
-/**
- * Checks the minimum and maximum of each config. In Kafka these limits are broker settings, and the error messages use
- * the names of those settings. In Meridian the limits are fixed at Kafka's defaults, so the messages add the range.
- */
-const findLimitProblem = (configs: ReadonlyMap<string, string>): string | undefined =>
-  GROUP_CONFIGS.values()
-    .map(({ name }) => exceededLimitOf(name, String(valueOf(configs, name)), new Map()))
-    .find((exceeded) => exceeded !== undefined)?.problem
+type End = "min" | "max"
 
-/** Returns the broker config that does not allow this value of a group config, if there is one. */
+const limitNameOf = ({ name, maxName }: GroupConfig, end: End): string =>
+  (end === "max" ? maxName : undefined) ?? `group.${name.replace(".", `.${end}.`)}`
+
+/** Returns the lowest or the highest value to which a group's config can be set. */
+export const groupLimitOf = (name: string, end: End, cluster: Configs): number => {
+  const config = groupConfigByName.get(name)!
+  return Number(cluster.get(limitNameOf(config, end)) ?? config[end] ?? (end === "min" ? 0 : Infinity))
+}
+
+/** Returns the broker config that does not allow this value of a group config. The message is Kafka's, plus the range. */
 export const exceededLimitOf = (
   name: string,
   value: string,
-  _cluster: ReadonlyMap<string, string>
+  cluster: Configs
 ): { readonly name: string; readonly problem: string } | undefined => {
-  const { min = 0, max = Infinity, maxName } = groupConfigByName.get(name)!
-  const [kind, ...rest] = name.split(".")
-  const nameOf = (end: "min" | "max"): string => ["group", kind, end, ...rest].join(".")
-  const exceeded = (limit: string, relation: string) => ({
-    name: limit,
-    problem: `${name} must be ${relation} than or equal to ${limit}. The allowed range is ${min} to ${max}.`
-  })
-  if (Number(value) < min) return exceeded(nameOf("min"), "greater")
-  return Number(value) > max ? exceeded(maxName ?? nameOf("max"), "less") : undefined
+  const [min, max] = [groupLimitOf(name, "min", cluster), groupLimitOf(name, "max", cluster)]
+  if (!(Number(value) < min || Number(value) > max)) return undefined
+  const [end, relation] = Number(value) < min ? (["min", "greater"] as const) : (["max", "less"] as const)
+  const limit = limitNameOf(groupConfigByName.get(name)!, end)
+  const problem = `${name} must be ${relation} than or equal to ${limit}. The allowed range is ${min} to ${max}.`
+  return { name: limit, problem }
 }
 
-const timeoutProblem = (configs: ReadonlyMap<string, string>): string | undefined => {
-  for (const kind of ["consumer", "share", "streams"]) {
-    const [session, heartbeat] = [`${kind}.session.timeout.ms`, `${kind}.heartbeat.interval.ms`]
-    if (valueOf(configs, session) <= valueOf(configs, heartbeat)) return `${session} must be greater than ${heartbeat}`
-  }
-  return undefined
+const timeoutProblem = (configs: Configs, cluster: Configs, kind: string): string | undefined => {
+  const valueOf = (name: string): number => Number(configs.get(name) ?? groupDefaultOf(name, cluster))
+  const [session, heartbeat] = [`${kind}.session.timeout.ms`, `${kind}.heartbeat.interval.ms`]
+  return valueOf(session) <= valueOf(heartbeat) ? `${session} must be greater than ${heartbeat}` : undefined
 }
 
-const valueOf = (configs: ReadonlyMap<string, string>, name: string): number =>
-  Number(configs.get(name) ?? groupConfigByName.get(name)!.defaultValue)
+/** Validates the defaults and limits together. Unlike in Kafka, a default may be outside the limits. */
+export const groupDefaultsProblem = (cluster: Configs): string | undefined => {
+  const empty = LIMITED.find(({ name }) => groupLimitOf(name, "min", cluster) > groupLimitOf(name, "max", cluster))
+  return empty === undefined
+    ? timeoutProblem(NONE, cluster, "share")?.replaceAll("share.", "group.share.")
+    : `${limitNameOf(empty, "max")} must be greater than or equal to ${limitNameOf(empty, "min")}`
+}
 
 const offsetReset: Check = (parsed, name) => {
   const isKnown =
@@ -117,7 +110,6 @@ const ALL_ASSIGNED = "Has no effect, because every member of a share group is as
 const TIMES: ReadonlyArray<Omit<GroupConfig, "type">> = [
   {
     name: "assignment.interval.ms",
-    time: "assignmentIntervalMs",
     defaultValue: "1000",
     check: atLeast(0),
     max: 15_000,
@@ -125,7 +117,6 @@ const TIMES: ReadonlyArray<Omit<GroupConfig, "type">> = [
   },
   {
     name: "heartbeat.interval.ms",
-    time: "heartbeatIntervalMs",
     defaultValue: "5000",
     check: atLeast(1),
     min: 5_000,
@@ -134,7 +125,6 @@ const TIMES: ReadonlyArray<Omit<GroupConfig, "type">> = [
   },
   {
     name: "session.timeout.ms",
-    time: "sessionTimeoutMs",
     defaultValue: "45000",
     check: atLeast(1),
     min: 45_000,
@@ -144,14 +134,13 @@ const TIMES: ReadonlyArray<Omit<GroupConfig, "type">> = [
 ]
 
 const timeouts = (kind: "consumer" | "share" | "streams"): ReadonlyArray<GroupConfig> =>
-  TIMES.map(({ name, time, ...config }) => ({
+  TIMES.map(({ name, ...config }) => ({
     ...config,
     name: `${kind}.${name}`,
     type: "int",
     brokerName: `group.${kind}.${name}`,
-    ...(kind === "consumer" && { time: time! }),
     ...(kind === "streams" && { isWithoutEffect: true, doc: LATER }),
-    ...(kind === "share" && time === "assignmentIntervalMs" && { isWithoutEffect: true, doc: ALL_ASSIGNED })
+    ...(kind === "share" && name === "assignment.interval.ms" && { isWithoutEffect: true, doc: ALL_ASSIGNED })
   }))
 
 const later = (
@@ -177,6 +166,7 @@ const SHARE_CONFIGS: ReadonlyArray<GroupConfig> = [
     check: atLeast(2),
     min: 2,
     max: 10,
+    ceiling: 25,
     doc: "A record is discarded after this many deliveries."
   },
   {
@@ -194,6 +184,7 @@ const SHARE_CONFIGS: ReadonlyArray<GroupConfig> = [
     check: atLeast(100),
     min: 100,
     max: 4_000,
+    ceiling: 10_000,
     doc: "The most records of one partition that are locked or wait for another delivery."
   },
   {
@@ -204,6 +195,7 @@ const SHARE_CONFIGS: ReadonlyArray<GroupConfig> = [
     check: atLeast(1_000),
     min: 15_000,
     max: 60_000,
+    ceiling: 3_600_000,
     doc: "A record is delivered again if its consumer does not acknowledge it within this time."
   },
   {
@@ -232,8 +224,25 @@ export const GROUP_CONFIGS: ReadonlyArray<GroupConfig> = [
   })
 ].toSorted((left, right) => (left.name < right.name ? -1 : 1))
 
-const CONSUMER_GROUP_CONFIGS = GROUP_CONFIGS.filter(({ time }) => time !== undefined)
-
 export const groupConfigByName: ReadonlyMap<string, GroupConfig> = new Map(
   GROUP_CONFIGS.map((config) => [config.name, config])
 )
+
+const LIMITED = GROUP_CONFIGS.filter(({ name, max }) => max !== undefined && !name.startsWith("streams."))
+
+/** The defaults of consumer groups are missing here, because they are settings. */
+export const GROUP_BROKER_CONFIGS: ReadonlyArray<DynamicConfig> = LIMITED.flatMap((config) => {
+  const define = (name: string, defaultValue: number | string, role: string): DynamicConfig => ({
+    name,
+    type: "int",
+    defaultValue: String(defaultValue),
+    check: (parsed) => config.check!(parsed, name) ?? between(0, config.ceiling ?? Infinity)(parsed, name),
+    doc: `The ${role} of the group config ${config.name}.`
+  })
+  const hasDefault = config.name.startsWith("share.") && config.isWithoutEffect !== true
+  return [
+    define(limitNameOf(config, "min"), config.min ?? 0, "minimum"),
+    define(limitNameOf(config, "max"), config.max!, "maximum"),
+    ...(hasDefault ? [define(config.brokerName!, config.defaultValue, "default")] : [])
+  ]
+})

@@ -49,6 +49,10 @@ export const configLimits = {
   /** Kafka's `transaction.max.timeout.ms` and `transactional.id.expiration.ms`. */
   transactionMaxTimeoutMs: 900_000,
   transactionalIdExpirationMs: 7 * 86_400_000,
+  /** The default of `group.share.max.size`, which is also the highest value that Kafka accepts. */
+  shareMembersMax: 1_000,
+  /** Kafka's `group.share.max.share.sessions`. */
+  shareSessionsMax: 2_000,
   /** A membership expires after this time. The agent renews it three times within this period. */
   membershipTtlMs: 3_000
 } as const

@@ -4,7 +4,7 @@
  * A value is a YAML or JSON scalar, or a string from the environment or a flag. A number may therefore also be a string
  * of digits.
  */
-import { listItems } from "./config-definition.ts"
+import { type ConfigType, listItems } from "./config-definition.ts"
 import { showValue } from "./problem.ts"
 
 interface Described {
@@ -79,6 +79,12 @@ export const list = <const Word extends string>(setting: Without<ListSetting<Wor
   type: "list",
   ...setting
 })
+
+/** Returns the type that DescribeConfigs reports. */
+export const configTypeOf = (setting: Setting): ConfigType => {
+  if (setting.type === "integer") return setting.unit === "count" ? "int" : "long"
+  return setting.type === "choice" || setting.type === "text" ? "string" : setting.type
+}
 
 type Parsed = { readonly value: unknown } | { readonly problem: string }
 

@@ -1,11 +1,13 @@
 /** Reads the configs of a share group [pure]. group-config.ts defines them, and the log stores only valid values. */
 import { memoized } from "#core/model/collections/memoized.ts"
-import { groupConfigByName } from "./group-config.ts"
+import { groupDefaultOf, groupLimitOf } from "./group-config.ts"
 
 export interface ShareGroupConfig {
   readonly sessionTimeoutMs: number
   readonly heartbeatIntervalMs: number
   readonly lockMs: number
+  /** The longest lock that the group can have had, unless the cluster's maximum was lowered. */
+  readonly lockMsMax: number
   readonly deliveryLimit: number
   /** The most records of a partition that may be locked or waiting for another delivery. */
   readonly pendingMax: number
@@ -16,26 +18,30 @@ export interface ShareGroupConfig {
 
 type Configs = ReadonlyMap<string, string>
 
-export const shareGroupConfigOf = (
-  state: { readonly configsOf: (resource: { readonly type: "group"; readonly name: string }) => Configs },
-  name: string
-): ShareGroupConfig => parseConfigs(state.configsOf({ type: "group", name }))
+const LOCK = "share.record.lock.duration.ms"
 
-const parseConfigs = memoized((configs: Configs): ShareGroupConfig => {
-  const valueOf = (name: string): string =>
-    (configs.get(name) ?? groupConfigByName.get(name)!.defaultValue!).trim().toLowerCase()
+export const shareGroupConfigOf = (
+  state: { readonly configsOf: (resource: { readonly type: "group" | "broker"; readonly name: string }) => Configs },
+  name: string
+): ShareGroupConfig => cached(state.configsOf({ type: "broker", name: "" }))(state.configsOf({ type: "group", name }))
+
+const cached = memoized((cluster: Configs) => memoized((configs: Configs) => parseConfigs(configs, cluster)))
+
+const parseConfigs = (configs: Configs, cluster: Configs): ShareGroupConfig => {
+  const valueOf = (name: string): string => (configs.get(name) ?? groupDefaultOf(name, cluster)).trim().toLowerCase()
   const reset = valueOf("share.auto.offset.reset")
   return {
     sessionTimeoutMs: Number(valueOf("share.session.timeout.ms")),
     heartbeatIntervalMs: Number(valueOf("share.heartbeat.interval.ms")),
-    lockMs: Number(valueOf("share.record.lock.duration.ms")),
+    lockMs: Number(valueOf(LOCK)),
+    lockMsMax: Math.max(Number(valueOf(LOCK)), groupLimitOf(LOCK, "max", cluster)),
     deliveryLimit: Number(valueOf("share.delivery.count.limit")),
     pendingMax: Number(valueOf("share.partition.max.record.locks")),
     isCommittedOnly: valueOf("share.isolation.level") === "read_committed",
     allowsRenewal: valueOf("share.renew.acknowledge.enable") === "true",
     offsetReset: reset === "earliest" || reset === "latest" ? reset : { ageMs: durationMsOf(reset) }
   }
-})
+}
 
 const UNIT_MS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 }
 

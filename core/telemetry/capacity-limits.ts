@@ -219,7 +219,7 @@ const TABLE = {
   share_sessions: {
     scope: "agent",
     title: "an agent's share sessions",
-    fix: "add agents to the region, or run fewer share consumers"
+    fix: "add agents to the region, run fewer share consumers, or raise group.share.max.share.sessions"
   },
   producers: {
     scope: "cluster",

@@ -45,6 +45,7 @@ import { EncodedReply, type RequestContext } from "#core/server/reply.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { defaultReplicationFactor, describePartition, describeTopic } from "../topics/replicas.ts"
+import { currentSettingsOf } from "../topics/resource-configs.ts"
 import {
   type Certainty,
   errorOfMissing,
@@ -81,13 +82,13 @@ const createOnDemand = (
   context: RequestContext,
   name: string
 ): Effect.Effect<TopicState | number> => {
-  const { log, entropy, settings, refusals } = services
+  const { log, entropy, refusals } = services
   const chosen = newTopicConfigsOf(log.state, name, new Map())
   const command = {
     kind: "create-topic" as const,
     topicId: topicIdOf(entropy.uuid(), defaultReplicationFactor(services, context.listener)),
     name,
-    partitions: settings.numPartitions,
+    partitions: currentSettingsOf(services).numPartitions,
     configs: [...chosen.configs]
   }
   const refuseAsFull = () => Effect.as(refusals.noRoomForTopic(context, name), errorCodes.POLICY_VIOLATION)
@@ -133,7 +134,7 @@ const resolveTopic = Effect.fnUntraced(function* (
   if (!may.create || isInternalTopic(name)) return refused(reference, errorCodes.UNKNOWN_TOPIC_OR_PARTITION)
   if ((yield* services.checkName(name, "automatic")) !== undefined)
     return refused(reference, errorCodes.LEADER_NOT_AVAILABLE)
-  may.partitionsLeft -= services.settings.numPartitions
+  may.partitionsLeft -= currentSettingsOf(services).numPartitions
   if (may.partitionsLeft < 0) return refused(reference, errorCodes.LEADER_NOT_AVAILABLE)
   const created = yield* createOnDemand(services, context, name)
   return typeof created === "number" ? refused(reference, created) : created
@@ -148,7 +149,8 @@ const buildTopicResponses = Effect.fnUntraced(function* (
 ) {
   const references = distinct(request.topics!)
   const certainty = yield* confirmIfMissingOrDenied(services.log, access, "Describe", references)
-  const create = services.settings.autoCreateTopics && (context.apiVersion < 4 || request.allowAutoTopicCreation)
+  const create =
+    currentSettingsOf(services).autoCreateTopics && (context.apiVersion < 4 || request.allowAutoTopicCreation)
   const may = { access, create, certainty, partitionsLeft: agentLimits.partitionsPerRequestMax }
   const topics = yield* changeItems(references.map((reference) => resolveTopic(services, context, reference, may)))
   const topicIds = topics.flatMap((topic) => ("configs" in topic ? [topic.topicId] : []))

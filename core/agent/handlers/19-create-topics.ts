@@ -23,6 +23,7 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { brokersProblem, defaultReplicationFactor } from "../topics/replicas.ts"
+import { currentSettingsOf } from "../topics/resource-configs.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { describeTopicConfigs } from "../topics/config-description.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
@@ -176,8 +177,12 @@ const shown = (response: TopicResult, access: Access): TopicResult =>
         topicConfigErrorCode: errorCodes.TOPIC_AUTHORIZATION_FAILED
       }
 
-const partitionsOf = ({ settings }: AgentServices, { assignments, numPartitions }: RequestedTopic): number =>
-  assignments.length > 0 ? assignments.length : numPartitions === -1 ? settings.numPartitions : numPartitions
+const partitionsOf = (services: AgentServices, { assignments, numPartitions }: RequestedTopic): number =>
+  assignments.length > 0
+    ? assignments.length
+    : numPartitions === -1
+      ? currentSettingsOf(services).numPartitions
+      : numPartitions
 
 const replicasOf = (
   services: AgentServices,

@@ -6,6 +6,8 @@
  * segments later. The handler confirms with a log barrier before it reports that a topic does not exist.
  */
 import { Effect } from "effect"
+import { allowsTopicDeletion } from "#core/config/client-limits.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { changeItems } from "#core/log/commit-log.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
@@ -151,6 +153,10 @@ export const deleteTopics = defineHandler(DeleteTopics, PER_RESOURCE, (services)
       context.apiVersion >= 6 ? request.topics : request.topicNames.map(referenceTo)
     // The barrier is needed even if all topics are known, because a name may now belong to a different topic.
     const certainty = yield* confirmState(services.log)
+    if (!allowsTopicDeletion(services.log.state.configsOf(ALL_BROKERS))) {
+      const errorCode = context.apiVersion < 3 ? errorCodes.INVALID_REQUEST : errorCodes.TOPIC_DELETION_DISABLED
+      return { responses: references.map((each) => topicResult(each, errorCode, "delete.topic.enable is false")) }
+    }
     const deletions = distinct(services, access, references).map((each) => remove(services, each, certainty, context))
     return { responses: yield* changeItems(deletions) }
   })

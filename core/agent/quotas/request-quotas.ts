@@ -15,7 +15,7 @@ import { userOf } from "#core/security/rules/principal.ts"
 import { type CountedRequest, type Quotas } from "#core/server/dispatcher.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { quotaEntityOf, type QuotaKey, QuotaTable } from "#core/config/client-quota.ts"
+import { ENFORCED_QUOTAS, quotaEntityOf, QuotaTable } from "#core/config/client-quota.ts"
 import { limits } from "#core/model/limits.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
@@ -122,11 +122,6 @@ export interface QuotaConfigs {
   readonly configs: ReadonlyMap<string, string>
 }
 
-const KEY_BY_KIND: Readonly<Record<QuotaKind, QuotaKey>> = {
-  produce: "producer_byte_rate",
-  fetch: "consumer_byte_rate",
-  request: "request_percentage"
-}
 const KINDS: ReadonlyArray<QuotaKind> = ["produce", "fetch", "request"]
 /** 1 % of one core for a second, in milliseconds. */
 const MS_PER_PERCENT = 10
@@ -248,7 +243,7 @@ const buildTables = (quotas: Iterable<QuotaConfigs>): Readonly<Record<QuotaKind,
   const tables = { produce: new QuotaTable(), fetch: new QuotaTable(), request: new QuotaTable() }
   for (const { name, configs } of quotas) {
     for (const kind of KINDS) {
-      const limit = Number(configs.get(KEY_BY_KIND[kind]))
+      const limit = Number(configs.get(ENFORCED_QUOTAS[kind]))
       const rate = Math.min(kind === "request" ? limit * MS_PER_PERCENT : limit, RATE_MAX)
       if (limit > 0) tables[kind].set(quotaEntityOf(name), rate)
     }

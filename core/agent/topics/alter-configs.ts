@@ -9,6 +9,8 @@ import { Effect } from "effect"
 import { changeItems } from "#core/log/commit-log.ts"
 import { brokerConfigsProblem, dynamicConfigByName } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
+import { CLIENT_LIMIT_CONFIGS, CLIENT_LIMITS_FORMAT } from "#core/config/client-limits.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
 import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
@@ -28,7 +30,7 @@ import { isHeldForRollback, unconfirmedProblem } from "#core/log/features/owners
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ConfigChange, placementProblem, topicChangeProblem } from "./placement-check.ts"
 import { configDenial } from "#core/security/requests/access-checks.ts"
-import { type ConfigResource } from "#core/log/format/resource.ts"
+import { ALL_BROKERS, type ConfigResource } from "#core/log/format/resource.ts"
 
 type ConfigMap = ReadonlyMap<string, string>
 
@@ -167,7 +169,7 @@ const resourceOf = (
         check: ({ after }) =>
           resourceName === ""
             ? refusal(errorCodes.INVALID_REQUEST, "Default group resources are not allowed.")
-            : (invalidConfig(groupConfigsProblem(after)) ?? after)
+            : (invalidConfig(groupConfigsProblem(after, services.log.state.configsOf(ALL_BROKERS))) ?? after)
       }
     case RESOURCE_TYPES.clientMetrics:
       return refusal(errorCodes.INVALID_REQUEST, "client metrics subscriptions are not supported")
@@ -223,9 +225,12 @@ const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<stri
     logged: { type: "broker", name: name === "" ? "" : String(cluster.selfNodeId) },
     check: (change) => {
       const scope = name === "" ? "cluster" : "broker"
-      const problem = brokerConfigsProblem(change.after, scope)
+      const problem = brokerConfigsProblem(change.after, scope, services.settings)
       if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
       const set = new Map([...change.after].filter(([config]) => named.has(config)))
+      const early = CLIENT_LIMIT_CONFIGS.find((config) => set.has(config.name))
+      if (early !== undefined && !hasFeature(services.log.state, CLIENT_LIMITS_FORMAT))
+        return refusal(errorCodes.INVALID_REQUEST, `${early.name} can be set once the cluster has format level 7`)
       const ignored = ignoredProtectionProblem(set, services.settings)
       return invalidConfig(ignored ?? placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? change.after
     }

@@ -4,10 +4,11 @@ import {
   brokerSynonyms,
   type ConfigSource,
   type ConfigSynonym,
-  type DynamicConfigs
+  type DynamicConfigs,
+  groupSynonyms
 } from "#core/config/broker-config.ts"
 import { CONFIG_TYPE_IDS, type ConfigDefinition, type ConfigType, shownValue } from "#core/config/config-definition.ts"
-import { GROUP_CONFIGS, groupSynonyms } from "#core/config/group-config.ts"
+import { GROUP_CONFIGS } from "#core/config/group-config.ts"
 import { AUTO_INLINE_CONFIG } from "#core/config/inline-config.ts"
 import { INLINE_CONFIG, isInlineValue } from "#core/model/topic-placement.ts"
 import { type Settings } from "#core/config/settings.ts"

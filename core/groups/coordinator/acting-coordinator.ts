@@ -20,13 +20,14 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfGroupCommand } from "#core/log/kafka-error.ts"
 import { ShareMembers } from "#core/groups/shares/share-members.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type CoordinatorSettings, consumerGroupSettingsOf } from "./coordinator-settings.ts"
+import { type Settings } from "#core/config/settings.ts"
+import { type CoordinatorSettings, consumerGroupSettingsOf, coordinatorSettingsOf } from "./coordinator-settings.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { GroupTimers } from "./group-timers.ts"
 import { coordinatorLimits } from "./limits.ts"
 import { type Authorizer } from "#core/security/authorization/authorizer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 type GroupResponseAction = Extract<GroupAction, { readonly token: RequestToken | undefined }>
 type Persist = Extract<GroupAction, { readonly kind: "persist" }>
@@ -40,7 +41,7 @@ export interface GroupCounters {
 interface ActingParts {
   readonly authorizer?: Authorizer | undefined
   readonly epoch: number
-  readonly settings: CoordinatorSettings
+  readonly settings: Settings
   readonly log: CommitLog["Service"]
   readonly clock: Clock.Clock
   readonly counters: GroupCounters
@@ -64,11 +65,11 @@ export class ActingCoordinator {
   readonly commitOrder: CommitOrder
   /** Defined only if ACLs are enforced. */
   readonly authorizer: Authorizer | undefined
-  readonly settings: CoordinatorSettings
   readonly consumerGroupSettings: GroupSettings["consumerGroup"]
   readonly log: CommitLog["Service"]
   readonly counters: GroupCounters
   readonly freshId: () => string
+  private readonly agentSettings: Settings
   private readonly clock: Clock.Clock
   private readonly fork: ActingParts["fork"]
   private readonly timers = new GroupTimers()
@@ -84,22 +85,20 @@ export class ActingCoordinator {
 
   constructor(parts: ActingParts) {
     this.epoch = parts.epoch
-    this.settings = parts.settings
+    this.agentSettings = parts.settings
     this.log = parts.log
     const { state: logState } = parts.log
-    this.consumerGroupSettings = (name) =>
-      consumerGroupSettingsOf(
-        parts.settings.consumerGroups,
-        logState.configsOf({ type: "group", name }),
-        logState.configsOf(ALL_BROKERS)
-      )
+    this.consumerGroupSettings = (name) => consumerGroupSettingsOf(parts.settings, logState, name)
     this.authorizer = parts.authorizer?.mode === "enforce" ? parts.authorizer : undefined
     const filtersTopics = this.authorizer !== undefined
     const isShareGroup = (groupId: string): boolean => logState.shares.group(groupId) !== undefined
-    this.groups = new Groups(
-      { ...parts.settings.groups, consumerGroup: this.consumerGroupSettings, filtersTopics, isShareGroup },
-      logState
-    )
+    const groupSettingsOf = memoized(({ groups }: CoordinatorSettings): GroupSettings => ({
+      ...groups,
+      consumerGroup: this.consumerGroupSettings,
+      filtersTopics,
+      isShareGroup
+    }))
+    this.groups = new Groups(() => groupSettingsOf(this.settings), logState)
     this.shareMembers = new ShareMembers({ ...parts, nowMs: () => this.nowMs })
     this.commitOrder = new CommitOrder(logState)
     this.counters = parts.counters
@@ -107,6 +106,10 @@ export class ActingCoordinator {
     this.clock = parts.clock
     this.fork = parts.fork
     this.confirmedAtMs = parts.confirmedAtMs
+  }
+
+  get settings(): CoordinatorSettings {
+    return coordinatorSettingsOf(this.agentSettings, this.log.state)
   }
 
   get isOver(): boolean {

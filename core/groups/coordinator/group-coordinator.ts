@@ -35,7 +35,7 @@ import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/sch
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { ActingCoordinator, type GroupCounters } from "./acting-coordinator.ts"
-import { type CoordinatorSettings } from "./coordinator-settings.ts"
+import { type Settings } from "#core/config/settings.ts"
 import { type CoordinatorPeerError, CoordinatorPeers, type ProxiedRequest } from "./coordinator-peers.ts"
 import { type GroupApi, type GroupClient } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
@@ -47,7 +47,7 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { makeOutageResponder, type OutageResponder } from "./outage-responses.ts"
 
 interface GroupCoordinatorOptions {
-  readonly settings: CoordinatorSettings
+  readonly settings: Settings
   /** The APIs that other agents may proxy. */
   readonly apis: ReadonlyArray<GroupApi>
   readonly authorizer?: Authorizer | undefined

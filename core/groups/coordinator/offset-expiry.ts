@@ -19,21 +19,21 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 /** Runs until the coordinator's scope closes. */
 export const startOffsetExpiry = (coordinator: ActingCoordinator): Effect.Effect<void, never, Scope.Scope> => {
-  const { offsetsRetentionMs, offsetsRetentionCheckMs } = coordinator.settings
   const work = Effect.gen(function* () {
     let checked = 0
     const known = Array.from(coordinator.groups.all(), ({ groupId }) => groupId)
     for (const groupId of known) {
       if (coordinator.isOver) return
       // A defect in one group must not stop the expiry of the other groups' offsets.
-      yield* Effect.catchDefect(expireGroupOffsets(coordinator, groupId, offsetsRetentionMs), (defect) =>
-        logEvent("group.offset_expiry_internal_error", { group: groupId, error: String(defect) })
+      yield* Effect.catchDefect(
+        expireGroupOffsets(coordinator, groupId, coordinator.settings.offsetsRetentionMs),
+        (defect) => logEvent("group.offset_expiry_internal_error", { group: groupId, error: String(defect) })
       )
       checked += 1
       if (checked % coordinatorLimits.groupsLoadedPerTurn === 0) yield* Effect.yieldNow
     }
   })
-  return startBackgroundTask({ work, pauseMs: offsetsRetentionCheckMs, pausesFirst: true })
+  return startBackgroundTask({ work, pauseMs: coordinator.settings.offsetsRetentionCheckMs, pausesFirst: true })
 }
 
 const expireGroupOffsets = Effect.fnUntraced(function* (

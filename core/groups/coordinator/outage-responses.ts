@@ -9,9 +9,9 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { type DatabaseOutage } from "#core/ports/database-outage.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { consumerGroupSettingsOf, type CoordinatorSettings } from "./coordinator-settings.ts"
+import { type Settings } from "#core/config/settings.ts"
+import { consumerGroupSettingsOf } from "./coordinator-settings.ts"
 import { type GroupApi, type StoredGroups } from "./group-api.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** Returns undefined if there is no outage, or if the request needs a coordinator. */
 export type OutageResponder = <A extends Api>(
@@ -19,15 +19,10 @@ export type OutageResponder = <A extends Api>(
   request: RequestOf<A>
 ) => ResponseInput<A> | undefined
 
-export const makeOutageResponder = (
-  outage: DatabaseOutage,
-  state: LogState,
-  { consumerGroups }: CoordinatorSettings
-): OutageResponder => {
+export const makeOutageResponder = (outage: DatabaseOutage, state: LogState, settings: Settings): OutageResponder => {
   const groups: StoredGroups = {
     recordsOf: (groupId) => state.group(groupId)?.records ?? new Map(),
-    settingsOf: (name) =>
-      consumerGroupSettingsOf(consumerGroups, state.configsOf({ type: "group", name }), state.configsOf(ALL_BROKERS))
+    settingsOf: (name) => consumerGroupSettingsOf(settings, state, name)
   }
   return ({ duringOutage }, request) => {
     try {

@@ -55,7 +55,7 @@ export type GroupActions = ReadonlyArray<GroupAction>
 export type Group = ClassicGroup | ConsumerGroup
 
 export class Groups {
-  private readonly settings: GroupSettings
+  private readonly settingsNow: () => GroupSettings
   private readonly byId = new Map<string, Group>()
   private readonly unconfirmed = new UnconfirmedEntries()
   private readonly usage: GroupsUsage = { members: 0, bytes: 0 }
@@ -65,15 +65,16 @@ export class Groups {
   private readonly shard: Shard
 
   /** `topics` is the topic list of the log state. The caller reports changes to it with `topicsChanged`. */
-  constructor(settings: GroupSettings, topics: GroupTopics = noTopics) {
-    this.settings = settings
+  /** `settings` is a function if they can change. */
+  constructor(settings: GroupSettings | (() => GroupSettings), topics: GroupTopics = noTopics) {
+    this.settingsNow = typeof settings === "function" ? settings : () => settings
     this.patterns = new TopicPatterns(topics)
     const { patterns } = this
     const versionOf = (): number => this.topicsVersion
     const known = {
       topics,
       patterns,
-      isFiltered: settings.filtersTopics === true,
+      isFiltered: this.settingsNow().filtersTopics === true,
       get version() {
         return versionOf()
       }
@@ -189,7 +190,7 @@ export class Groups {
     const event = this.event(nowMs)
     const { groupId, memberEpoch } = request
     const problem =
-      formProblem(request, this.settings.consumerGroup(groupId)) ??
+      formProblem(request, this.settingsNow().consumerGroup(groupId)) ??
       (memberEpoch === 0 && !this.isShareGroup(groupId) ? undefined : this.noConsumerGroup(groupId))
     if (problem !== undefined) event.refuseConsumer(token, problem.errorCode, problem.message)
     else if (memberEpoch === 0) this.joinConsumerGroup(event, token, request)
@@ -375,7 +376,7 @@ export class Groups {
   }
 
   private event(nowMs: number): GroupEvent {
-    return new GroupEvent(nowMs, this.settings, this.unconfirmed)
+    return new GroupEvent(nowMs, this.settingsNow(), this.unconfirmed)
   }
 
   private end(event: GroupEvent, group: ClassicGroup): GroupActions {
@@ -384,7 +385,7 @@ export class Groups {
   }
 
   private isShareGroup(groupId: string): boolean {
-    return !this.byId.has(groupId) && this.settings.isShareGroup?.(groupId) === true
+    return !this.byId.has(groupId) && this.settingsNow().isShareGroup?.(groupId) === true
   }
 
   private get hasSpace(): boolean {
@@ -438,7 +439,7 @@ export class Groups {
     before: ClassicGroup | undefined
   ): ConsumerGroup | Problem {
     if (before !== undefined && before.state !== "Empty") {
-      const settings = this.settings.consumerGroup(groupId)
+      const settings = this.settingsNow().consumerGroup(groupId)
       return upgraded(before, this.usage, this.shard.known, settings, event.nowMs)
     }
     const group = new ConsumerGroup(groupId, this.usage, this.patterns)
@@ -451,7 +452,7 @@ export class Groups {
 
   private joinProblem(request: JoinRequest): number {
     const { groupId, memberId, instanceId, sessionTimeoutMs, protocolType, protocols } = request
-    const { sessionTimeoutMinMs, sessionTimeoutMaxMs } = this.settings
+    const { sessionTimeoutMinMs, sessionTimeoutMaxMs } = this.settingsNow()
     if (groupId === "") return errorCodes.INVALID_GROUP_ID
     if (sessionTimeoutMs < sessionTimeoutMinMs || sessionTimeoutMs > sessionTimeoutMaxMs) {
       return errorCodes.INVALID_SESSION_TIMEOUT

@@ -2,8 +2,6 @@
 import { MiB } from "#core/model/byte-units.ts"
 
 export const shareLimits = {
-  /** Kafka's `group.share.max.share.sessions`. */
-  shareSessionsMax: 2_000,
   /** The most partitions in one session, and in all of an agent's sessions. */
   shareSessionPartitionsMax: 10_000,
   shareSessionsPartitionsMax: 500_000,

@@ -9,7 +9,7 @@ import { MiB } from "#core/model/byte-units.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { shareLimits } from "./limits.ts"
 
-const { membersMax, groupsMax, partitionsMax, groupsBytesMax } = shareLogLimits
+const { groupsMax, partitionsMax, groupsBytesMax } = shareLogLimits
 
 export const SHARE_OUTCOMES: Readonly<Record<ShareVerdict, Outcome>> = {
   done: DONE,
@@ -18,7 +18,7 @@ export const SHARE_OUTCOMES: Readonly<Record<ShareVerdict, Outcome>> = {
   unknown: refusal(errorCodes.GROUP_ID_NOT_FOUND, "There is no share group with this id."),
   "other-type": refusal(errorCodes.GROUP_ID_NOT_FOUND, "This id belongs to a consumer group. Use another group.id."),
   "not-empty": refusal(errorCodes.NON_EMPTY_GROUP, "The share group has members. Stop its consumers first."),
-  "group-full": refusal(errorCodes.GROUP_MAX_SIZE_REACHED, `The share group has ${membersMax} members, its maximum.`),
+  "group-full": refusal(errorCodes.GROUP_MAX_SIZE_REACHED, "The share group has group.share.max.size members."),
   full: refusal(
     errorCodes.GROUP_MAX_SIZE_REACHED,
     `A cluster may have ${groupsMax} share groups, with ${partitionsMax} start offsets and ${groupsBytesMax / MiB} MiB of subscriptions in total. Delete unused groups.`

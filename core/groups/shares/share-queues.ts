@@ -93,7 +93,13 @@ export class ShareQueues {
     const readableOffset = readableOffsetOf(state, config)
     if (share.pending.length === 0 && share.endOffset >= readableOffset) return 0
     return offsetCountOf(
-      availableOf(share, { logStartOffset, readableOffset, pendingMax, databaseMs: log.databaseMs() })
+      availableOf(share, {
+        logStartOffset,
+        readableOffset,
+        pendingMax,
+        lockMsMax: config.lockMsMax,
+        databaseMs: log.databaseMs()
+      })
     )
   }
 

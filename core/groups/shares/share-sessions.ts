@@ -4,6 +4,8 @@
  * Sessions are not stored. If the agent dies, its consumers open new ones elsewhere, and their locks expire in the log.
  */
 import { Clock, Effect, FiberSet, type Scope } from "effect"
+import { shareSessionsMaxOf } from "#core/config/client-limits.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type ShareGroupConfig, shareGroupConfigOf } from "#core/config/share-config.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
@@ -76,8 +78,11 @@ export class ShareSessions {
 
   /** The used part of the limit on sessions or on their partitions, whichever is nearer. */
   get usage(): number {
-    const { shareSessionsMax, shareSessionsPartitionsMax } = shareLimits
-    return Math.max(this.size / shareSessionsMax, this.#partitionCount / shareSessionsPartitionsMax)
+    return Math.max(this.size / this.#sessionsMax, this.#partitionCount / shareLimits.shareSessionsPartitionsMax)
+  }
+
+  get #sessionsMax(): number {
+    return shareSessionsMaxOf(this.#log.state.configsOf(ALL_BROKERS))
   }
 
   configOf(groupId: string): ShareGroupConfig {
@@ -91,10 +96,10 @@ export class ShareSessions {
     if (this.#sessions.get(key)?.connection.isClosed === true) this.close(this.#sessions.get(key)!)
     const known = this.#sessions.get(key)
     if (epoch === OPENING_EPOCH) {
-      if (known === undefined && this.size >= shareLimits.shareSessionsMax)
+      if (known === undefined && this.size >= this.#sessionsMax)
         return refusal(
           errorCodes.SHARE_SESSION_LIMIT_REACHED,
-          `This agent has ${this.size} share sessions, its maximum. Add agents.`
+          `This agent has ${this.size} share sessions, its maximum. Add agents, or raise group.share.max.share.sessions.`
         )
       const session = Object.assign(known ?? new ShareSession({ key, groupId, connection }), { connection, epoch: 1 })
       this.#sessions.set(key, session)

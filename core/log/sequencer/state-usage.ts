@@ -1,5 +1,6 @@
 /** Reports how much of its limits the log state uses (core/telemetry/capacity-limits.ts). */
 import { Effect } from "effect"
+import { shareMembersMaxOf } from "#core/config/client-limits.ts"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -64,7 +65,7 @@ export const trackStateLimits = Effect.fnUntraced(function* (state: MutableLogSt
     Math.max(shares.usage.groups / shareLogLimits.groupsMax, shares.usage.groupBytes / shareLogLimits.groupsBytesMax)
   )
   yield* trackLimit("share_group_members", () =>
-    largestOf(shares.groups(), ({ members }) => members.length / shareLogLimits.membersMax)
+    largestOf(shares.groups(), ({ members }) => members.length / shareMembersMaxOf(state.configsOf(ALL_BROKERS)))
   )
   yield* trackLimit("share_partitions", () => shares.usage.partitions / shareLogLimits.partitionsMax)
   yield* trackLimit("share_ranges", () => shares.usage.ranges / shareLogLimits.rangesMax)

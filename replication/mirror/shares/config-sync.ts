@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { fetchGroupConfigs, type GroupConfigValue, setGroupConfig } from "#core/client/admin/group-configs.ts"
 import { type ConfigDefinition, shownValue } from "#core/config/config-definition.ts"
-import { GROUP_CONFIGS, groupConfigsProblem } from "#core/config/group-config.ts"
+import { GROUP_CONFIGS, groupConfigsProblem, groupDefaultOf } from "#core/config/group-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, requireDone } from "../mirror-error.ts"
@@ -39,12 +39,14 @@ const notCopiedText = (name: string, value: string | null, reason: string): stri
 
 const syncConfig = Effect.fnUntraced(function* (
   round: GroupRound,
-  { name, type, defaultValue }: ConfigDefinition,
+  { name, type }: ConfigDefinition,
   described: GroupConfigValue | undefined,
   mayFeed: boolean
 ): Effect.fn.Return<Warnings, Failure> {
   const { log, groupId, note } = round
   const resource = { type: "group", name: groupId } as const
+  const cluster = log.state.configsOf(ALL_BROKERS)
+  const defaultValue = groupDefaultOf(name, cluster)
   const own = log.state.configsOf(resource).get(name)
   const value = shownValue(type, own ?? defaultValue)
   const agreed = note.configOf(name) ?? defaultValue
@@ -66,7 +68,7 @@ const syncConfig = Effect.fnUntraced(function* (
     if (there === defaultValue) configs.delete(name)
     return current.get(name) === own ? configs : current
   }
-  const problem = groupConfigsProblem(changed(log.state.configsOf(resource)))
+  const problem = groupConfigsProblem(changed(log.state.configsOf(resource)), cluster)
   if (problem !== undefined) return [notCopiedText(name, there, problem)]
   if (round.isDryRun) return []
   yield* requireDone(yield* changeConfigsWhile(log, note.isCurrent, resource, changed))

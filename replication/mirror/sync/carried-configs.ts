@@ -9,7 +9,7 @@
 import { type GroupConfigValue } from "#core/client/admin/group-configs.ts"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { configProblem, shownValue } from "#core/config/config-definition.ts"
-import { exceededLimitOf, groupConfigByName } from "#core/config/group-config.ts"
+import { exceededLimitOf, groupConfigByName, groupDefaultOf } from "#core/config/group-config.ts"
 import { topicConfigByName, topicDefaultOf, validateTopicConfig } from "#core/config/topic-config.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { restrictionsIn } from "#core/model/restrictions.ts"
@@ -144,7 +144,8 @@ export const carriedGroupConfigs = (
       continue
     }
     if (name.startsWith("share.") !== isShareGroup || !(isShareGroup || isOwn)) continue
-    const [problem, exceeded] = [configProblem(known, value), exceededLimitOf(name, value, cluster)]
+    const problem = configProblem(known, value)
+    const exceeded = value === groupDefaultOf(name, cluster) ? undefined : exceededLimitOf(name, value, cluster)
     if (problem !== undefined) leave(problem)
     else if (name.startsWith("streams.")) leave("this cluster does not support streams groups")
     else if (exceeded !== undefined) leave(exceeded.problem, { on: "brokers", name: exceeded.name, value })

@@ -67,15 +67,13 @@ export const syncAcls = Effect.fnUntraced(function* (
   mirror: OpenMirror
 ): Effect.fn.Return<ReadonlyArray<string>, Failure> {
   const { document, log } = mirror
-  const isOver = () =>
-    topicsOfMirror(log.state, document.name).length === 0 && promotedOf(log.state, document.name).size > 0
-  if (document.acls === undefined || isOver()) return []
+  if (document.acls === undefined || isFullyPromoted(log.state, document.name)) return []
   const { wanted, skipped } = yield* surveyAcls(mirror)
   const owner = document.name
   const problem = wanted.map((acl) => rowProblem("acls", [aclKey(acl), owner])).find((each) => each !== undefined)
   if (problem !== undefined) return yield* new MirrorError({ message: problem })
   yield* log.ownBarrier
-  if (isOver()) return skipped
+  if (isFullyPromoted(log.state, document.name)) return skipped
   const notes = promotedOf(log.state, owner)
   const promoted = new Set(Array.from(notes.values(), ({ topic }) => topic))
   const isAsSeen = allOf(isRunning(document), hasPromoted(owner, notes.size))
@@ -87,6 +85,9 @@ export const syncAcls = Effect.fnUntraced(function* (
     message: "the mirror was changed or a topic was promoted at the same time: try again"
   })
 })
+
+export const isFullyPromoted = (state: LogState, mirror: string): boolean =>
+  topicsOfMirror(state, mirror).length === 0 && promotedOf(state, mirror).size > 0
 
 const withheldText = (acls: ReadonlyArray<Acl>): string =>
   `changes to ACLs of ${namesText([...new Set(acls.map(({ principal }) => principal))])}, because they could lock clients of promoted topics out, or depend on such a change: change those ACLs in this cluster if that is intended`

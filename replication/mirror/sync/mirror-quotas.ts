@@ -14,7 +14,7 @@ import { describeQuotas, type EntityQuotas } from "#core/client/admin/quotas.ts"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { isUnsupported } from "#core/client/leaders.ts"
 import {
-  ENFORCED_QUOTA_KEYS,
+  ENFORCED_QUOTAS,
   nameOfQuotaEntity,
   precedenceOf,
   QUOTA_OWNER,
@@ -35,10 +35,10 @@ import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError, requireDone } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { namesText } from "../mirrored-topic.ts"
-import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { allOf, changeConfigsWhile, isRunning } from "../precondition.ts"
 import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { type NotCarried } from "./carried-configs.ts"
+import { isFullyPromoted } from "./mirror-acls.ts"
 
 type Configs = ReadonlyMap<string, string>
 type QuotaDocument = Pick<MirrorDocument, "name" | "quotas">
@@ -81,7 +81,7 @@ export const carriedQuotas = (
     document.quotas !== undefined && isIncluded(document.quotas, quotaEntityText(entity))
   const isTooMany = all.filter(({ entity }) => isSelected(entity)).length > mirrorLimits.mirrorQuotasMax
   const isFrozen = state !== undefined && promotedOf(state, document.name).size > 0
-  const isOver = isFrozen && topicsOfMirror(state, document.name).length === 0
+  const isOver = isFrozen && isFullyPromoted(state, document.name)
   const obstacleOf = (entity: QuotaEntity, current: Configs): string | undefined => {
     if (!isSelected(entity)) return "`quotas` in the mirror file does not include it"
     if (isTooMany) return `a mirror copies the quotas of at most ${mirrorLimits.mirrorQuotasMax} entities`
@@ -115,7 +115,7 @@ export const carriedQuotas = (
 const WITHHELD = "it could throttle the clients of promoted topics"
 
 const enforcementProblem = (entity: QuotaEntity, key: string, value: number): string | undefined =>
-  ENFORCED_QUOTA_KEYS.has(key)
+  Object.values<string>(ENFORCED_QUOTAS).includes(key)
     ? (quotaEntityProblem(entity) ?? quotaProblem(entity, key, value))?.text
     : "this cluster does not enforce it"
 
@@ -136,12 +136,10 @@ export const syncQuotas = Effect.fnUntraced(function* (
   mirror: OpenMirror
 ): Effect.fn.Return<ReadonlyArray<string>, Failure> {
   const { document, log } = mirror
-  const promotions = (): number => promotedOf(log.state, document.name).size
-  if (document.quotas === undefined || (promotions() > 0 && topicsOfMirror(log.state, document.name).length === 0))
-    return []
+  if (document.quotas === undefined || isFullyPromoted(log.state, document.name)) return []
   const all = yield* surveyQuotas(mirror)
   yield* log.ownBarrier
-  const isAsSeen = allOf(isRunning(document), hasPromoted(document.name, promotions()))
+  const isAsSeen = allOf(isRunning(document), hasPromoted(document.name, promotedOf(log.state, document.name).size))
   const { wanted, notCarried } = carriedQuotas(document, all, log.state)
   const store = ([name, configs]: readonly [string, Configs]): Effect.Effect<void, Failure> => {
     const resource = { type: "quota", name } as const

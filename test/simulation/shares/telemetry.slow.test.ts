@@ -5,7 +5,7 @@
 import { assert, it, onTestFinished, vi } from "vitest"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { ACCEPT, REJECT, RELEASE, RENEW } from "#core/groups/shares/acknowledgements.ts"
-import { shareLimits } from "#core/groups/shares/limits.ts"
+import { configLimits } from "#core/config/limits.ts"
 import { JobQueue } from "./job-queue.ts"
 
 const start = () => {
@@ -66,8 +66,8 @@ it("logs each limit that refuses a consumer once", () => {
   const joining = { memberId: "other", memberEpoch: 0, subscribedTopicNames: ["any"] }
   const open = () => Object.assign(worker, { sessionEpoch: 0 }).fetch()
   queue.add(3)
-  assertLogged(shareLogLimits, { membersMax: 1 }, () => worker.heartbeat(joining), "members")
-  assertLogged(shareLimits, { shareSessionsMax: 0 }, open, "share sessions")
+  assertLogged(configLimits, { shareMembersMax: 1 }, () => worker.heartbeat(joining), "members")
+  assertLogged(configLimits, { shareSessionsMax: 0 }, open, "share sessions")
   assertLogged(shareLogLimits, { partitionsMax: 0 }, open, "start offsets")
   assert.equal(open(), "0-2#1")
   assertLogged(shareLogLimits, { rangesMax: 1, rangesAssured: 1 }, () => worker.acknowledge([1, 1, ACCEPT]), "ranges")

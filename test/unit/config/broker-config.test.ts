@@ -11,6 +11,7 @@ import {
   type DynamicConfigs,
   dynamicConfigByName
 } from "#core/config/broker-config.ts"
+import { CLIENT_LIMIT_CONFIGS } from "#core/config/client-limits.ts"
 import { INLINE_CLUSTER_CONFIGS } from "#core/config/inline-config.ts"
 import { PRINCIPAL_CONFIGS } from "#core/config/principal-limits.ts"
 import { TRANSACTION_CONFIGS } from "#core/config/transaction-configs.ts"
@@ -60,7 +61,7 @@ describe("what can be changed of a broker while it runs", () => {
     )
     assert.deepStrictEqual(unknown, [])
     const own = new Set([
-      ...[...PRINCIPAL_CONFIGS, ...TRANSACTION_CONFIGS].map(({ name }) => name),
+      ...[...CLIENT_LIMIT_CONFIGS, ...PRINCIPAL_CONFIGS, ...TRANSACTION_CONFIGS].map(({ name }) => name),
       "meridian.default.placement",
       "meridian.delete.grace.ms",
       ...INLINE_CLUSTER_CONFIGS.map(({ name }) => name)
@@ -125,6 +126,23 @@ describe("what can be changed of a broker while it runs", () => {
     ]
   ])("refuses %s=%s as Kafka does", (name, value, said) => {
     assert.strictEqual(problem(name, value), said)
+  })
+
+  it.each([
+    ["group.share.max.record.lock.duration.ms", "3600001", /no more than 3600000/],
+    ["group.share.min.delivery.count.limit", "1", /at least 2/],
+    ["group.share.min.session.timeout.ms", "60001", /max.session.timeout.ms must be greater than or equal/],
+    [
+      "group.share.heartbeat.interval.ms",
+      "45000",
+      /^group.share.session.timeout.ms must be greater than group.share.h/
+    ],
+    ["group.consumer.session.timeout.ms", "5000", /must be greater than group.consumer.heartbeat/],
+    ["group.max.session.timeout.ms", "5999", /greater than or equal to group.min.session/],
+    ["group.consumer.assignors", "sticky", /uniform, range/],
+    ["num.partitions", "0", /at least|too small/]
+  ])("refuses the limit %s=%s", (name, value, expected) => {
+    assert.match(problem(name, value, "cluster")!, expected)
   })
 
   it("is set for all brokers only where they can have it in common", () => {

@@ -170,7 +170,8 @@ describe("broker configs", () => {
 
   it("show the agent's facts, its settings and the topic defaults", () => {
     assert.strictEqual(valueOf("node.id")?.value, "7")
-    assert.deepInclude(valueOf("num.partitions"), { value: "6", source: "static", type: "int", isReadOnly: true })
+    assert.deepInclude(valueOf("num.partitions"), { value: "6", source: "static", type: "int", isReadOnly: false })
+    assert.deepInclude(valueOf("cache.bytes"), { isReadOnly: true })
     assert.deepInclude(valueOf("auto.create.topics.enable"), { value: "true", source: "default", type: "boolean" })
     assert.deepInclude(valueOf("message.max.bytes"), { value: "1048588", source: "default", isReadOnly: false })
     assert.deepInclude(valueOf("log.cleanup.policy"), { value: "delete", type: "list" })

@@ -3,6 +3,7 @@ import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
+import { configLimits } from "#core/config/limits.ts"
 import { shareLimits } from "#core/groups/shares/limits.ts"
 
 const count = (value: number): string => value.toLocaleString("en-US")
@@ -146,7 +147,7 @@ export const LIMIT_TEXTS = {
     effect: "Share groups cannot be created or grow"
   },
   share_group_members: {
-    value: count(shareLogLimits.membersMax),
+    value: `\`group.share.max.size\`, ${count(configLimits.shareMembersMax)}`,
     effect: "Further consumers cannot join the group"
   },
   share_partitions: {
@@ -158,7 +159,7 @@ export const LIMIT_TEXTS = {
     effect: "Share consumers wait for records, and acknowledgements that split a range fail"
   },
   share_sessions: {
-    value: `${count(shareLimits.shareSessionsMax)} sessions, with ${count(shareLimits.shareSessionsPartitionsMax)} partitions in total`,
+    value: `\`group.share.max.share.sessions\`, ${count(configLimits.shareSessionsMax)} by default, with ${count(shareLimits.shareSessionsPartitionsMax)} partitions in total`,
     effect: "Further share consumers cannot fetch from the agent"
   },
   producers: {

@@ -6,6 +6,7 @@
  * - A lock that expires here leaves the delivery count unchanged. Only its agent knows whether it has delivered the
  *   records, and an agent that is alive releases them before then.
  */
+import { shareGroupConfigOf } from "#core/config/share-config.ts"
 import { EFFECT_BYTES_MAX, stringBytesMax, VARINT_BYTES_MAX } from "#core/log/format/checks.ts"
 import {
   type Acquisition,
@@ -70,6 +71,7 @@ export const acquire = (context: ShareContext, acquisition: Acquisition): void =
   const { groupId, lockId, lockMs, pendingMax, partitions } = acquisition
   const shareOf = (wanted: WantedShare) => overlay.shares.partition({ groupId, ...wanted })
   if (partitions.some((wanted) => lockedBy(shareOf(wanted), lockId).length > 0)) return
+  const { lockMsMax } = shareGroupConfigOf(overlay.applied, groupId)
   const taken: Array<PendingRange> = []
   for (const wanted of partitions) {
     const share = shareOf(wanted)
@@ -80,7 +82,7 @@ export const acquire = (context: ShareContext, acquisition: Acquisition): void =
     const ranges = takeRanges(
       acquisition,
       taken,
-      availableOf(share, { logStartOffset, readableOffset, pendingMax, databaseMs })
+      availableOf(share, { logStartOffset, readableOffset, pendingMax, lockMsMax, databaseMs })
     )
     // A region that has lost the race for the records gets a turn, unless it already has one.
     if (ranges.length === 0 && share.turns.includes(acquisition.region)) continue
@@ -125,8 +127,9 @@ const isComplete = (acquisition: Acquisition, taken: ReadonlyArray<PendingRange>
 const update = (context: ShareContext, share: SharePartition, change: ShareUpdate): boolean => {
   const { groupId, topicId, partition, pending } = share
   if (context.overlay.shares.usage.ranges >= shareLogLimits.rangesMax) {
+    const { lockMsMax } = shareGroupConfigOf(context.overlay.applied, groupId)
     // An acquisition may have to split a range before anything can be finished.
-    const isIdle = pending.every((range) => !isLocked(range, context.databaseMs))
+    const isIdle = pending.every((range) => !isLocked(range, context.databaseMs, lockMsMax))
     const allowed = Math.max(pending.length + Number(isIdle), shareLogLimits.rangesAssured)
     if (updated(share, change).pending.length > allowed) return false
   }

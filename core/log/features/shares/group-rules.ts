@@ -1,4 +1,6 @@
 /** Decides the commands that change the members and the start offsets of a share group [pure]. */
+import { shareMembersMaxOf } from "#core/config/client-limits.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type DecideContext } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import {
@@ -26,7 +28,8 @@ export const changeMember = (context: ShareContext, { groupId, memberId, member 
   if (member === undefined && before === undefined) return "done"
   const refusal = creationRefusalOf(context, groupId)
   if (refusal !== undefined) return refusal
-  if (before === undefined && members.length >= shareLogLimits.membersMax) return "group-full"
+  const membersMax = shareMembersMaxOf(context.overlay.applied.configsOf(ALL_BROKERS))
+  if (before === undefined && members.length >= membersMax) return "group-full"
   const addedBytes = (member ? memberBytesMax(member) : 0) - (before ? memberBytesMax(before) : 0)
   if (addedBytes > 0 && shares.usage.groupBytes + addedBytes > shareLogLimits.groupsBytesMax) return "full"
   const groupEpoch = epoch + 1

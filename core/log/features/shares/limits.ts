@@ -5,8 +5,6 @@ export const LOST_STARTS_DAYS = 7
 
 export const shareLogLimits = {
   groupsMax: 10_000,
-  /** The most members of one group. This is the highest `group.share.max.size` that Kafka accepts. */
-  membersMax: 1_000,
   /** The size of the ids and subscriptions of all groups and members, and that of one member. */
   groupsBytesMax: 32 * MiB,
   memberBytesMax: 1 * MiB,
@@ -19,8 +17,8 @@ export const shareLogLimits = {
   lockRangesMax: 128,
   /** The most regions that take turns in one share partition. */
   turnsMax: 8,
-  /** It exceeds the longest lock and its grace, so a lock that ends later is from before the clock was set back. */
-  lockAheadMaxMs: 80_000,
+  /** It exceeds the grace of a lock. A lock that ends this long after the longest one is from before the clock was set back. */
+  lockAheadMarginMs: 20_000,
   /** How long after a recovery or promotion a group may return without its start offset. Kafka keeps committed offsets equally long. */
   lostStartsMs: LOST_STARTS_DAYS * 86_400_000,
   /** A recovery that resumes within this time does not extend that period. */

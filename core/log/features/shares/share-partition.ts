@@ -26,8 +26,8 @@ export interface PendingRange extends OffsetRange {
 export const UNLOCKED = { lockId: 0, lockedUntilMs: 0 }
 
 /** A lock must not last until a clock that was set back has caught up. */
-export const isLocked = ({ lockedUntilMs }: PendingRange, databaseMs: number): boolean =>
-  databaseMs < lockedUntilMs && lockedUntilMs <= databaseMs + shareLogLimits.lockAheadMaxMs
+export const isLocked = ({ lockedUntilMs }: PendingRange, databaseMs: number, lockMsMax: number): boolean =>
+  databaseMs < lockedUntilMs && lockedUntilMs <= databaseMs + lockMsMax + shareLogLimits.lockAheadMarginMs
 
 export interface SharePlace extends TopicPartition {
   readonly groupId: string
@@ -101,17 +101,18 @@ interface Availability {
   readonly readableOffset: number
   /** New offsets are available only while fewer than this are pending. */
   readonly pendingMax: number
+  readonly lockMsMax: number
   readonly databaseMs: number
 }
 
 /** Returns the ranges that an acquisition may lock. */
 export const availableOf = (
   share: SharePartition,
-  { logStartOffset, readableOffset, pendingMax, databaseMs }: Availability
+  { logStartOffset, readableOffset, pendingMax, lockMsMax, databaseMs }: Availability
 ): ReadonlyArray<PendingRange> => {
   const pending = rangesOutside(share.pending, deletedRangesOf(share, logStartOffset))
   const baseOffset = Math.max(share.endOffset, logStartOffset)
-  const unlocked = pending.filter((range) => !isLocked(range, databaseMs))
+  const unlocked = pending.filter((range) => !isLocked(range, databaseMs, lockMsMax))
   const added = newRange(baseOffset, baseOffset + pendingMax - offsetCountOf(pending))
   return rangesOutside([...unlocked, added], [{ baseOffset: readableOffset, nextOffset: Infinity }])
 }

@@ -2,6 +2,7 @@
  * Lists the share groups that lag most, from the log state. The lists have the same limits as those of consumer groups.
  * Members are only counted, because their ids and hosts identify clients.
  */
+import { shareGroupConfigOf } from "#core/config/share-config.ts"
 import { Effect } from "effect"
 import { type GroupLag, NO_OFFSET, surveyLags } from "#core/groups/coordinator/group-lag.ts"
 import { type ShareGroup } from "#core/log/features/shares/format.ts"
@@ -39,11 +40,12 @@ const describeGroup = (
 ): ShareGroupStatus => {
   const largest = new Largest<SharePartitionStatus>(statusLimits.statusGroupPartitionsMax)
   const nowMs = databaseMs()
+  const { lockMsMax } = shareGroupConfigOf(state, groupId)
   let allLocked = 0
   measured.forEachPartition((log, _offset, lag, missed) => {
     const { topic, partition, logStartOffset, highWatermark: endOffset } = log
     const share = state.shares.partition({ groupId, topicId: topic.topicId, partition })
-    const held = share?.pending.filter((range) => isLocked(range, nowMs)) ?? []
+    const held = share?.pending.filter((range) => isLocked(range, nowMs, lockMsMax)) ?? []
     const locked = share ? offsetCountOf(rangesOutside(held, deletedRangesOf(share, logStartOffset))) : 0
     allLocked += locked
     largest.add(lag + missed, () => ({

@@ -173,7 +173,7 @@ const brokers = (): Steps => {
       "another retention of one": done(one(["set", "log.retention.ms", "700000"]))
     }),
     ...ask(IncrementalAlterConfigs, 1, {
-      "of brokers: a fixed one": done(all(["set", "num.partitions", "5"])),
+      "of brokers: a fixed one": done(all(["set", "log.retention.check.interval.ms", "5000"])),
       "of brokers: a bad value": done(all(["set", "message.max.bytes", "x"])),
       "of brokers: a low value": done(all(["set", "message.max.bytes", "-1"])),
       "of brokers: a number appended": done(all(["append", "message.max.bytes", "1"])),

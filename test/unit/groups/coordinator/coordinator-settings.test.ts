@@ -23,7 +23,7 @@ interface Written {
 const timesOf = ({ topology = {}, cluster = {}, group = {} }: Written) => {
   const settings = settingsOf(topology)
   const [ofAll, own] = [new Map(Object.entries(cluster)), new Map(Object.entries(group))]
-  const acting = consumerGroupSettingsOf(coordinatorSettingsOf(settings).consumerGroups, own, ofAll)
+  const acting = consumerGroupSettingsOf(settings, { configsOf: ({ type }) => (type === "group" ? own : ofAll) }, "g")
   const times = [acting.assignmentIntervalMs, acting.heartbeatIntervalMs, acting.sessionTimeoutMs]
   // What one agent has for itself does not count: another may coordinate.
   const dynamic = { cluster: ofAll, broker: new Map([["group.consumer.assignment.interval.ms", "77"]]) }
@@ -48,12 +48,14 @@ describe("settings of consumer groups", () => {
     const group = { "consumer.assignment.interval.ms": "100", "consumer.session.timeout.ms": "50000" }
     assert.deepStrictEqual(timesOf({ topology }), [1, 2, 3])
     assert.deepStrictEqual(timesOf({ topology, cluster }), [10, 2, 3])
+    assert.deepStrictEqual(timesOf({ topology, cluster: { "group.consumer.session.timeout.ms": "30" } }), [1, 2, 30])
     assert.deepStrictEqual(timesOf({ topology, cluster, group }), [100, 2, 50_000])
   })
 
   it("say which assignors there are, and which groups may change their protocol", () => {
     const { consumerGroups } = coordinatorSettingsOf(
-      settingsOf({ "group.consumer.assignors": "range", "group.consumer.migration.policy": "Upgrade" })
+      settingsOf({ "group.consumer.assignors": "range", "group.consumer.migration.policy": "Upgrade" }),
+      { configsOf: () => new Map() }
     )
     assert.deepStrictEqual(consumerGroups.assignors, ["range"])
     assert.strictEqual(consumerGroups.migrationPolicy, "upgrade")

@@ -10,7 +10,6 @@ import { syncGroupApi } from "#core/agent/handlers/14-sync-group.ts"
 import { consumerGroupHeartbeatApi } from "#core/agent/handlers/68-consumer-group-heartbeat.ts"
 import { defaultSettings, type Settings } from "#core/config/settings.ts"
 import { CoordinatorPeerError, CoordinatorPeers } from "#core/groups/coordinator/coordinator-peers.ts"
-import { coordinatorSettingsOf } from "#core/groups/coordinator/coordinator-settings.ts"
 import { type GroupApi } from "#core/groups/coordinator/group-api.ts"
 import { type GroupCoordinator, make } from "#core/groups/coordinator/group-coordinator.ts"
 import { type ResultOf, type Command } from "#core/log/format/command.ts"
@@ -75,7 +74,7 @@ export class CoordinatorWorld {
   ): Effect.fn.Return<WorldAgent, never, Scope.Scope> {
     const nodeId = this.agents.length + 1
     const member = { name: `a${nodeId}`, session: String(nodeId).repeat(32), nodeId, region: "r" }
-    const coordinator = yield* make({ settings: coordinatorSettingsOf(this.#settings), apis: groupApis }).pipe(
+    const coordinator = yield* make({ settings: this.#settings, apis: groupApis }).pipe(
       Effect.provide(
         Layer.mergeAll(
           Layer.succeed(CommitLog, this.log()),

@@ -5,6 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { TestClock } from "effect/testing"
+import { configLimits } from "#core/config/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { shareLimits } from "#core/groups/shares/limits.ts"
@@ -55,7 +56,7 @@ it.effect("too many sessions or partitions are refused, and a closed connection 
       partition
     }))
     assert.equal(admit({ added }), "SHARE_SESSION_LIMIT_REACHED")
-    const sessions = Array.from({ length: shareLimits.shareSessionsMax }, (_, number) =>
+    const sessions = Array.from({ length: configLimits.shareSessionsMax }, (_, number) =>
       admit({ memberId: `m${number}` })
     )
     assert.equal(admit({}), "SHARE_SESSION_LIMIT_REACHED")

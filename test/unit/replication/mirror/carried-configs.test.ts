@@ -110,6 +110,10 @@ describe("the configs of a group", () => {
       notCarried.map(({ fix }) => fix),
       [{ on: "brokers", name: "group.share.max.record.lock.duration.ms", value: "900000" }]
     )
+    for (const name of [notCarried[0].fix.name, `group.${LOCK}`]) {
+      const fixed = group({ isShareGroup: true, cluster: new Map([[name, "900000"]]) }, {}, { [LOCK]: "900000" })
+      assert.deepStrictEqual(fixed, { configs: new Map([[LOCK, "900000"]]), notCarried: [] })
+    }
   })
 
   it("are reported for a consumer group until it has them here", () => {

@@ -90,7 +90,7 @@ const buildState = () => {
 }
 
 const commit = (state, commands, nowMs = NOW_MS) => {
-  const decided = decide(state, commands, { nowMs })
+  const decided = decide(state, commands, { nowMs, databaseMs: nowMs })
   const row = rowAfter(state, decided.effects)
   applyRow(state, row)
   return { ...decided, row }
@@ -185,6 +185,23 @@ it("refuses a reset that a member has overtaken", () => {
   )
 })
 
+const configureBrokers = (state, name, value) =>
+  settle(state, [{ kind: "configure", resource: { type: "broker", name: "" }, before: [], after: [[name, value]] }])
+
+it("takes a lock that ends after the longest possible one, because the clock was set back", () => {
+  const isTaken = (state, backMs) => {
+    commit(state, [acquireOf(1, 1)], NOW_MS + backMs)
+    commit(state, [acquireOf(2, 1)], NOW_MS)
+    return lockedBy(state.shares.partition(PLACE), 1).length === 0
+  }
+  const raised = buildState()
+  configureBrokers(raised, "group.share.max.record.lock.duration.ms", "900000")
+  assert.deepEqual(
+    [isTaken(buildState(), 70_000), isTaken(buildState(), 90_000), isTaken(raised, 900_000)],
+    [false, true, false]
+  )
+})
+
 const lowerLimits = (changes) => {
   const before = { ...shareLogLimits }
   onTestFinished(() => void Object.assign(shareLogLimits, before))
@@ -216,7 +233,8 @@ it("limits the ranges of one lock, and leaves the other ranges to the next lock"
 
 it("refuses growth at its limits, and still finishes records", () => {
   const state = buildState()
-  lowerLimits({ groupsMax: 1, membersMax: 1, partitionsMax: 1, rangesMax: 1 })
+  lowerLimits({ groupsMax: 1, partitionsMax: 1, rangesMax: 1 })
+  configureBrokers(state, "group.share.max.size", "1")
   const second = resetOf({ offsets: [{ topicId: TOPIC, partition: 1, offset: 0 }] })
   const results = settle(state, [resetOf({ groupId: "other", offsets: [] }), second, joinOf("a"), joinOf("b")])
   assert.deepEqual(
