@@ -13,7 +13,7 @@
  */
 import { assignmentOf } from "#core/log/features/topics/declared-replicas.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { epochKindOf, HIGH_EPOCH, LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
+import { epochKindOf, LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type Broker, NO_REPLICAS, type Replicas, type RoutedClient, type Routes } from "#core/ports/cluster-view.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -35,8 +35,10 @@ export const makeRoutes = (
   topicIds: ReadonlyArray<string> = []
 ): Routes => {
   const { listener, client, apiVersion, brokerIds = 1 } = routed
-  const epochKind = epochKindOf(client, apiVersion)
-  const epoch = { none: NO_EPOCH, log: LOG_EPOCH, high: HIGH_EPOCH, rising: directory.risingEpoch.current }[epochKind]
+  // A connection's first response clears the epoch of another cluster, and a client that waits for 0 requests the next.
+  const alternating = (routed.history?.metadataRequests ?? 0) % 2 === 1 ? NO_EPOCH : LOG_EPOCH
+  const epochs = { log: LOG_EPOCH, none: NO_EPOCH, alternating, rising: directory.risingEpoch.current }
+  const epoch = epochs[epochKindOf(client, apiVersion)]
   let choice: LeaderChoice | undefined
   const choiceNow = (): LeaderChoice =>
     choice?.view === viewOf(listener) ? choice : (choice = new LeaderChoice(viewOf(listener), routed))

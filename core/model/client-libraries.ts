@@ -25,7 +25,14 @@ export type ClientTrait =
    * no effect. It does not retry a TxnOffsetCommit among them.
    */
   | "dropsRemovedBrokers"
-  /** The consumer does not fetch until Metadata has at least the leader epoch that came with its offset. */
+  /** The client ignores a leader whose epoch is lower than one it has seen, until Metadata has no epoch. */
+  | "keepsHighestEpoch"
+  /** The consumer fetches and commits as usual after OffsetFetch has returned a higher epoch than the log has. */
+  | "toleratesForeignEpoch"
+  /**
+   * Whenever the consumer seeks or commits an offset with a leader epoch, it stops fetching until Metadata has at least
+   * that epoch, or none.
+   */
   | "waitsForEpochOfOffset"
   /**
    * When the client retries a send, it skips the brokers that have already responded, even if the failed partitions
@@ -111,11 +118,12 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
     software: librdkafka(/[1-9]/),
     traits: ["waitsForDeadCoordinator", "sendsOneBatchPerRequest"]
   },
-  { library: "java", software: /^apache-kafka-java /, traits: ["waitsForEpochOfOffset"] },
+  { library: "java", software: /^apache-kafka-java 2\.[45]\./, traits: ["keepsHighestEpoch", "waitsForEpochOfOffset"] },
+  { library: "java", software: /^apache-kafka-java /, traits: ["keepsHighestEpoch", "toleratesForeignEpoch"] },
   { library: "franz-go", software: /^kgo /, traits: [] },
-  { library: "sarama", software: /^sarama /, traits: [] },
+  { library: "sarama", software: /^sarama /, traits: ["toleratesForeignEpoch"] },
   { library: "kafka-python", software: /^kafka-python /, traits: [] },
-  { library: "meridian", software: /^meridian /, traits: [] },
+  { library: "meridian", software: /^meridian /, traits: ["toleratesForeignEpoch"] },
   {
     library: "kafkajs",
     // kafkajs sends ApiVersions only on its first connection, so each request must be recognizable by itself.
@@ -142,6 +150,9 @@ const RENAMED_LIBRDKAFKA = { apiVersion: 3, traits: ["mayNeedRisingEpoch", "wait
 
 /** The version of Metadata that librdkafka 2.4 to 2.7 uses. */
 export const RISING_EPOCH_METADATA_VERSION = 12
+
+/** Java 2.1 to 2.3 reports no name, and is the likely sender of these versions, the first with leader epochs. */
+export const OLD_JAVA_METADATA_VERSIONS: ReadonlyArray<number> = [7, 8]
 
 /** Clients with older Fetch versions may deliver control records to the application, as kafka-python 2.0.2 does. */
 export const END_MARKER_SINCE_VERSION = 11

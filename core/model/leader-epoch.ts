@@ -5,31 +5,35 @@
  * Meridian's log has one branch, so batches and offsets always have `LOG_EPOCH`. The epoch in Metadata only has to make
  * the client accept the response, and therefore depends on the client's library:
  *
- *     none    -1           for clients that must not validate their offsets after a change of leader
- *     log     0            for clients that accept a new leader with the same epoch
- *     high    2^24         for such clients that also wait until Metadata reaches the epoch of their offset
- *     rising  above 2^24   for clients that accept a new leader only with a higher epoch
+ *     log          0            for clients that accept a new leader with the same epoch
+ *     none         -1           for clients that must forget an earlier epoch, or must not validate their offsets
+ *     alternating  -1, 0, -1 …  for such clients that also wait for an epoch after each commit
+ *     rising       above 2^24   for clients that accept a new leader only with a higher epoch
  *
- * Invariant: no agent refuses a request because of an epoch that an agent may have reported, however old or new it is.
+ * Invariants:
+ * - No agent refuses a request because of an epoch that an agent may have reported, however old or new it is.
+ * - Only the rising epoch is above 0, so all other clients accept the leaders of any Kafka cluster afterwards.
  */
-import { type Client, RISING_EPOCH_METADATA_VERSION } from "./client-libraries.ts"
+import { type Client, OLD_JAVA_METADATA_VERSIONS, RISING_EPOCH_METADATA_VERSION } from "./client-libraries.ts"
 
-export type EpochKind = "none" | "log" | "high" | "rising"
+export type EpochKind = "log" | "none" | "alternating" | "rising"
 
 export const NO_EPOCH = -1
 
 export const LOG_EPOCH = 0
 
-/** This is above the epochs of Kafka partitions, which count elections. */
+/** This is above the epochs of Kafka partitions, which count elections. Agents of 0.4.0 report it to Java clients. */
 export const HIGH_EPOCH = 2 ** 24
 
 export const isRisingEpoch = (epoch: number): boolean => epoch > HIGH_EPOCH
 
-export const epochKindOf = ({ traits }: Client, metadataVersion: number): EpochKind => {
+export const epochKindOf = ({ traits, version }: Client, metadataVersion: number): EpochKind => {
   if (traits.has("needsRisingEpoch")) return "rising"
   if (traits.has("deadlocksInValidation")) return "none"
   if (traits.has("mayNeedRisingEpoch") && metadataVersion === RISING_EPOCH_METADATA_VERSION) return "rising"
-  return traits.has("waitsForEpochOfOffset") ? "high" : "log"
+  const mayBeOldJava = version === "" && OLD_JAVA_METADATA_VERSIONS.includes(metadataVersion)
+  if (mayBeOldJava || traits.has("waitsForEpochOfOffset")) return "alternating"
+  return traits.has("keepsHighestEpoch") ? "none" : "log"
 }
 
 /** The start of 2026. */

@@ -45,7 +45,7 @@ export interface RoutedClient {
   readonly peer: string
   readonly apiVersion: number
   /** What the request's connection has shown so far (core/server/connection-history.ts). */
-  readonly history?: { readonly keepsOrderInMove?: boolean | undefined }
+  readonly history?: { readonly keepsOrderInMove?: boolean | undefined; readonly metadataRequests?: number }
   /** The number of node ids over which the leaders of a region spread the partitions. By default each has one. */
   readonly brokerIds?: number
 }

@@ -79,6 +79,8 @@ export class ConnectionHistory {
   nonMemberSeq = 0
   /** Whether the client has produced or fetched while the agent served only pinned topics (core/agent/topics/replicas.ts). */
   hasUsedPinnedLeader = false
+  /** The number of Metadata requests so far. It selects the alternating epoch (core/model/leader-epoch.ts). */
+  metadataRequests = 0
   isClosed = false
   /**
    * Whether the client's records stay in order if its leader moves while it has requests in flight. That is true for a

@@ -29,6 +29,7 @@ import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { withAborted } from "#core/fetch/aborted-transactions.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { omitsOffsetEpochs, withoutEpochs } from "../topics/offset-epochs.ts"
 import { agentLimits } from "../limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { END_MARKER_SINCE_VERSION } from "#core/model/client-libraries.ts"
@@ -201,6 +202,8 @@ const buildPartitionResponse = (
   const mayNeedEndMarker =
     context.apiVersion >= END_MARKER_SINCE_VERSION &&
     (mayEndInGap || endsCompacted(services.log.state, state, nextOffset))
+  const batches = mayNeedEndMarker ? withEndMarker(records) : records
+  const omitsEpochs = records.length > 0 && omitsOffsetEpochs(services.log.state, context.client, state.topic)
   return {
     partitionIndex,
     errorCode: partitionRead?.errorCode ?? errorCodes.NONE,
@@ -209,7 +212,7 @@ const buildPartitionResponse = (
     logStartOffset,
     abortedTransactions: request.isolationLevel === READ_COMMITTED ? aborted : null,
     preferredReadReplica: each.reader,
-    records: (mayNeedEndMarker ? withEndMarker(records) : records) as Array<Buffer>
+    records: (omitsEpochs ? withoutEpochs(batches) : batches) as Array<Buffer>
   }
 }
 

@@ -19,7 +19,9 @@
  * twice gets a single INVALID_REQUEST, as in Kafka.
  */
 import { Effect } from "effect"
+import { type Client } from "#core/model/client-libraries.ts"
 import { LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
+import { omitsOffsetEpochs } from "../topics/offset-epochs.ts"
 import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
@@ -106,6 +108,7 @@ const buildPartitionResponse = (
   requested: PartitionRequest,
   options: {
     readonly apiVersion: number
+    readonly client: Client
     readonly certainty: Certainty
     readonly isRepeated: boolean
     readonly isolationLevel: number
@@ -129,14 +132,15 @@ const buildPartitionResponse = (
     onSuccess: ({ offset, timestampMs }) => {
       if (mayBeStale && offset < 0) return refused(partitionIndex, ERROR_UNCONFIRMED)
       // Older versions have no leader epoch.
-      const leaderEpoch = options.apiVersion < 4 || offset < 0 ? NO_EPOCH : LOG_EPOCH
+      const hasEpoch = options.apiVersion >= 4 && !omitsOffsetEpochs(services.log.state, options.client, state.topic)
+      const leaderEpoch = hasEpoch && offset >= 0 ? LOG_EPOCH : NO_EPOCH
       return { partitionIndex, errorCode: errorCodes.NONE, timestamp: timestampMs, offset, leaderEpoch }
     }
   })
 }
 
 export const listOffsets = defineHandler(ListOffsets, PER_RESOURCE, (services) =>
-  Effect.fnUntraced(function* ({ topics, isolationLevel }, { apiVersion }, access) {
+  Effect.fnUntraced(function* ({ topics, isolationLevel }, { apiVersion, client }, access) {
     const certainty = yield* confirmState(services.log)
     const searching = withRunPermits(services)
     const lookups = topics.map(({ name, partitions }): ReadonlyArray<Effect.Effect<PartitionResponse>> => {
@@ -148,7 +152,8 @@ export const listOffsets = defineHandler(ListOffsets, PER_RESOURCE, (services) =
       const named = new Set<number>()
       const once = partitions.filter(({ partitionIndex }) => !named.has(partitionIndex) && named.add(partitionIndex))
       return once.map((requested) => {
-        const options = { apiVersion, certainty, isolationLevel, isRepeated: repeated.has(requested.partitionIndex) }
+        const isRepeated = repeated.has(requested.partitionIndex)
+        const options = { apiVersion, client, certainty, isolationLevel, isRepeated }
         return Effect.suspend(() => buildPartitionResponse(searching, name, requested, options))
       })
     })

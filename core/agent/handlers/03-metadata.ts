@@ -281,6 +281,7 @@ export const metadata = defineHandler(Metadata, PER_RESOURCE, (services) => {
   return Effect.fnUntraced(function* (request, context, access) {
     const requested = request.topics
     if (requested !== null && context.apiVersion < BY_ID_SINCE && requested.some(isById)) return malformed(requested)
+    context.history.metadataRequests++
     const routed = { ...context, brokerIds: services.spreading.brokerIdsOf(context) }
     const response = respond(services, request, routed, access)
     if (!isForAll(request, context)) return yield* response

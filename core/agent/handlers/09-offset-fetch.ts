@@ -7,14 +7,15 @@
  * staged an offset gets UNSTABLE_OFFSET_COMMIT, and the client retries.
  */
 import { Effect } from "effect"
-import { LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
+import { type Client } from "#core/model/client-libraries.ts"
 import { offsetFetchProblem } from "#core/groups/rules/consumer/consumer-views.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { type RequestOf, type ResponseOf } from "#core/protocol/schema.ts"
+import { committedEpochFor } from "../topics/offset-epochs.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
@@ -39,26 +40,16 @@ const refusedPartition = (partitionIndex: number, errorCode: number): PartitionR
   errorCode
 })
 
-const buildPartitionResponse = (
-  group: GroupRecord | undefined,
-  topicId: string | undefined,
-  partitionIndex: number
-): PartitionResponse => {
-  const committed = topicId === undefined ? undefined : group?.offsets.get(topicId, partitionIndex)
-  return committed === undefined
-    ? refusedPartition(partitionIndex, errorCodes.NONE)
-    : committedPartition(partitionIndex, committed)
-}
-
 const committedPartition = (
-  partitionIndex: number,
-  { offset, leaderEpoch, metadata }: CommittedOffset
+  state: LogState,
+  client: Client,
+  partition: PartitionState,
+  committed: CommittedOffset
 ): PartitionResponse => ({
-  partitionIndex,
-  committedOffset: offset,
-  // Any other epoch was copied from another cluster. A consumer would wait for it, or rank it above its own progress.
-  committedLeaderEpoch: leaderEpoch === LOG_EPOCH ? LOG_EPOCH : NO_EPOCH,
-  metadata,
+  partitionIndex: partition.partition,
+  committedOffset: committed.offset,
+  committedLeaderEpoch: committedEpochFor(state, client, partition, committed),
+  metadata: committed.metadata,
   errorCode: errorCodes.NONE
 })
 
@@ -66,31 +57,35 @@ const buildTopicResponses = (
   state: LogState,
   access: Access,
   { groupId, topics }: GroupRequest,
-  byId: boolean
+  { byId, client }: { readonly byId: boolean; readonly client: Client }
 ): Array<TopicResponse> => {
   const group = state.group(groupId)
   if (topics === null)
-    return allTopics(state, group).filter(({ name }) => access.allows("Describe", topicResource(name)))
+    return allTopics(state, client, group).filter(({ name }) => access.allows("Describe", topicResource(name)))
   return topics.map(({ name, topicId, partitionIndexes }) => {
     const topic = byId ? state.topicById(topicId) : state.topicByName(name)
     const isUnknownId = byId && topic === undefined
     const isRefused = isUnknownId || !access.authorize("Describe", topicResource(topic?.name ?? name))
     const errorCode = isUnknownId ? errorCodes.UNKNOWN_TOPIC_ID : errorCodes.TOPIC_AUTHORIZATION_FAILED
-    const partitions = partitionIndexes.map((index) =>
-      isRefused ? refusedPartition(index, errorCode) : buildPartitionResponse(group, topic?.topicId, index)
-    )
+    const partitions = partitionIndexes.map((index) => {
+      if (isRefused) return refusedPartition(index, errorCode)
+      const committed = topic && group?.offsets.get(topic.topicId, index)
+      if (committed === undefined) return refusedPartition(index, errorCodes.NONE)
+      return committedPartition(state, client, topic!.partitions[index]!, committed)
+    })
     return { name, topicId, partitions }
   })
 }
 
-const allTopics = (state: LogState, group: GroupRecord | undefined): Array<TopicResponse> => {
+const allTopics = (state: LogState, client: Client, group: GroupRecord | undefined): Array<TopicResponse> => {
   const topics: Array<{ name: string; topicId: string; partitions: Array<PartitionResponse> }> = []
   for (const committed of group?.offsets ?? []) {
     const { topicId } = committed
-    const response = committedPartition(committed.partition, committed)
+    const { name, partitions } = state.topicById(topicId)!
+    const response = committedPartition(state, client, partitions[committed.partition]!, committed)
     const last = topics.at(-1)
     if (last?.topicId === topicId) last.partitions.push(response)
-    else topics.push({ name: state.topicById(topicId)!.name, topicId, partitions: [response] })
+    else topics.push({ name, topicId, partitions: [response] })
   }
   return topics
 }
@@ -148,13 +143,13 @@ const REDIRECT_ERROR = errorCodes.NOT_COORDINATOR
 const OFFSETS_PER_TURN = 5_000
 
 export const offsetFetch = defineHandler(OffsetFetch, PER_RESOURCE, ({ log }) =>
-  Effect.fnUntraced(function* (request, { apiVersion }, access) {
+  Effect.fnUntraced(function* (request, { apiVersion, client }, access) {
     const stateError = (yield* confirmState(log)) === "confirmed" ? errorCodes.NONE : REDIRECT_ERROR
     const { requireStable } = request
     const groups: Array<GroupResponse> = []
     let countThisTurn = 0
     for (const group of distinct(groupsOf(request, apiVersion))) {
-      const response = buildGroupResponse(log.state, access, group, { apiVersion, stateError, requireStable })
+      const response = buildGroupResponse(log.state, access, group, { apiVersion, client, stateError, requireStable })
       groups.push(response)
       countThisTurn += 1
       for (const { partitions } of response.topics) countThisTurn += partitions.length
@@ -175,15 +170,18 @@ export const offsetFetch = defineHandler(OffsetFetch, PER_RESOURCE, ({ log }) =>
   })
 )
 
+interface RequestFacts {
+  readonly apiVersion: number
+  readonly client: Client
+  readonly stateError: number
+  readonly requireStable: boolean
+}
+
 const buildGroupResponse = (
   state: LogState,
   access: Access,
   group: GroupRequest,
-  {
-    apiVersion,
-    stateError,
-    requireStable
-  }: { readonly apiVersion: number; readonly stateError: number; readonly requireStable: boolean }
+  { apiVersion, client, stateError, requireStable }: RequestFacts
 ): GroupResponse => {
   const { groupId } = group
   if (stateError !== errorCodes.NONE) return { groupId, topics: [], errorCode: stateError }
@@ -192,7 +190,7 @@ const buildGroupResponse = (
     : errorCodes.GROUP_AUTHORIZATION_FAILED
   if (problem !== errorCodes.NONE) return { groupId, topics: [], errorCode: problem }
   const isById = apiVersion >= TOPIC_ID_VERSION
-  const topics = buildTopicResponses(state, access, group, isById)
+  const topics = buildTopicResponses(state, access, group, { byId: isById, client })
   const mayBeUnstable = requireStable && state.transactions.stagingFor(groupId).length > 0
   return {
     groupId,

@@ -20,7 +20,12 @@ const inBoth: ReadonlyArray<Allowed> = [
   {
     where: /^OffsetFetch v\d.*\/committedLeaderEpoch$/,
     when: (their, our) => Number(their) > 0 && our === -1,
-    reason: "an epoch above 0 comes from another cluster, and would stall the Java consumer"
+    reason: "an epoch above 0 comes from another cluster, and would stall some of the clients that report no name"
+  },
+  {
+    where: /^Metadata v[78]\b.*\/leaderEpoch$/,
+    when: (their, our) => their === 0 && our === -1,
+    reason: "every other response has no epoch, so that Java 2.1 to 2.3 forgets the epoch of a mirror's source"
   },
   {
     where: /^OffsetForLeaderEpoch v\d( o-\w+, epoch [1-9]\d*| of a partition twice)?\/.*\/(leaderEpoch|endOffset)$/,

@@ -62,8 +62,8 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/agent/handlers/09-offset-fetch.ts",
-        find: "committedOffset: offset,",
-        replace: "committedOffset: Math.max(0, offset - 1),"
+        find: "committedOffset: committed.offset,",
+        replace: "committedOffset: Math.max(0, committed.offset - 1),"
       }
     ],
     scenario: "groups",

@@ -30,7 +30,7 @@ import { fixedRoutes, NO_SPREADING } from "../../fakes/fixed-routes.ts"
 const away = Effect.fail(unavailable("indefinite", "away"))
 const log = { state: stateWithTopic(), barrier: away } as unknown as CommitLog["Service"]
 const REPLICAS = { nodeIds: [1], inSync: [1], offline: [] }
-const context = { apiVersion: 4, listener: "kafka" } as unknown as RequestContext
+const context = { apiVersion: 4, listener: "kafka", history: {} } as unknown as RequestContext
 
 describe("while the database is away", () => {
   it.effect("a consumer is sent to another agent where this one does not know the topic", () =>

@@ -1,6 +1,8 @@
 /** Goal: no leader epoch stalls a consumer or moves its position. Method: the handlers over a log state in memory. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { promotionResourceOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { clientOfSoftware, UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { listOffsets } from "#core/agent/handlers/02-list-offsets.ts"
 import { metadata } from "#core/agent/handlers/03-metadata.ts"
 import { offsetFetch } from "#core/agent/handlers/09-offset-fetch.ts"
@@ -13,6 +15,8 @@ import { NO_SPREADING } from "../../fakes/fixed-routes.ts"
 import { stateWithTopic } from "../log/log-builders.ts"
 
 const RISING = HIGH_EPOCH + 500
+const JAVA = clientOfSoftware("apache-kafka-java", "4.3.1")
+const LIBRDKAFKA = clientOfSoftware("librdkafka", "2.16.0")
 const state = stateWithTopic()
 const { name } = state.topics()[0]!
 const log = { state, barrier: Effect.void }
@@ -27,20 +31,45 @@ const validate = (currentLeaderEpoch: number, leaderEpoch: number, barrier = log
 it.effect.each([0, HIGH_EPOCH, RISING])("ListOffsets accepts the epoch %i, and returns 0", (currentLeaderEpoch) =>
   Effect.gen(function* () {
     const topics = [{ name, partitions: [{ partitionIndex: 0, currentLeaderEpoch, timestamp: -1 }] }]
-    const response = yield* listOffsets.make({ log })({ topics }, { apiVersion: 7 })
+    const response = yield* listOffsets.make({ log })({ topics }, { apiVersion: 7, client: JAVA })
     assert.include(firstOf(response), { errorCode: 0, leaderEpoch: 0 })
   })
 )
 
-it.effect("OffsetFetch omits another cluster's epoch", () =>
+/** Returns the epoch that OffsetFetch reports for a commit in an empty partition. */
+const fetchedEpoch = (client, committed, ofTopic = stateWithTopic()) => {
+  const offsets = { get: () => ({ offset: 0, metadata: "", ...committed }) }
+  const state = Object.assign(ofTopic, { group: () => ({ offsets }) })
+  const groups = [{ groupId: "g", memberId: null, memberEpoch: -1, topics: [{ name, partitionIndexes: [0] }] }]
+  const response = offsetFetch.make({ log: { ...log, state } })({ groups }, { apiVersion: 8, client })
+  return Effect.map(response, ({ groups }) => firstOf(groups[0]).committedLeaderEpoch)
+}
+
+it.effect("OffsetFetch returns the committed epoch, except to a consumer that another cluster's epoch would stall", () =>
   Effect.gen(function* () {
-    const offsets = { get: (_, partition) => ({ offset: 4, leaderEpoch: [0, 7][partition], metadata: "" }) }
-    const withGroup = Object.assign(stateWithTopic(), { group: () => ({ offsets }) })
-    const groups = [{ groupId: "g", memberId: null, memberEpoch: -1, topics: [{ name, partitionIndexes: [0, 1] }] }]
-    const response = yield* offsetFetch.make({ log: { ...log, state: withGroup } })({ groups }, { apiVersion: 8 })
-    const [own, foreign] = response.groups[0].topics[0].partitions
-    assert.include(own, { committedOffset: 4, committedLeaderEpoch: 0 })
-    assert.include(foreign, { committedOffset: 4, committedLeaderEpoch: -1 })
+    for (const client of [JAVA, clientOfSoftware("sarama", "1.46.0")])
+      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7 }), 7)
+    const oldJava = clientOfSoftware("apache-kafka-java", "2.4.1")
+    for (const client of [oldJava, LIBRDKAFKA, clientOfSoftware("kgo", "1.22.6"), UNKNOWN_CLIENT]) {
+      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 0 }), 0)
+      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7 }), -1)
+      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7, offset: 1 }), 7, "beyond the end of the log")
+    }
+  })
+)
+
+it.effect.each([true, false])("offsets of a promoted topic have no epoch while it is fed back (%s)", (isFedBack) =>
+  Effect.gen(function* () {
+    const promoted = stateWithTopic()
+    const resource = promotionResourceOf(promoted.topics()[0]!.topicId).name
+    const facts = new Map([["facts", JSON.stringify({ isFedBack })]])
+    promoted.configsOf = ({ name }) => (name === resource ? facts : new Map())
+    const topics = [{ name, partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }] }]
+    for (const client of [JAVA, LIBRDKAFKA]) {
+      const listed = yield* listOffsets.make({ log: { ...log, state: promoted } })({ topics }, { apiVersion: 7, client })
+      assert.equal(firstOf(listed).leaderEpoch, isFedBack ? -1 : 0)
+      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 0 }, promoted), isFedBack ? -1 : 0)
+    }
   })
 )
 
@@ -71,10 +100,12 @@ it.effect("a cached Metadata response is not sent to a client with other routes"
     })
     const cluster = { brokers: () => brokers, leaderOf: () => brokers[0], routesFor }
     const handle = metadata.make({ log, cluster, spreading: NO_SPREADING, metadataCache: new MetadataCache() })
+    const history = { metadataRequests: 0 }
     const [first, other, again] = yield* Effect.forEach([0, RISING, 0], (epoch) =>
-      handle({ topics: null }, { apiVersion: 12, epoch })
+      handle({ topics: null }, { apiVersion: 12, epoch, history })
     )
     assert.notDeepEqual(other.frame, first.frame)
     assert.deepEqual(again.frame, first.frame)
+    assert.equal(history.metadataRequests, 3, "cached responses count for the alternating epoch")
   })
 )

@@ -33,7 +33,7 @@ const largeCluster = () => {
     metadataCache: new MetadataCache()
   }
   const handle = metadata.make(services as unknown as AgentServices)
-  const request = handle({ topics: null } as never, { apiVersion: 12, listener: "" } as RequestContext)
+  const request = handle({ topics: null } as never, { apiVersion: 12, listener: "", history: {} } as RequestContext)
   return { world, start: Effect.forkChild(request, { startImmediately: true }) }
 }
 

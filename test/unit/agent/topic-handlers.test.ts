@@ -67,7 +67,7 @@ const agentWith = (unread: ReadonlyArray<Command>, beforeAppend: Effect.Effect<v
 }
 
 const REPLICAS = { leader: 1, nodeIds: [1], inSync: [1], offline: [] }
-const context = { apiVersion: 3, listener: "kafka" } as unknown as RequestContext
+const context = { apiVersion: 3, listener: "kafka", history: {} } as unknown as RequestContext
 const again = [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }, createTopicOf("orders", 2, 1)] as const
 
 describe("a topic that was made again elsewhere", () => {
@@ -188,7 +188,7 @@ describe("metadata that is asked for repeatedly", () => {
       }
       const handle = make({ ...services, cluster })
       const ask = (listener: string) =>
-        handle({ topics: [{ name: "orders", topicId: UUID_ZERO }] }, { apiVersion: 9, listener })
+        handle({ topics: [{ name: "orders", topicId: UUID_ZERO }] }, { apiVersion: 9, listener, history: {} })
       yield* ask("own")
       const ofOne = services.metadataCache.bytes
       yield* ask("guests")

@@ -5,6 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Memory from "#backends/metadata/memory.ts"
+import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { listOffsets } from "#core/agent/handlers/02-list-offsets.ts"
 import { emptiedBatch } from "#replication/rewrite/compaction/cleaner/rewrite-batch.ts"
 import { listAborted } from "#core/fetch/aborted-transactions.ts"
@@ -311,7 +312,7 @@ describe("ListOffsets with read_committed", () => {
       const offsetsAt = (isolationLevel: number) =>
         Effect.forEach([LATEST, MAX_TIMESTAMP, log.nowMs - 1, log.nowMs], (timestamp) => {
           const topics = [{ name: "t", partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }]
-          const response = listOffsets.make(services)({ isolationLevel, topics }, { apiVersion: 9 })
+          const response = listOffsets.make(services)({ isolationLevel, topics }, { apiVersion: 9, client: UNKNOWN_CLIENT })
           return Effect.map(response, ({ topics: [topic] }) => topic.partitions[0].offset)
         })
       assert.deepEqual(yield* offsetsAt(0), [3, 1, 0, 1])

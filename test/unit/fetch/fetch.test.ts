@@ -4,6 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Layer } from "effect"
+import { type Client, clientOfSoftware, UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
+import { leaderEpoch, splitBatches } from "#core/records/batch-header.ts"
 import { TestClock } from "effect/testing"
 import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { FetchResponseBudget } from "#core/fetch/response-budget.ts"
@@ -31,10 +33,10 @@ import { makeSegment, runCheck } from "./made-segment.ts"
 const TOPIC_ID = "0000000000000000000000000000000a"
 
 /** A topic "t" whose one partition has one run; and what deletes it. */
-const makeTopic = () => {
+const makeTopic = (configs = new Map<string, string>()) => {
   const { bytes, runs } = makeSegment([{ batches: [1], baseOffset: 0, valueBytes: 1_000 }])
   const partitions: Array<PartitionState> = []
-  const topic: TopicState = { topicId: TOPIC_ID, name: "t", createdAtMs: 0, configs: new Map(), partitions }
+  const topic: TopicState = { topicId: TOPIC_ID, name: "t", createdAtMs: 0, configs, partitions }
   partitions.push({
     topic,
     partition: 0,
@@ -58,6 +60,7 @@ const makeTopic = () => {
     barrier: Effect.void,
     state: {
       abandoned: NOTHING_ABANDONED,
+      configsOf: () => new Map(),
       topicById: () => (isThere ? topic : undefined),
       topicByName: () => (isThere ? topic : undefined)
     },
@@ -100,7 +103,7 @@ interface Asked {
   readonly maxBytes: number
 }
 
-const ask = (made: Made, { version, ...asked }: Asked) =>
+const ask = (made: Made, { version, ...asked }: Asked, client: Client = UNKNOWN_CLIENT) =>
   Effect.gen(function* () {
     const services = {
       log: made.log,
@@ -139,6 +142,7 @@ const ask = (made: Made, { version, ...asked }: Asked) =>
     } as unknown as RequestOf<typeof Fetch>
     const context = {
       apiVersion: version,
+      client,
       history: {},
       hold: () => {},
       onEndLongPolls: () => {}
@@ -182,3 +186,17 @@ describe("a fetch that waits", () => {
     })
   )
 })
+
+it.effect("a Java consumer gets the batches of a mirror topic without an epoch that the source would end early", () =>
+  Effect.gen(function* () {
+    const java = clientOfSoftware("apache-kafka-java", "4.3.1")
+    const mirrored = makeTopic(new Map([["meridian.mirror", "old"]]))
+    const epochsOf = (made: Made, client: Client) =>
+      Effect.map(ask(made, { version: 12, maxWaitMs: 0, minBytes: 1, maxBytes: 50_000 }, client), ({ records }) =>
+        splitBatches(Buffer.concat(records as Array<Buffer>)).map((batch) => leaderEpoch(batch, 0))
+      )
+    assert.deepEqual(yield* epochsOf(mirrored, java), [-1])
+    assert.deepEqual(yield* epochsOf(mirrored, clientOfSoftware("kgo", "1.22.6")), [0])
+    assert.deepEqual(yield* epochsOf(makeTopic(), java), [0])
+  })
+)

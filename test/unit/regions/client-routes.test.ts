@@ -176,10 +176,22 @@ it.effect("each client library gets the epoch that it needs", () =>
       ["confluent-kafka-python", "2.6.1-rdkafka-2.8.0", 0],
       ["confluent-kafka-go", "2.5.3", rising],
       ["ClickHouse", "v24.8", rising],
-      ["apache-kafka-java", "2.6.1", HIGH_EPOCH],
+      ["apache-kafka-java", "2.6.1", -1],
+      ["apache-kafka-java", "4.3.1", -1],
       ["kgo", "1.18.0", 0]
     ]) {
       assert.equal(epochOf(a, clientOfSoftware(name, version, 3)), expected, `${name} ${version}`)
     }
+  })
+)
+
+it.effect("Java before 2.6 first gets no epoch on a connection, and then the epoch that it waits for", () =>
+  Effect.gen(function* () {
+    const { a } = yield* start()
+    const epochsOf = (client, apiVersion) =>
+      [1, 2, 3].map((metadataRequests) => routesOf(a, client, { apiVersion, history: { metadataRequests } }).leaderEpoch)
+    assert.deepEqual(epochsOf(clientOfSoftware("apache-kafka-java", "2.4.1"), 9), [-1, 0, -1])
+    assert.deepEqual(epochsOf(UNKNOWN_CLIENT, 8), [-1, 0, -1], "Java 2.3 reports no name")
+    assert.deepEqual(epochsOf(UNKNOWN_CLIENT, 9), [0, 0, 0])
   })
 )
