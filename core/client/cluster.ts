@@ -19,6 +19,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
+import { type ElementFilters } from "#core/protocol/decoder-compiler.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
@@ -133,6 +134,8 @@ export interface BrokerRequest<A extends Api> {
    * request counts as small.
    */
   readonly items?: number | "all"
+  /** Drops elements from the response to a request for `all` items, so that it can be of any length. */
+  readonly keeps?: ElementFilters
 }
 
 export interface Cluster {
@@ -253,7 +256,8 @@ const makeSender = (pool: ConnectionPool) =>
     const version = yield* versionOf(address, connection.apiVersions, call)
     const body = typeof call.body === "function" ? call.body(version) : call.body
     if (!isLarge) return yield* connection.request(call.api, version, body, { timeoutMs })
-    const response = connection.request(call.api, version, body, { timeoutMs: clientLimits.clientLargeRequestMs })
+    const keeps = items === "all" ? (call.keeps ?? {}) : undefined
+    const response = connection.request(call.api, version, body, { timeoutMs: clientLimits.clientLargeRequestMs, keeps })
     const first = yield* Effect.raceFirst(response, untilSilent(pool, address, timeoutMs))
     if (!(first instanceof ClientError)) return first
     // Later requests must not wait behind a response that will not come.

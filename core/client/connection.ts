@@ -9,10 +9,13 @@ import { limits } from "#core/model/limits.ts"
 import { Connector } from "#core/ports/connector.ts"
 import { type TlsSession } from "#core/ports/network.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
+import { type ElementFilters } from "#core/protocol/decoder-compiler.ts"
+import { decodeBodyInSlices } from "#core/protocol/message-codec.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type RequestInput, type ResponseOf, type VersionRange } from "#core/protocol/schema.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { tryInSlices } from "#core/runtime/slices.ts"
 import { ClientError } from "./client-error.ts"
 import { clientLimits } from "./limits.ts"
 import { keepLoggedIn, logIn, type LoginConnection } from "./login.ts"
@@ -46,6 +49,8 @@ export interface ConnectOptions {
 interface RequestOptions {
   /** The default is the connection's request timeout. */
   readonly timeoutMs?: number
+  /** If this is set, the response is decoded in slices, and has only the elements that the filters keep. */
+  readonly keeps?: ElementFilters | undefined
 }
 
 type RequestArguments<A extends Api> = [api: A, version: number, body: RequestInput<A>, options?: RequestOptions]
@@ -105,14 +110,23 @@ export const connect = Effect.fn("Client.connect")(function* (
     Math.min(wantedMs ?? options.requestTimeoutMs ?? limits.clientRequestTimeoutMs, timeoutMaxMs)
   const enqueueCall = <A extends Api>(request: Call<A>, wantedMs: number | undefined): PendingRequest<A> =>
     enqueue(pipeline, { ...request, timeoutMs: timeoutMsOf(wantedMs), onTimeout, silentMs })
+  const enqueueRequest: Connection["enqueue"] = (api, version, body, { timeoutMs, keeps } = {}) => {
+    const pending = enqueueCall({ api, version, body, expects: keeps ? "bytes" : "response" }, timeoutMs)
+    if (keeps === undefined) return pending
+    const decode = (bytes: unknown) =>
+      tryInSlices(decodeBodyInSlices(api.response, version, bytes as Buffer, keeps), (cause) => {
+        pipeline.fail("Malformed", cause)
+        return pipeline.errorOf("Malformed", "indefinite", `${api.name} v${version}`, cause)
+      })
+    return { ...pending, response: Effect.flatMap(pending.response, decode) as typeof pending.response }
+  }
   const apiVersions = yield* negotiate(pipeline, timeoutMsOf(undefined))
   yield* authenticate(pipeline, { ...options, apiVersions, timeoutMs: timeoutMsOf(undefined) })
   return {
     tls: transport.tls,
     apiVersions,
-    request: (api, version, body, how) =>
-      Effect.suspend(() => enqueueCall({ api, version, body, expects: "response" }, how?.timeoutMs).response),
-    enqueue: (api, version, body, how) => enqueueCall({ api, version, body, expects: "response" }, how?.timeoutMs),
+    request: (...request) => Effect.suspend(() => enqueueRequest(...request).response),
+    enqueue: enqueueRequest,
     send: (api, version, body) =>
       Effect.asVoid(Effect.suspend(() => enqueueCall({ api, version, body, expects: "nothing" }, undefined).response)),
     fault: () => pipeline.fault,

@@ -13,7 +13,7 @@
 import { Deferred, Effect } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { type Transport } from "#core/ports/network.ts"
-import { decodeCorrelationId, decodeResponse, encodeRequest, LENGTH_PREFIX_BYTES } from "#core/protocol/frame.ts"
+import { decodeCorrelationId, decodeResponse, encodeRequest, LENGTH_PREFIX_BYTES, responseBodyOffset } from "#core/protocol/frame.ts"
 import { type Encoded } from "#core/protocol/message-codec.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api } from "#core/protocol/schema.ts"
@@ -29,7 +29,8 @@ export interface Slot {
    */
   encoded: Encoded | undefined
   readonly response: Deferred.Deferred<unknown, ClientError>
-  readonly expects: "response" | "nothing"
+  /** With `bytes`, the caller gets the encoded body, and decodes it itself. */
+  readonly expects: "response" | "bytes" | "nothing"
   state: "queued" | "sent" | "abandoned" | "done"
   /** Whether the request was sent, and so may have taken effect. */
   wasSent: boolean
@@ -246,7 +247,7 @@ export class RequestPipeline {
       slot.state = "sent"
       slot.wasSent = true
       if (this.#sent.size === 0) this.#silentSinceMs = this.#nowMs()
-      if (slot.expects === "response") this.#sent.set(slot.correlationId, slot)
+      if (slot.expects !== "nothing") this.#sent.set(slot.correlationId, slot)
       this.#isFull = this.#transport.write(slot.encoded!.chunks, IGNORE) === "full"
       slot.encoded = undefined
       if (slot.expects === "nothing") this.#complete(slot, Effect.void)
@@ -274,7 +275,8 @@ export class RequestPipeline {
         )
       }
       slot = matching
-      body = decodeResponse({ api: slot.api, version: slot.version, frame }).body
+      const { api, version, expects } = slot
+      body = expects === "bytes" ? frame.subarray(responseBodyOffset(api, version, frame)) : decodeResponse({ api, version, frame }).body
     } catch (cause) {
       return this.fail("Malformed", cause)
     }

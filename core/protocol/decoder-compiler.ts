@@ -8,6 +8,9 @@
  * Invariant: for any input, the decoder returns a value or throws ProtocolError. It reads nothing outside [offset,
  * end), and it allocates only in proportion to the input. It checks a count against the remaining bytes and the limits
  * before it creates the array, and arrays grow as their elements are read.
+ *
+ * A *sliced* decoder is for responses that grow with the other cluster. It is a generator that pauses regularly, and its
+ * caller can drop elements as they are read. Only the elements that it keeps count towards the limit.
  */
 import { assert } from "#core/model/assert.ts"
 import { int64Of } from "#core/model/int64.ts"
@@ -35,6 +38,13 @@ import { type Field, type Fields } from "./schema.ts"
  */
 export type Decoder = (bytes: Buffer, offset: number, end: number) => unknown
 
+/** Decides which elements of an array of structs are kept. A key is a path such as `topics[].partitions[]`. */
+export type ElementFilters = Readonly<Record<string, (element: never) => boolean>>
+
+export type SlicedDecoder = (bytes: Buffer, offset: number, end: number, keeps: ElementFilters) => Generator<void, unknown>
+
+type Target = MessageVersion & { readonly isSliced?: boolean }
+
 const STRING_BYTES_MAX = 32_767
 /**
  * A string up to this size fits into a response even if each of its bytes becomes a three-byte replacement character.
@@ -44,14 +54,18 @@ const EMPTY = Buffer.alloc(0)
 
 const NOTHING_LEFT = `if (o !== end) fail("trailing-bytes", "", o, (end - o) + " bytes are left over")`
 
-export const compileDecoder = (at: MessageVersion): Decoder => {
+export const compileDecoder = (at: MessageVersion): Decoder => compile(at) as Decoder
+
+export const compileSlicedDecoder = (at: MessageVersion): SlicedDecoder => compile({ ...at, isSliced: true }) as SlicedDecoder
+
+const compile = (at: Target): unknown => {
   const text = new CodeText()
   const value = emitFields(text, at, at.message.fields, "")
   const name = `decode${messageName(at.message)}V${at.version}`
   const code = [
     `"use strict"`,
     `const { fail, short, overrun, tooMany, textLength, uvarint, skipTags, cursor, int64Of, EMPTY } = helpers`,
-    `return function ${name}(b, o, end) {`,
+    at.isSliced ? `return function* ${name}(b, o, end, keeps) { let read = 0` : `return function ${name}(b, o, end) {`,
     `let n = 0, budget = ${protocolLimits.messageElementsMax}`,
     ...text.lines,
     ...(at.message.direction === "response" ? [NOTHING_LEFT] : []),
@@ -59,7 +73,7 @@ export const compileDecoder = (at: MessageVersion): Decoder => {
     `}`
   ].join("\n")
   // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/internals/decisions/0001
-  return new Function("helpers", "C", code)(makeHelpers(at), text.constants) as Decoder
+  return new Function("helpers", "C", code)(makeHelpers(at), text.constants)
 }
 
 /** Emits code that reads the fields of one struct. Returns the object literal that holds them. */
@@ -183,7 +197,7 @@ const emitUvarint = (text: CodeText, path: string): void => {
   )
 }
 
-const emitArray = (text: CodeText, at: MessageVersion, field: Field, path: string, variable: string): void => {
+const emitArray = (text: CodeText, at: Target, field: Field, path: string, variable: string): void => {
   const element = field.element!
   const least = leastBytes(at, element)
   assert(least > 0, `${path}: elements of an array take at least a byte`)
@@ -193,11 +207,23 @@ const emitArray = (text: CodeText, at: MessageVersion, field: Field, path: strin
   text.add(
     `const ${count} = n`,
     `if (${count} * ${least} > end - o) overrun(${quote(path)}, o, end, ${count} + " elements are")`,
-    `if (${count} > ${protocolLimits.arrayElementsMax} || (budget -= ${count}) < 0) tooMany(${quote(path)}, o, ${count})`,
-    `${variable} = []`,
-    `for (let ${index} = 0; ${index} < ${count}; ${index}++) {`
+    `${variable} = []`
   )
-  text.add(`${variable}.push(${emitValue(text, at, element, inner)})`, `}`)
+  const [loop, tooMany] = [`for (let ${index} = 0; ${index} < ${count}; ${index}++) {`, `tooMany(${quote(path)}, o, ${count})`]
+  if (at.isSliced !== true || element.kind !== "struct") {
+    text.add(`if (${count} > ${protocolLimits.arrayElementsMax} || (budget -= ${count}) < 0) ${tooMany}`, loop)
+    return text.add(`${variable}.push(${emitValue(text, at, element, inner)})`, `}`)
+  }
+  const [keep, before] = [text.name("keep"), text.name("before")]
+  text.add(`const ${keep} = keeps[${quote(inner)}]`, loop, `const ${before} = budget`)
+  const value = emitValue(text, at, element, inner)
+  text.add(
+    `if (${keep} !== undefined && !${keep}(${value})) budget = ${before}`,
+    `else if (--budget < 0) ${tooMany}`,
+    `else ${variable}.push(${value})`,
+    `if (++read % ${protocolLimits.elementsPerSlice} === 0) yield`,
+    `}`
+  )
 }
 
 const emitStruct = (text: CodeText, at: MessageVersion, field: Field, path: string): string => {

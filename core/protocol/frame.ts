@@ -167,9 +167,12 @@ export const decodeResponse = <A extends Api>(parts: {
   const { api, frame } = parts
   const correlationId = decodeCorrelationId(frame)
   const version = isRefusedApiVersions(api, frame) ? 0 : parts.version
-  const bodyOffset = hasResponseTags(api, version) ? skipTags(frame, 4) : 4
+  const bodyOffset = responseBodyOffset(api, version, frame)
   return { correlationId, body: decodeBody(api.response, version, frame, bodyOffset) as ResponseOf<A> }
 }
+
+export const responseBodyOffset = (api: Api, version: number, frame: Buffer): number =>
+  hasResponseTags(api, version) ? skipTags(frame, 4) : 4
 
 /** A server responds in v0 to an ApiVersions request whose version it does not support (KIP-511). */
 const isRefusedApiVersions = (api: Api, frame: Buffer): boolean =>

@@ -8,7 +8,9 @@ export const protocolLimits = {
    * The number of elements in all arrays of one message. After decoding, a small element can take hundreds of times as
    * much memory as it took on the wire.
    */
-  messageElementsMax: 500_000
+  messageElementsMax: 500_000,
+  /** The number of structs that a sliced decoder reads between two pauses. This takes a few milliseconds. */
+  elementsPerSlice: 5_000
 } as const
 
 assert(

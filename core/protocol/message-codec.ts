@@ -1,11 +1,11 @@
 /**
  * Encodes and decodes message bodies [pure]. Each codec is compiled on first use and then cached.
  *
- * The tables limit the cache to one decoder and one encoder per message and version. frame.ts handles frames.
+ * The tables limit the cache to two decoders and one encoder per message and version. frame.ts handles frames.
  */
 import { AssertionFailed } from "#core/model/assert.ts"
 import { messageName, messageVersion } from "./code-text.ts"
-import { compileDecoder, type Decoder } from "./decoder-compiler.ts"
+import { compileDecoder, compileSlicedDecoder, type Decoder, type ElementFilters, type SlicedDecoder } from "./decoder-compiler.ts"
 import { compileEncoder, type Encoder } from "./encoder-compiler.ts"
 import { type EncoderScratch, makeScratch } from "./encoder-runtime.ts"
 import { ProtocolError } from "./protocol-error.ts"
@@ -22,6 +22,7 @@ export interface Encoded {
 
 interface Codecs {
   readonly decoders: Array<Decoder | undefined>
+  readonly slicedDecoders: Array<SlicedDecoder | undefined>
   readonly encoders: Array<Encoder | undefined>
 }
 const codecsByMessage = new WeakMap<Message, Codecs>()
@@ -39,7 +40,7 @@ const compileCodecs = (message: Message, version: number): Codecs => {
   let codecs = codecsByMessage.get(message)
   if (codecs === undefined) {
     const slots = message.versions.max + 1
-    codecs = { decoders: Array.from({ length: slots }), encoders: Array.from({ length: slots }) }
+    codecs = { decoders: Array.from({ length: slots }), slicedDecoders: [], encoders: Array.from({ length: slots }) }
     codecsByMessage.set(message, codecs)
   }
   return codecs
@@ -58,6 +59,18 @@ export const decodeBody = <F extends Fields>(
   const { decoders } = compileCodecs(message, version)
   const decoder = (decoders[version] ??= compileDecoder(messageVersion(message, version)))
   return decoder(frame, offset, frame.length) as Decoded<F>
+}
+
+/** Works like `decodeBody`, but pauses regularly, and drops the elements that `keeps` rejects. */
+export const decodeBodyInSlices = <F extends Fields>(
+  message: Message<F>,
+  version: number,
+  body: Buffer,
+  keeps: ElementFilters
+): Generator<void, Decoded<F>> => {
+  const { slicedDecoders } = compileCodecs(message, version)
+  const decoder = (slicedDecoders[version] ??= compileSlicedDecoder(messageVersion(message, version)))
+  return decoder(body, 0, body.length, keeps) as Generator<void, Decoded<F>>
 }
 
 /** Encodes a body. The first chunk starts with `headBytes` bytes that the caller fills in. */

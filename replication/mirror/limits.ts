@@ -33,6 +33,8 @@ export const mirrorLimits = {
   mirrorQuotasMax: 5_000,
   /** The number of topics in one DescribeConfigs request. */
   mirrorTopicsPerRequest: 500,
+  /** The number of topics that a listing of the source keeps although the mirror does not copy them. */
+  mirrorOtherTopicsMax: 10_000,
   /**
    * The number of topics or partitions, and of groups, that are processed concurrently. Concurrent commands share log
    * entries.

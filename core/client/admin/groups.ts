@@ -39,7 +39,9 @@ export interface OffsetOptions {
    * If true, a partition whose offset an open transaction may still change is returned with `PENDING_OFFSET`. Brokers
    * before Kafka 2.5 cannot report this, and return the last committed offset.
    */
-  readonly requireStable: boolean
+  readonly requireStable?: boolean
+  /** Limits the result to these topics. A group can have offsets for every partition of the cluster. */
+  readonly topics?: Pick<ReadonlySet<string>, "has">
 }
 
 export const PENDING_OFFSET = -1
@@ -114,7 +116,7 @@ export type GroupOffsets = ReadonlyArray<CommittedOffset> | ClusterError
 export const fetchGroupOffsets = Effect.fnUntraced(function* (
   cluster: Cluster,
   groups: ReadonlyArray<ListedGroup>,
-  options: OffsetOptions = { requireStable: false }
+  options: OffsetOptions = {}
 ): Effect.fn.Return<ReadonlyMap<string, GroupOffsets>> {
   const found = new Map<string, GroupOffsets>()
   const fetchFromBroker = Effect.fnUntraced(function* ([address, own]: [Address, ReadonlyArray<ListedGroup>]) {
@@ -143,7 +145,7 @@ export const fetchOffsetsOfGroup = (
     cluster,
     { type: "group", key: groupId, operation: `OffsetFetch of ${groupId}`, timeoutMs },
     Effect.fnUntraced(function* (coordinator) {
-      const [response] = yield* requestGroupOffsets(cluster, coordinator, [{ groupId }], { requireStable: false })
+      const [response] = yield* requestGroupOffsets(cluster, coordinator, [{ groupId }], {})
       const offsets = response === undefined ? lacksGroup() : offsetsIn(groupId, response)
       return "_tag" in offsets ? yield* offsets : offsets
     })
@@ -155,11 +157,12 @@ const requestGroupOffsets = (
   cluster: Cluster,
   address: Address,
   some: ReadonlyArray<Pick<ListedGroup, "groupId">>,
-  { requireStable }: OffsetOptions
+  { requireStable = false, topics }: OffsetOptions
 ) => {
   const groups = some.map(({ groupId }) => ({ groupId, topics: null }))
-  // Each group may have offsets for any number of partitions.
-  const ofAllPartitions = { api: OffsetFetch, items: "all" } as const
+  const isKept = ({ name }: { readonly name: string }): boolean => topics?.has(name) ?? true
+  const keeps = { "topics[]": isKept, "groups[].topics[]": isKept }
+  const ofAllPartitions = { api: OffsetFetch, items: "all", keeps } as const
   const together = {
     ...ofAllPartitions,
     versionMin: ONE_GROUP + 1,

@@ -37,12 +37,13 @@ export const fetchStartOffsets = (
     { type: "group", key: groupId, operation, timeoutMs },
     Effect.fnUntraced(function* (coordinator) {
       const body = { groups: [{ groupId, topics: null }] }
-      const [group] = (yield* cluster.request(coordinator, { api: DescribeShareGroupOffsets, body })).groups
+      const keeps = { "groups[].topics[]": ({ topicName }: { readonly topicName: string }) => topics.has(topicName) }
+      const request = { api: DescribeShareGroupOffsets, body, items: "all", keeps } as const
+      const [group] = (yield* cluster.request(coordinator, request)).groups
       if (group === undefined) return yield* unavailable(operation, "the response does not contain the group")
       if (group.errorCode === errorCodes.GROUP_ID_NOT_FOUND) return []
-      const selected = group.topics.filter(({ topicName }) => topics.has(topicName))
-      yield* checkErrorCode(firstErrorOf([group, ...selected.flatMap(({ partitions }) => partitions)]), operation)
-      return selected.flatMap(({ topicName: topic, topicId, partitions }) =>
+      yield* checkErrorCode(firstErrorOf([group, ...group.topics.flatMap(({ partitions }) => partitions)]), operation)
+      return group.topics.flatMap(({ topicName: topic, topicId, partitions }) =>
         partitions.map(({ partitionIndex: partition, startOffset: offset, lag }) => ({
           topic,
           topicId,

@@ -15,7 +15,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { promotedOf, type PromotedTopic } from "../promotion/promoted-topics.ts"
-import { listSourceTopics, type SourceTopic } from "../source/source-cluster.ts"
+import { findSourceTopics, type SourceTopic } from "../source/source-cluster.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
@@ -91,7 +91,7 @@ export const findLatePartitions = Effect.fnUntraced(function* (
   { log, source, document }: OpenMirror,
   patterns: ReadonlyArray<string>
 ): Effect.fn.Return<LatePartitions, Failure> {
-  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const there = yield* findSourceTopics(source, promotedOf(log.state, document.name).keys())
   const problems: Array<string> = []
   const places = promotedTopicsOf(log.state, document.name).flatMap(({ promoted, topic }) => {
     const found = there.get(promoted.sourceTopic)

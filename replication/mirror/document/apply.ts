@@ -49,7 +49,7 @@ export const checkSourceChange = Effect.fnUntraced(function* (
   { log: { state }, document: { name }, source }: OpenMirror,
   replacement: string | undefined
 ): Effect.fn.Return<SourceChange, Failure> {
-  const topics = yield* listSourceTopics(source)
+  const { topics } = yield* listSourceTopics(source, { include: [] }, new Set(sourceTopicIdsOf(state, name).keys()))
   const [before, after] = [sourceClusterIdOf(state, name), clusterIdOf(source.view()!)]
   if ((replacement ?? after) !== after) {
     return yield* refuse(

@@ -10,7 +10,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
-import { listSourceTopics } from "../source/source-cluster.ts"
+import { findSourceTopics } from "../source/source-cluster.ts"
 import { type CommitOrder, type Comparison, type Latest } from "./commit-order.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, recordedIdOf, sourceTopicOf } from "./two-way-topics.ts"
@@ -26,12 +26,11 @@ export const findRecreated = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlySet<TopicState>, Failure> {
   const [{ source }, { state }] = [mirror, mirror.log]
   const byName = new Map(Array.from(new Set(topics), (topic) => [sourceTopicOf(state, topic), topic]))
-  const found = byName.size === 0 ? [] : yield* listSourceTopics(source, [...byName.keys()])
+  const found = yield* findSourceTopics(source, byName.keys())
   const recreated = new Set(byName.values())
   const withoutId: Array<ReadonlyArray<PartitionState>> = []
-  for (const { name, topicId, partitions } of found) {
-    const topic = byName.get(name)
-    if (topic === undefined) continue
+  for (const { name, topicId, partitions } of found.values()) {
+    const topic = byName.get(name)!
     const recordedId = recordedIdOf(state, topic)
     if (!hasNewId(recordedId, topicId)) recreated.delete(topic)
     if (recordedId === undefined) withoutId.push(topic.partitions.slice(0, partitions))

@@ -20,7 +20,7 @@ import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { sharedEndOf, toSourceRanges } from "../offsets/translation.ts"
 import { hasDiverged, recordedIdOf, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
 import { findSourceGaps } from "./deleted-at-source.ts"
-import { findAbsentTopics, listSourceTopics } from "../source/source-cluster.ts"
+import { findAbsentTopics, findSourceTopics } from "../source/source-cluster.ts"
 import { isIncluded, isSelected } from "../document/topic-patterns.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 
@@ -79,7 +79,7 @@ export const findRecoverable = Effect.fnUntraced(function* (
   const affected = topics.filter((topic) => lacksSharedRecords(log.state, topic))
   if (affected.length === 0) return { recoverable: new Set(), replaceable: new Set() }
   const nameOf = (topic: TopicState): string => sourceTopicOf(log.state, topic)
-  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const there = yield* findSourceTopics(source, affected.map(nameOf))
   const unlisted = affected.filter((topic) => !there.has(nameOf(topic)))
   const absent = new Set(yield* findAbsentTopics(source, unlisted.map(nameOf)))
   const recoverable = new Set(unlisted.filter((topic) => !absent.has(nameOf(topic))))

@@ -33,7 +33,7 @@ import { lostPinProblem } from "../document/mirror-placement.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
 import { forgetPromotions, promotedOf, type PromotedTopic } from "../promotion/promoted-topics.ts"
-import { listSourceTopics } from "../source/source-cluster.ts"
+import { findSourceTopics } from "../source/source-cluster.ts"
 import { changeOwnership } from "./topic-changes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { type OffsetRange } from "../verify/compare-batches.ts"
@@ -64,7 +64,7 @@ export const checkSourceCopies = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, Failure> {
   const { document, source, log } = mirror
   const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorMatchMs
-  const atSource = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const atSource = yield* findSourceTopics(source, promotedOf(log.state, document.name).keys())
   const promotions = new Map(Array.from(promotedOf(log.state, document.name).values(), (each) => [each.topic, each]))
   const compare = Effect.fnUntraced(function* (state: PartitionState): Effect.fn.Return<Unshared> {
     const { name } = state.topic

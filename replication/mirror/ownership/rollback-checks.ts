@@ -21,7 +21,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { feedStopText } from "../reverse/stop-text.ts"
 import { followedSettings } from "../sync/topic-plan.ts"
 import { unfedTopicWarnings } from "./local-topics.ts"
-import { listSourceTopics, readSourceConfigs, type SourceTopic } from "../source/source-cluster.ts"
+import { findSourceTopics, readSourceConfigs, type SourceTopic } from "../source/source-cluster.ts"
 import { findUnwritableTopics } from "../source/write-permission.ts"
 import { findDeletedAtSource } from "./deleted-at-source.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
@@ -79,8 +79,8 @@ export const checkFedTopics = Effect.fnUntraced(function* (
   fed: ReadonlyArray<FedTopic>
 ): Effect.fn.Return<ReadonlyArray<Findings & { readonly topic: string }>, Failure> {
   const { source, log } = mirror
-  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
-  const names = fed.map(({ promotion }) => promotion.sourceTopic).filter((name) => there.has(name))
+  const there = yield* findSourceTopics(source, new Set(fed.map(({ promotion }) => promotion.sourceTopic)))
+  const names = [...there.keys()]
   const described = yield* readSourceConfigs(source, names)
   const unwritable = yield* findUnwritableTopics(source, names)
   return fed.map((each) => {

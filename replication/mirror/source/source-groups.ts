@@ -63,12 +63,11 @@ export const readSourceGroups = Effect.fnUntraced(function* (
     .filter(({ groupId }) => topics.size > 0 && isIncluded(document.groups, groupId))
     .toSorted((left, right) => (left.groupId < right.groupId ? -1 : 1))
   const committing = selected.filter(({ type }) => type !== "share")
-  const found = yield* fetchGroupOffsets(source, committing, options)
+  const found = yield* fetchGroupOffsets(source, committing, { ...options, topics })
   const pending: Array<string> = []
   const groups = committing.flatMap((group): ReadonlyArray<SourceGroup> => {
-    const all = found.get(group.groupId)!
-    if ("_tag" in all) return [{ ...group, offsets: all }]
-    const inTopics = all.filter(({ topic }) => topics.has(topic))
+    const inTopics = found.get(group.groupId)!
+    if ("_tag" in inTopics) return [{ ...group, offsets: inTopics }]
     const offsets = inTopics.filter(({ offset }) => offset !== PENDING_OFFSET)
     if (offsets.length < inTopics.length) pending.push(group.groupId)
     return inTopics.length > 0 ? [{ ...group, offsets }] : []

@@ -39,7 +39,7 @@ import { promotedOf } from "../promotion/promoted-topics.ts"
 import { release } from "../promotion/promotion.ts"
 import { deleteObsoleteNotes } from "../shares/group-note.ts"
 import { syncShareGroups } from "../shares/share-sync.ts"
-import { type SourceTopic, listSourceTopics } from "../source/source-cluster.ts"
+import { type SourceTopic, findSourceTopics } from "../source/source-cluster.ts"
 import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
 import { confirmSource } from "../source/source-identity.ts"
 import { surveyTopics, syncTopics, takenNamesOf } from "./topic-sync.ts"
@@ -181,7 +181,7 @@ const reservesName = (effect: LogEffect): boolean =>
   effect.kind === "configured" && effect.configs.length > 0 && isReservationResource(effect.resource)
 
 const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
-  const survey = yield* surveyTopics(controller)
+  const survey = yield* surveyTopics(controller, { isRoutine: true })
   yield* confirmSource(controller)
   controller.sourceTopics = survey.all
   const problems = (yield* syncTopics(controller, survey)).slice(0, mirrorLimits.mirrorProblemsShown)
@@ -276,12 +276,13 @@ const finishPromotion: Task["round"] = (controller) => {
 
 const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
   const known = new Set(controller.lateWrites.filter(isLoss).map(({ topic }) => topic))
-  if (promotedOf(controller.log.state, controller.document.name).size === 0) {
+  const promoted = promotedOf(controller.log.state, controller.document.name)
+  if (promoted.size === 0) {
     // A rollback has ended the last promotion, and the mirror copies the source's records again.
     controller.lateWrites = []
     return {}
   }
-  const there = controller.sourceTopics ?? (yield* listSourceTopics(controller.source))
+  const there = controller.sourceTopics ?? [...(yield* findSourceTopics(controller.source, promoted.keys())).values()]
   const { watched, diverged } = yield* findLateWrites(controller, there, controller.lateWrites)
   controller.lateWrites = watched
   for (const late of controller.lateWrites.filter(isLoss)) {

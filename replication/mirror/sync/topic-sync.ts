@@ -24,7 +24,7 @@ import {
 import { mirrorNameOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
-import { collisionKey } from "#core/model/topic-name.ts"
+import { collisionKey, isTopicName } from "#core/model/topic-name.ts"
 import { INLINE_CONFIG, isClusterSpecific, pinIn, PLACEMENT_CONFIG, placementOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { newLink, type Reservation } from "#core/model/ownership.ts"
@@ -42,7 +42,7 @@ import { makePlacementLookup, pinConflictProblem } from "../ownership/inherited-
 import { claimsOn } from "../ownership/name-claims.ts"
 import { allOf, changeConfigsWhile, isMirrorTopic, isRunning } from "../precondition.ts"
 import { isNotPromoted, promotedOf } from "../promotion/promoted-topics.ts"
-import { readSourceConfigs, type SourceTopic, listSourceTopics } from "../source/source-cluster.ts"
+import { readSourceConfigs, type SourceTopic, findSourceTopics, listSourceTopics } from "../source/source-cluster.ts"
 import { updateLinks } from "../ownership/topic-changes.ts"
 import { isIncluded, renamed } from "../document/topic-patterns.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
@@ -63,7 +63,9 @@ export interface PlannedTopic {
 }
 
 export interface Survey {
+  /** The source's topics that concern the mirror, and a limited number of others. `count` includes the rest. */
   readonly all: ReadonlyArray<SourceTopic>
+  readonly count: number
   /**
    * The topics that match the document, and those that already have a mirror topic. An existing mirror topic keeps its
    * name and is still mirrored, even if the document changes.
@@ -75,13 +77,20 @@ export interface Survey {
   readonly skipped: ReadonlyArray<string>
 }
 
-export const surveyTopics = Effect.fnUntraced(function* ({
-  document,
-  source,
-  log: { state },
-  checkPlacement
-}: OpenMirror): Effect.fn.Return<Survey, ClusterError | MirrorError> {
-  const all = yield* listSourceTopics(source)
+/** A routine survey does not make the source list all its topics if the document names each topic. */
+const listTopics = ({ document: { name, topics }, source, log: { state } }: OpenMirror, isRoutine: boolean) => {
+  const known = new Set([...mirrorTopicsBySource(state, name).keys(), ...promotedOf(state, name).keys()])
+  if (!isRoutine || topics.include?.every(isTopicName) !== true) return listSourceTopics(source, topics, known)
+  const named = findSourceTopics(source, [...topics.include, ...known])
+  return Effect.map(named, (found) => ({ topics: [...found.values()], count: found.size }))
+}
+
+export const surveyTopics = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  { isRoutine = false } = {}
+): Effect.fn.Return<Survey, ClusterError | MirrorError> {
+  const { document, source, log: { state }, checkPlacement } = mirror
+  const { topics: all, count } = yield* listTopics(mirror, isRoutine)
   // A cluster must not mirror itself. Each mirror topic would appear at the source, and be renamed and copied again.
   if (source.view()?.clusterId === uuidToBase64(state.clusterId ?? UUID_ZERO)) {
     return yield* new MirrorError({ message: OWN_CLUSTER })
@@ -135,6 +144,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
   return {
     all,
+    count,
     planned,
     orphans,
     skipped: described === undefined && !isOptional ? [NO_SETTINGS] : skippedSettings(planned)

@@ -83,6 +83,8 @@ export class FakeCluster {
   readonly logs: ReadonlyArray<Log>
   /** The partitions of each topic, by name. Partitions with the same number have the same leader. */
   readonly topics: Map<string, ReadonlyArray<Log>>
+  /** The committed offsets of the group `billing`. */
+  committed: ResponseInput<typeof OffsetFetch>["topics"] = []
   readonly fetches = new FakeFetches()
   #producerId = 0
   #connections = new Set<FakeConnection>()
@@ -279,7 +281,7 @@ class FakeConnection implements Transport {
       case Metadata.key:
         return {
           api: Metadata,
-          body: cluster.metadataAt(this.port, topicsOf(decodeRequestBody(Metadata, header, frame)))
+          body: cluster.metadataAt(this.port, topicsOf(cluster, decodeRequestBody(Metadata, header, frame)))
         }
       case InitProducerId.key:
         return { api: InitProducerId, body: { errorCode: 0, producerId: cluster.nextProducerId(), producerEpoch: 0 } }
@@ -290,7 +292,7 @@ class FakeConnection implements Transport {
       case ListGroups.key:
         return { api: ListGroups, body: { errorCode: 0, groups: [{ groupId: "billing", protocolType: "consumer" }] } }
       case OffsetFetch.key:
-        return { api: OffsetFetch, body: { groups: [{ groupId: "billing", errorCode: 0, topics: [] }] } }
+        return { api: OffsetFetch, body: { groups: [{ groupId: "billing", errorCode: 0, topics: cluster.committed }] } }
       case CreateTopics.key:
         return { api: CreateTopics, body: { topics: [{ name: TOPIC, errorCode: 0 }] } }
       case DeleteTopics.key:
@@ -365,6 +367,6 @@ class FakeConnection implements Transport {
   }
 }
 
-/** A request that lists no topics gets the metadata of TOPIC. */
-const topicsOf = ({ topics }: RequestOf<typeof Metadata>): ReadonlyArray<string> =>
-  topics === null || topics.length === 0 ? [TOPIC] : topics.map(({ name }) => name!)
+/** A request with an empty list gets the metadata of TOPIC. */
+const topicsOf = (cluster: FakeCluster, { topics }: RequestOf<typeof Metadata>): ReadonlyArray<string> =>
+  topics?.length === 0 ? [TOPIC] : (topics?.map(({ name }) => name!) ?? [...cluster.topics.keys()])

@@ -44,7 +44,7 @@ const finished = Effect.fnUntraced(function* <A, E, R>(effect: Effect.Effect<A, 
 const REQUESTS: ReadonlyArray<
   readonly [api: string, about: string, (cluster: Cluster) => Effect.Effect<unknown, Error>]
 > = [
-  ["Metadata", "all topics", listSourceTopics],
+  ["Metadata", "all topics", (cluster) => listSourceTopics(cluster, {})],
   [
     "Metadata",
     "many topics",

@@ -68,11 +68,13 @@ class Source {
     view: () => this.#view,
     viewAfter: () => Effect.succeed(this.#view),
     follow: () => {},
-    request: (_broker, { api, body }) =>
+    request: (_broker, { api, body, keeps }) =>
       Effect.tryPromise({
         try: async () => {
           this.onRequest(api.name)
-          return this.#responses[api.name](body)
+          const response = await this.#responses[api.name](body)
+          if (api.name === "Metadata") response.topics.forEach(keeps["topics[]"])
+          return response
         },
         catch: (error) => error
       })
