@@ -257,7 +257,10 @@ const makeSender = (pool: ConnectionPool) =>
     const body = typeof call.body === "function" ? call.body(version) : call.body
     if (!isLarge) return yield* connection.request(call.api, version, body, { timeoutMs })
     const keeps = items === "all" ? (call.keeps ?? {}) : undefined
-    const response = connection.request(call.api, version, body, { timeoutMs: clientLimits.clientLargeRequestMs, keeps })
+    const response = connection.request(call.api, version, body, {
+      timeoutMs: clientLimits.clientLargeRequestMs,
+      keeps
+    })
     const first = yield* Effect.raceFirst(response, untilSilent(pool, address, timeoutMs))
     if (!(first instanceof ClientError)) return first
     // Later requests must not wait behind a response that will not come.

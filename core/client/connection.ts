@@ -10,7 +10,7 @@ import { Connector } from "#core/ports/connector.ts"
 import { type TlsSession } from "#core/ports/network.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { type ElementFilters } from "#core/protocol/decoder-compiler.ts"
-import { decodeBodyInSlices } from "#core/protocol/message-codec.ts"
+import { decodeResponseInSlices } from "#core/protocol/frame.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type RequestInput, type ResponseOf, type VersionRange } from "#core/protocol/schema.ts"
@@ -111,10 +111,10 @@ export const connect = Effect.fn("Client.connect")(function* (
   const enqueueCall = <A extends Api>(request: Call<A>, wantedMs: number | undefined): PendingRequest<A> =>
     enqueue(pipeline, { ...request, timeoutMs: timeoutMsOf(wantedMs), onTimeout, silentMs })
   const enqueueRequest: Connection["enqueue"] = (api, version, body, { timeoutMs, keeps } = {}) => {
-    const pending = enqueueCall({ api, version, body, expects: keeps ? "bytes" : "response" }, timeoutMs)
+    const pending = enqueueCall({ api, version, body, expects: keeps ? "frame" : "response" }, timeoutMs)
     if (keeps === undefined) return pending
-    const decode = (bytes: unknown) =>
-      tryInSlices(decodeBodyInSlices(api.response, version, bytes as Buffer, keeps), (cause) => {
+    const decode = (frame: unknown) =>
+      tryInSlices(decodeResponseInSlices(api, version, frame as Buffer, keeps), (cause) => {
         pipeline.fail("Malformed", cause)
         return pipeline.errorOf("Malformed", "indefinite", `${api.name} v${version}`, cause)
       })

@@ -13,7 +13,7 @@
 import { Deferred, Effect } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { type Transport } from "#core/ports/network.ts"
-import { decodeCorrelationId, decodeResponse, encodeRequest, LENGTH_PREFIX_BYTES, responseBodyOffset } from "#core/protocol/frame.ts"
+import { decodeCorrelationId, decodeResponse, encodeRequest, LENGTH_PREFIX_BYTES } from "#core/protocol/frame.ts"
 import { type Encoded } from "#core/protocol/message-codec.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api } from "#core/protocol/schema.ts"
@@ -29,8 +29,8 @@ export interface Slot {
    */
   encoded: Encoded | undefined
   readonly response: Deferred.Deferred<unknown, ClientError>
-  /** With `bytes`, the caller gets the encoded body, and decodes it itself. */
-  readonly expects: "response" | "bytes" | "nothing"
+  /** With `frame`, the caller decodes the response itself. */
+  readonly expects: "response" | "frame" | "nothing"
   state: "queued" | "sent" | "abandoned" | "done"
   /** Whether the request was sent, and so may have taken effect. */
   wasSent: boolean
@@ -275,8 +275,7 @@ export class RequestPipeline {
         )
       }
       slot = matching
-      const { api, version, expects } = slot
-      body = expects === "bytes" ? frame.subarray(responseBodyOffset(api, version, frame)) : decodeResponse({ api, version, frame }).body
+      body = slot.expects === "frame" ? frame : decodeResponse({ api: slot.api, version: slot.version, frame }).body
     } catch (cause) {
       return this.fail("Malformed", cause)
     }

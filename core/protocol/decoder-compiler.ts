@@ -34,14 +34,12 @@ import { type Field, type Fields } from "./schema.ts"
 /**
  * Decodes the bytes from `offset` to `end`. Buffers in the result are views of `bytes`. Trailing bytes are an error
  * only in a response. Kafka ignores them in requests, and librdkafka (2.8 and later) sends some when it requests all
- * topics.
+ * topics. Only a sliced decoder takes `keeps`.
  */
-export type Decoder = (bytes: Buffer, offset: number, end: number) => unknown
+export type Decoder = (bytes: Buffer, offset: number, end: number, keeps?: ElementFilters) => unknown
 
 /** Decides which elements of an array of structs are kept. A key is a path such as `topics[].partitions[]`. */
 export type ElementFilters = Readonly<Record<string, (element: never) => boolean>>
-
-export type SlicedDecoder = (bytes: Buffer, offset: number, end: number, keeps: ElementFilters) => Generator<void, unknown>
 
 type Target = MessageVersion & { readonly isSliced?: boolean }
 
@@ -54,11 +52,7 @@ const EMPTY = Buffer.alloc(0)
 
 const NOTHING_LEFT = `if (o !== end) fail("trailing-bytes", "", o, (end - o) + " bytes are left over")`
 
-export const compileDecoder = (at: MessageVersion): Decoder => compile(at) as Decoder
-
-export const compileSlicedDecoder = (at: MessageVersion): SlicedDecoder => compile({ ...at, isSliced: true }) as SlicedDecoder
-
-const compile = (at: Target): unknown => {
+export const compileDecoder = (at: Target): Decoder => {
   const text = new CodeText()
   const value = emitFields(text, at, at.message.fields, "")
   const name = `decode${messageName(at.message)}V${at.version}`
@@ -73,7 +67,7 @@ const compile = (at: Target): unknown => {
     `}`
   ].join("\n")
   // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/internals/decisions/0001
-  return new Function("helpers", "C", code)(makeHelpers(at), text.constants)
+  return new Function("helpers", "C", code)(makeHelpers(at), text.constants) as Decoder
 }
 
 /** Emits code that reads the fields of one struct. Returns the object literal that holds them. */
@@ -209,7 +203,8 @@ const emitArray = (text: CodeText, at: Target, field: Field, path: string, varia
     `if (${count} * ${least} > end - o) overrun(${quote(path)}, o, end, ${count} + " elements are")`,
     `${variable} = []`
   )
-  const [loop, tooMany] = [`for (let ${index} = 0; ${index} < ${count}; ${index}++) {`, `tooMany(${quote(path)}, o, ${count})`]
+  const loop = `for (let ${index} = 0; ${index} < ${count}; ${index}++) {`
+  const tooMany = `tooMany(${quote(path)}, o, ${count})`
   if (at.isSliced !== true || element.kind !== "struct") {
     text.add(`if (${count} > ${protocolLimits.arrayElementsMax} || (budget -= ${count}) < 0) ${tooMany}`, loop)
     return text.add(`${variable}.push(${emitValue(text, at, element, inner)})`, `}`)

@@ -13,7 +13,8 @@
 import { assert, assertAbout } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "./error-codes.ts"
-import { decodeBody, type Encoded, encodeBody } from "./message-codec.ts"
+import { type ElementFilters } from "./decoder-compiler.ts"
+import { decodeBody, decodeBodyInSlices, type Encoded, encodeBody } from "./message-codec.ts"
 import { ProtocolError, type ProtocolErrorReason } from "./protocol-error.ts"
 import { isServed, type Registry } from "./registry.ts"
 import { type Api, isIn, type RequestInput, type RequestOf, type ResponseInput, type ResponseOf } from "./schema.ts"
@@ -167,12 +168,14 @@ export const decodeResponse = <A extends Api>(parts: {
   const { api, frame } = parts
   const correlationId = decodeCorrelationId(frame)
   const version = isRefusedApiVersions(api, frame) ? 0 : parts.version
-  const bodyOffset = responseBodyOffset(api, version, frame)
+  const bodyOffset = hasResponseTags(api, version) ? skipTags(frame, 4) : 4
   return { correlationId, body: decodeBody(api.response, version, frame, bodyOffset) as ResponseOf<A> }
 }
 
-export const responseBodyOffset = (api: Api, version: number, frame: Buffer): number =>
-  hasResponseTags(api, version) ? skipTags(frame, 4) : 4
+export function* decodeResponseInSlices(api: Api, version: number, frame: Buffer, keeps: ElementFilters) {
+  const body = frame.subarray(hasResponseTags(api, version) ? skipTags(frame, 4) : 4)
+  return yield* decodeBodyInSlices(api.response, version, body, keeps)
+}
 
 /** A server responds in v0 to an ApiVersions request whose version it does not support (KIP-511). */
 const isRefusedApiVersions = (api: Api, frame: Buffer): boolean =>

@@ -5,7 +5,7 @@
  */
 import { AssertionFailed } from "#core/model/assert.ts"
 import { messageName, messageVersion } from "./code-text.ts"
-import { compileDecoder, compileSlicedDecoder, type Decoder, type ElementFilters, type SlicedDecoder } from "./decoder-compiler.ts"
+import { compileDecoder, type Decoder, type ElementFilters } from "./decoder-compiler.ts"
 import { compileEncoder, type Encoder } from "./encoder-compiler.ts"
 import { type EncoderScratch, makeScratch } from "./encoder-runtime.ts"
 import { ProtocolError } from "./protocol-error.ts"
@@ -22,7 +22,7 @@ export interface Encoded {
 
 interface Codecs {
   readonly decoders: Array<Decoder | undefined>
-  readonly slicedDecoders: Array<SlicedDecoder | undefined>
+  readonly slicedDecoders: Array<Decoder | undefined>
   readonly encoders: Array<Encoder | undefined>
 }
 const codecsByMessage = new WeakMap<Message, Codecs>()
@@ -69,7 +69,7 @@ export const decodeBodyInSlices = <F extends Fields>(
   keeps: ElementFilters
 ): Generator<void, Decoded<F>> => {
   const { slicedDecoders } = compileCodecs(message, version)
-  const decoder = (slicedDecoders[version] ??= compileSlicedDecoder(messageVersion(message, version)))
+  const decoder = (slicedDecoders[version] ??= compileDecoder({ ...messageVersion(message, version), isSliced: true }))
   return decoder(body, 0, body.length, keeps) as Generator<void, Decoded<F>>
 }
 

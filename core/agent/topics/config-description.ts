@@ -35,7 +35,10 @@ const SOURCE_IDS: Readonly<Record<ConfigSource, number>> = {
   group: 8
 }
 
-/** Describes the topic configs in `names`, or all of them if `names` is null. */
+/**
+ * Describes the topic configs in `names`, or all of them if `names` is null. Meridian's own configs are marked read-only,
+ * although they can be altered. MirrorMaker 2 then omits them when it creates the topic in Kafka, which would refuse it.
+ */
 export const describeTopicConfigs = (
   configs: ReadonlyMap<string, string>,
   dynamic: DynamicConfigs,
@@ -44,7 +47,8 @@ export const describeTopicConfigs = (
   named([...TOPIC_CONFIGS, ...reportedOwnConfigs(configs, dynamic)], names).map((config) => {
     const { name, brokerName } = config
     const byDefault = brokerName === undefined ? [] : brokerSynonyms(brokerName, dynamic)
-    return describe(config, withOwn({ name, source: "topic" }, configs, byDefault), config.defaultValue)
+    const described = describe(config, withOwn({ name, source: "topic" }, configs, byDefault), config.defaultValue)
+    return name.startsWith("meridian.") ? { ...described, readOnly: true } : described
   })
 
 /**

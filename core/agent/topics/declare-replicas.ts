@@ -1,10 +1,9 @@
 /**
- * Stores the manual replica assignment that a client gives when it creates partitions (log/features/topics/declared-replicas.ts).
+ * Stores the replica assignment that a client gives when it creates or reassigns partitions
+ * (log/features/topics/declared-replicas.ts).
  *
- * The assignment is stored before its partitions are created. This order has two benefits: no client sees the
- * partitions without the assignment, and the creation of the partitions invalidates cached Metadata responses. If the
- * topic is then not created, or is deleted later, its assignment stays until it is evicted to make room for another
- * assignment.
+ * The assignment is stored before its partitions are created, so no client sees them without it. If the topic is then
+ * not created, or is deleted later, its assignment stays until it is evicted to make room for another assignment.
  */
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
@@ -24,9 +23,9 @@ import { agentLimits } from "../limits.ts"
 type Services = Pick<AgentServices, "log">
 
 /**
- * Replaces the assignment of the partitions from `firstPartition` on. An assignment that exceeds a limit is dropped,
- * because the topic works without it. Any other failure is returned, and the caller must then not create the
- * partitions.
+ * Replaces the assignment of the partitions in `added`, and of all from `firstPartition` on. An assignment that exceeds
+ * a limit is dropped, because the topic works without it. Any other failure is returned, and the caller must then not
+ * create the partitions.
  */
 export const declareReplicas = Effect.fnUntraced(function* (
   services: Services,

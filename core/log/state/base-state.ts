@@ -255,6 +255,12 @@ export class BaseState implements BaseView {
     this.liveByName.set(topic.name, topic)
   }
 
+  /** Makes `topics()` return a new array, so that its readers discard what they have cached about the topic. */
+  noteTopicChanged(topicId: Uuid): void {
+    const topic = this.byId.get(topicId)
+    if (topic !== undefined) this.liveByName.set(topic.name, topic)
+  }
+
   deleteTopic(topicId: Uuid): void {
     const topic = this.byId.get(topicId)!
     this.countProducers(topic, -1)

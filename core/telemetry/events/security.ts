@@ -36,6 +36,7 @@ export const SECURITY_EVENTS = {
   "audit.create_topic": info("the agent is creating a topic"),
   "audit.delete_topic": info("the agent is deleting a topic"),
   "audit.create_partitions": info("the agent is creating partitions"),
+  "audit.reassign_partitions": info("the agent is changing the replicas that a topic reports"),
   "audit.delete_records": info("the agent is deleting records"),
   "audit.delete_groups": info("the agent is deleting consumer groups"),
   "audit.delete_offsets": info("the agent is deleting committed offsets"),

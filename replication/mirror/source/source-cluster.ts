@@ -66,7 +66,11 @@ export const findSourceTopics = (
 ): Effect.Effect<ReadonlyMap<string, SourceTopic>, ClusterError> => {
   const wanted = new Set(names)
   if (wanted.size === 0) return Effect.succeed(new Map())
-  const found = readTopics(cluster, wanted, () => (name, errorCode) => errorCode === errorCodes.NONE && wanted.has(name))
+  const found = readTopics(
+    cluster,
+    wanted,
+    () => (name, errorCode) => errorCode === errorCodes.NONE && wanted.has(name)
+  )
   return Effect.map(found, (topics) => new Map(topics.map((topic) => [topic.name, topic])))
 }
 

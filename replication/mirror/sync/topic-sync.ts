@@ -89,7 +89,8 @@ export const surveyTopics = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   { isRoutine = false } = {}
 ): Effect.fn.Return<Survey, ClusterError | MirrorError> {
-  const { document, source, log: { state }, checkPlacement } = mirror
+  const { document, source, checkPlacement } = mirror
+  const { state } = mirror.log
   const { topics: all, count } = yield* listTopics(mirror, isRoutine)
   // A cluster must not mirror itself. Each mirror topic would appear at the source, and be renamed and copied again.
   if (source.view()?.clusterId === uuidToBase64(state.clusterId ?? UUID_ZERO)) {

@@ -5,6 +5,8 @@ import { Effect } from "effect"
 import { assignedTopicIds } from "#core/log/features/topics/declared-replicas.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
+import { AlterPartitionReassignments } from "#core/protocol/api/45-alter-partition-reassignments.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { withLimits } from "../../support/limits.ts"
 import { startCluster } from "../cluster.ts"
 import { type KafkaClient } from "../kafka-client.ts"
@@ -54,6 +56,20 @@ describe("a declared replica assignment", () => {
         const [containing, other] = await shown(west!, "t")
         assert.deepInclude(containing, { leaderId: westId, replicaNodes: lists[0] })
         assert.deepStrictEqual([other!.leaderId, other!.replicaNodes[0]], [westId, westId])
+
+        const reassign = async (replicas: ReadonlyArray<number>, allowReplicationFactorChange = true) => {
+          const topics = [{ name: "t", partitions: [{ partitionIndex: 1, replicas }] }]
+          const request = { topics, allowReplicationFactorChange, timeoutMs: 30_000 }
+          return (await east!.request(AlterPartitionReassignments, 1, request)).responses[0]!.partitions[0]!.errorCode
+        }
+        assert.strictEqual(await reassign([westId, 97]), 0, "kminion's probe does this at every start")
+        assert.strictEqual((await shown(east!, "t"))[1]!.replicaNodes[0], eastId)
+        assert.strictEqual(await reassign([eastId], false), errorCodes.INVALID_REPLICATION_FACTOR)
+        assert.strictEqual(await reassign([eastId]), 0)
+        assert.deepStrictEqual(
+          (await shown(east!, "t")).map(({ replicaNodes }) => replicaNodes),
+          lists.with(1, [eastId])
+        )
 
         const { state } = agents[0]!.log
         const idsOf = (...names: ReadonlyArray<string>) => names.map((name) => state.topicByName(name)!.topicId)

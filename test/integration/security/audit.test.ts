@@ -20,6 +20,7 @@ import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
+import { AlterPartitionReassignments } from "#core/protocol/api/45-alter-partition-reassignments.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
@@ -81,6 +82,13 @@ const CHANGES = [
     { topics: [{ name: "orders", count: 2, assignments: null }], timeoutMs },
     "audit.create_partitions",
     { topic: "orders", partitions: 2 }
+  ],
+  [
+    AlterPartitionReassignments,
+    0,
+    { topics: [{ name: "orders", partitions: [{ partitionIndex: 0, replicas: [1] }] }], timeoutMs },
+    "audit.reassign_partitions",
+    { topic: "orders", partitions: 1 }
   ],
   [
     IncrementalAlterConfigs,

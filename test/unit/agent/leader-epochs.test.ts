@@ -45,17 +45,19 @@ const fetchedEpoch = (client, committed, ofTopic = stateWithTopic()) => {
   return Effect.map(response, ({ groups }) => firstOf(groups[0]).committedLeaderEpoch)
 }
 
-it.effect("OffsetFetch returns the committed epoch, except to a consumer that another cluster's epoch would stall", () =>
-  Effect.gen(function* () {
-    for (const client of [JAVA, clientOfSoftware("sarama", "1.46.0")])
-      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7 }), 7)
-    const oldJava = clientOfSoftware("apache-kafka-java", "2.4.1")
-    for (const client of [oldJava, LIBRDKAFKA, clientOfSoftware("kgo", "1.22.6"), UNKNOWN_CLIENT]) {
-      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 0 }), 0)
-      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7 }), -1)
-      assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7, offset: 1 }), 7, "beyond the end of the log")
-    }
-  })
+it.effect(
+  "OffsetFetch returns the committed epoch, except to a consumer that another cluster's epoch would stall",
+  () =>
+    Effect.gen(function* () {
+      for (const client of [JAVA, clientOfSoftware("sarama", "1.46.0")])
+        assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7 }), 7)
+      const oldJava = clientOfSoftware("apache-kafka-java", "2.4.1")
+      for (const client of [oldJava, LIBRDKAFKA, clientOfSoftware("kgo", "1.22.6"), UNKNOWN_CLIENT]) {
+        assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 0 }), 0)
+        assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7 }), -1)
+        assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 7, offset: 1 }), 7, "beyond the end of the log")
+      }
+    })
 )
 
 it.effect.each([true, false])("offsets of a promoted topic have no epoch while it is fed back (%s)", (isFedBack) =>
@@ -66,7 +68,10 @@ it.effect.each([true, false])("offsets of a promoted topic have no epoch while i
     promoted.configsOf = ({ name }) => (name === resource ? facts : new Map())
     const topics = [{ name, partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }] }]
     for (const client of [JAVA, LIBRDKAFKA]) {
-      const listed = yield* listOffsets.make({ log: { ...log, state: promoted } })({ topics }, { apiVersion: 7, client })
+      const listed = yield* listOffsets.make({ log: { ...log, state: promoted } })(
+        { topics },
+        { apiVersion: 7, client }
+      )
       assert.equal(firstOf(listed).leaderEpoch, isFedBack ? -1 : 0)
       assert.equal(yield* fetchedEpoch(client, { leaderEpoch: 0 }, promoted), isFedBack ? -1 : 0)
     }

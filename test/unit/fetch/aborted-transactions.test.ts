@@ -312,7 +312,10 @@ describe("ListOffsets with read_committed", () => {
       const offsetsAt = (isolationLevel: number) =>
         Effect.forEach([LATEST, MAX_TIMESTAMP, log.nowMs - 1, log.nowMs], (timestamp) => {
           const topics = [{ name: "t", partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }]
-          const response = listOffsets.make(services)({ isolationLevel, topics }, { apiVersion: 9, client: UNKNOWN_CLIENT })
+          const response = listOffsets.make(services)(
+            { isolationLevel, topics },
+            { apiVersion: 9, client: UNKNOWN_CLIENT }
+          )
           return Effect.map(response, ({ topics: [topic] }) => topic.partitions[0].offset)
         })
       assert.deepEqual(yield* offsetsAt(0), [3, 1, 0, 1])

@@ -189,7 +189,9 @@ it.effect("Java before 2.6 first gets no epoch on a connection, and then the epo
   Effect.gen(function* () {
     const { a } = yield* start()
     const epochsOf = (client, apiVersion) =>
-      [1, 2, 3].map((metadataRequests) => routesOf(a, client, { apiVersion, history: { metadataRequests } }).leaderEpoch)
+      [1, 2, 3].map(
+        (metadataRequests) => routesOf(a, client, { apiVersion, history: { metadataRequests } }).leaderEpoch
+      )
     assert.deepEqual(epochsOf(clientOfSoftware("apache-kafka-java", "2.4.1"), 9), [-1, 0, -1])
     assert.deepEqual(epochsOf(UNKNOWN_CLIENT, 8), [-1, 0, -1], "Java 2.3 reports no name")
     assert.deepEqual(epochsOf(UNKNOWN_CLIENT, 9), [0, 0, 0])

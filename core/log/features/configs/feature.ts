@@ -5,7 +5,7 @@ import { isPromotionResource, promotionIn } from "../ownership/topic-ownership.t
 import { conflictsWithEvacuation } from "../placement/placement-rules.ts"
 import { noteUseOf } from "../placement/topic-moves.ts"
 import { type SharedState } from "../shared.ts"
-import { isAssignmentResource } from "../topics/declared-replicas.ts"
+import { assignedTopicIdOf, isAssignmentResource } from "../topics/declared-replicas.ts"
 import { configsBytesMax, EFFECT_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
 import { list, record, uuid, verdict } from "#core/log/format/field.ts"
 import { type Configs, configsField, resourceField } from "#core/log/format/resource.ts"
@@ -91,6 +91,7 @@ const takeRoom = ({ overlay, stateLimits }: DecideContext, command: Configure): 
 const applyConfigured = (state: SharedState, { resource, configs }: Configured): void => {
   if (resource.type !== "topic") {
     state.configs.set(resource, configMapOf(configs))
+    if (isAssignmentResource(resource)) state.noteTopicChanged(assignedTopicIdOf(resource))
     const promotion = promotionIn(state, resource)
     return promotion === undefined ? undefined : state.offsetMaps.notePromoted(promotion)
   }

@@ -1,6 +1,6 @@
 /**
- * Replica assignments that clients declared in CreateTopics and CreatePartitions [pure]. They affect only Metadata
- * responses, for tools that wait until they see their assignment.
+ * Replica assignments that clients declared when they created or reassigned partitions [pure]. They affect only
+ * Metadata responses, for tools that wait until they see their assignment.
  *
  * They are stored as configs of a broker that cannot exist, because agents of every version preserve broker configs:
  *
@@ -21,9 +21,11 @@ export const assignmentResourceOf = (topicId: string): ConfigResource => ({ type
 export const isAssignmentResource = ({ type, name }: ConfigResource): boolean =>
   type === "broker" && name.startsWith(PREFIX)
 
+export const assignedTopicIdOf = ({ name }: ConfigResource): string => name.slice(PREFIX.length)
+
 /** Returns the ids of the topics that have an assignment, oldest first. Some of these topics may not exist. */
 export const assignedTopicIds = (state: Pick<BaseView, "configured">): ReadonlyArray<string> =>
-  state.configured("broker").flatMap(({ name }) => (name.startsWith(PREFIX) ? [name.slice(PREFIX.length)] : []))
+  state.configured("broker").filter(isAssignmentResource).map(assignedTopicIdOf)
 
 export const assignmentOf = (state: Pick<BaseView, "configsOf">, topicId: string): Assignment =>
   decodeAssignment(state.configsOf(assignmentResourceOf(topicId)))
