@@ -15,9 +15,12 @@ import { serverLimits } from "#core/server/limits.ts"
 import { type AgentServices } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 
-/** These APIs change nothing that later work depends on, so they never wait. */
+/**
+ * These APIs change nothing that later work depends on, so they never wait. SyncGroup affects only its own generation. It
+ * follows a long JoinGroup, and if it waited, the leader of a cooperative group could start the next rebalance first.
+ */
 const HARMLESS_APIS =
-  /^(Describe.*|List.*|Sasl.*|ApiVersions|Metadata|Fetch|FindCoordinator|Heartbeat|OffsetFetch|OffsetForLeaderEpoch|.*GroupDescribe)$/
+  /^(Describe.*|List.*|Sasl.*|ApiVersions|Metadata|Fetch|FindCoordinator|Heartbeat|SyncGroup|OffsetFetch|OffsetForLeaderEpoch|.*GroupDescribe)$/
 
 /**
  * Applications notice the latency of these APIs. Their requests wait a round trip only after an outage of this agent.
@@ -27,7 +30,6 @@ const URGENT_APIS: ReadonlySet<string> = new Set([
   "Produce",
   "OffsetCommit",
   "JoinGroup",
-  "SyncGroup",
   "LeaveGroup",
   "ConsumerGroupHeartbeat",
   "ShareGroupHeartbeat",

@@ -8,6 +8,7 @@ import { TestClock } from "effect/testing"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { withCloseWait } from "#core/agent/late-requests/close-wait.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
+import { SyncGroup } from "#core/protocol/api/14-sync-group.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { type Api } from "#core/protocol/schema.ts"
@@ -49,12 +50,18 @@ describe("the close wait", () => {
     })
   )
 
+  it.effect("does not let a leader's next JoinGroup overtake the SyncGroup of a member that has waited to join", () =>
+    Effect.gen(function* () {
+      assert.equal(yield* measureWait(SyncGroup, { silentMs: 3_000 }), 0)
+    })
+  )
+
   it("exempts only these APIs", () => {
     const handle = () => Effect.void
     const exempt = servedApis.filter((api) => withCloseWait({} as never, api, handle) === handle)
     assert.deepEqual(
       exempt.map(({ key }) => key),
-      [1, 2, 3, 9, 10, 12, 15, 16, 17, 18, 23, 29, 32, 35, 36, 46, 48, 50, 55, 60, 61, 65, 66, 69, 74, 75, 77, 90]
+      [1, 2, 3, 9, 10, 12, 14, 15, 16, 17, 18, 23, 29, 32, 35, 36, 46, 48, 50, 55, 60, 61, 65, 66, 69, 74, 75, 77, 90]
     )
   })
 
