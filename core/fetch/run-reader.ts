@@ -20,6 +20,7 @@ import { limits } from "#core/model/limits.ts"
 import { SegmentStore, type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { Workers } from "#core/ports/workers.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type Hold } from "#core/server/request.ts"
 import { BlockPeers } from "./cache/block-peers.ts"
 import { type BlockAddress, blockKeyOf, blockOf, handOver, type NeededRun, totalBytesOf } from "./cache/blocks.ts"
@@ -96,6 +97,7 @@ const make = Effect.fnUntraced(function* ({
   const policy = new ReadPolicy(cacheBytes, () => clock.currentTimeMillisUnsafe(), peers.region)
   const bucketLimiter = new ReadLimiter(cache, { reads: limits.blockReadsInFlight, bytes: cacheBytes / 2 })
   const peerLimiter = new ReadLimiter(cache, { reads: fetchLimits.ownerRequestsInFlight, bytes: cacheBytes / 4 })
+  yield* trackLimit("block_reads", () => Math.max(bucketLimiter.usage, peerLimiter.usage))
   const buckets = new BucketReads({
     store,
     cache,

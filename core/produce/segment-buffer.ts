@@ -17,6 +17,7 @@ import { AsyncPath } from "./async-path.ts"
 import { type CommitPath, directPathOf, QuorumLanePath } from "./commit-path.ts"
 import { type InlineOptions } from "./inline/inline-conditions.ts"
 import { InlineLane } from "./inline/inline-lane.ts"
+import { RunPace } from "./flush-policy.ts"
 import { makeLaneServices } from "./lane-services.ts"
 import { LaneRouter } from "./lanes.ts"
 import { PlacementGate } from "./placement-gate.ts"
@@ -55,6 +56,9 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
     local: direct
   }
   const inline = forClients && new InlineLane(services, forClients, fork)
+  const pace = new RunPace()
+  const stopPacing = log.onApplied((entry) => pace.noteApplied(entry, monotonicMsOf(clock), log.nowMs()))
+  yield* Effect.addFinalizer(() => Effect.sync(stopPacing))
   const lanes = new Map<string, SegmentLane>()
   const hasNeighbours = (): boolean => lanes.size > 1 || inline?.isUsed === true
   const segmentsOf = (placement: TopicPlacement): SegmentLane => {
@@ -62,7 +66,7 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
     let lane = lanes.get(name)
     if (lane === undefined) {
       const placed = { placement, path: paths[placement.kind], hasNeighbours, isForMirrors: forClients === undefined }
-      lane = new SegmentLane(services, { ...options, ...placed })
+      lane = new SegmentLane(services, { ...options, ...placed, pace })
       lanes.set(name, lane)
       fork(lane.run)
     }
@@ -83,10 +87,13 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
   for (const part of [asyncPath, inline, forwarding?.lane]) if (part !== undefined) fork(part.run)
 
   const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight)
-  yield* metrics.observe("meridian_segments_in_flight", () => [
-    { value: inFlight().reduce((sum, count) => sum + count, 0) }
-  ])
-  yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
+  // The mirrors' buffer would replace the readings of the one that clients wait for.
+  if (forClients !== undefined) {
+    yield* metrics.observe("meridian_segments_in_flight", () => [
+      { value: inFlight().reduce((sum, count) => sum + count, 0) }
+    ])
+    yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
+  }
   const { append, markLost } = router
   const { sharedIds, probeSource } = forwarding ?? {}
   return SegmentBuffer.of({ append, markLost, isForwarded, sharedIds, probeSource })

@@ -25,7 +25,7 @@ import { type LaneServices, makeFailureLog, reportDefect } from "./lane-services
 import { type Lane, type PendingBatch, refuse } from "./lanes.ts"
 import { ruleOf } from "./outcome-rules.ts"
 import { COMMIT_STEP } from "./write-times.ts"
-import { EarlyFlushBudget, type FlushRates, GroupFlush, PutBudget, RunPace } from "./flush-policy.ts"
+import { EarlyFlushBudget, type FlushRates, GroupFlush, PutBudget, type RunPace } from "./flush-policy.ts"
 import { type SealedSegment, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
@@ -43,6 +43,7 @@ interface PlacedOptions extends SegmentLaneOptions {
   /** Returns whether the agent uses other lanes too. */
   readonly hasNeighbours: () => boolean
   readonly isForMirrors: boolean
+  readonly pace: RunPace
 }
 
 interface OpenSegment {
@@ -183,10 +184,6 @@ const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
   const { services, options, notEmpty, slotFree } = lane
   const budget = new PutBudget(options.putBudgetPerSecond)
   const earlyBudget = new EarlyFlushBudget(options, yield* monotonicMs)
-  const pace = new RunPace()
-  const { log, clock } = services
-  const stopPacing = log.onApplied((entry) => pace.noteApplied(entry, monotonicMsOf(clock), log.nowMs()))
-  yield* Effect.addFinalizer(() => Effect.sync(stopPacing))
   let flushedAtMs = Number.NEGATIVE_INFINITY
   let previous: Turn = Deferred.makeUnsafe()
   Deferred.doneUnsafe(previous, Effect.void)
@@ -196,7 +193,7 @@ const flushForever = Effect.fnUntraced(function* (lane: SegmentLane) {
     const nowMs = yield* monotonicMs
     const intervalLeftMs = flushedAtMs + options.flushIntervalMs - nowMs
     const budgetWaitMs = budget.waitMs(nowMs)
-    const paceLeftMs = flushedAtMs + pace.intervalMs(options.flushRunsPerSecond, nowMs) - nowMs
+    const paceLeftMs = flushedAtMs + options.pace.intervalMs(options.flushRunsPerSecond, nowMs) - nowMs
     const waitMs = Math.max(intervalLeftMs, budgetWaitMs, paceLeftMs)
     const closing = waitMs > 0 ? yield* awaitClosing(lane, earlyBudget, { waitMs, nowMs }) : "regular"
     if (waitMs <= 0 && options.flushIntervalMs === 0) yield* awaitGroup(lane, nowMs)

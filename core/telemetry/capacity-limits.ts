@@ -68,6 +68,12 @@ const TABLE = {
     slowsClients: true,
     fix: MORE_MEMORY
   },
+  bucket_puts: {
+    scope: "agent",
+    title: "the unfinished PUTs to a quorum of buckets",
+    slowsClients: true,
+    fix: "check the buckets' latency and request limits, or add agents"
+  },
   segments_at_risk: {
     scope: "cluster",
     title: "the segments of async topics that have no quorum",
@@ -95,6 +101,12 @@ const TABLE = {
     title: "the memory for fetch responses",
     slowsClients: true,
     fix: MORE_MEMORY
+  },
+  block_reads: {
+    scope: "agent",
+    title: "the reads from buckets and other agents",
+    slowsClients: true,
+    fix: "check the nearest bucket's latency, give the agents more memory, or add agents"
   },
   commands: {
     scope: "agent",

@@ -147,9 +147,10 @@ const makeBucketSet = (set: TopologyBucketSet, states: ReadonlyMap<string, Bucke
 export const liveBucketSets = (
   declared: BucketSets,
   states: ReadonlyMap<string, BucketState>
-): { readonly get: (name: string) => BucketSet | undefined } => {
+): { readonly get: (name: string) => BucketSet | undefined; readonly used: () => Iterable<BucketSet> } => {
   const made = new Map<string, BucketSet>()
   return {
+    used: () => made.values(),
     get: (name) => {
       const set = declared.get(name)
       if (set === undefined) return undefined

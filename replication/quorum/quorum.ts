@@ -15,7 +15,7 @@ import { Tracing } from "#core/telemetry/tracing.ts"
 import { mayTry } from "#regions/health.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { type ProbeResult, type PutOutcome, noteProbe, tryPut } from "./put-health.ts"
-import { type BucketFailure, BucketState, QuorumCounters, liveBucketSets } from "./bucket-state.ts"
+import { type BucketFailure, type BucketSet, BucketState, QuorumCounters, liveBucketSets } from "./bucket-state.ts"
 import { makeMissingCopies } from "./missing-copies.ts"
 import { makeReader } from "./segment-reader.ts"
 import { makeWriter } from "./segment-writer.ts"
@@ -106,6 +106,7 @@ export const make = Effect.fnUntraced(function* (
   const limitsOfWrites = { putTimeoutMs, putsPerBucket, lateCopyBytes }
   const writer = makeWriter({ sets, counters, reportMissing, region: options.region, scope, ...limitsOfWrites })
   yield* trackLimit("late_copies", () => counters.lateBytes / lateCopyBytes)
+  yield* trackLimit("bucket_puts", () => Math.max(0, ...Array.from(sets.used(), quorumPutsOf)) / putsPerBucket)
   const read = makeReader({
     states,
     sets,
@@ -173,3 +174,7 @@ const traced = ({ write, read }: SegmentStore["Service"], { span }: Tracing): Se
     return span({ name: "read segment", attributes }, read(address, range, isValid))
   }
 })
+
+/** Returns the unfinished PUTs of the busiest bucket that a write needs. A write skips the others when they are full. */
+const quorumPutsOf = ({ members, declared }: BucketSet): number =>
+  members.map(({ state }) => state.unfinishedPuts).sort((left, right) => left - right)[declared.writes - 1] ?? 0

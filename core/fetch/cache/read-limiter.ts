@@ -34,6 +34,10 @@ export class ReadLimiter {
     return withReserved(this.#reads, 1, withReserved(this.#bytes, byteLength, inCacheMemory))
   }
 
+  get usage(): number {
+    return Math.max(this.#reads.usage, this.#bytes.usage)
+  }
+
   /** Returns whether a read of this size would start immediately. */
   canStart(byteLength: number): boolean {
     return this.#reads.hasRoomFor(1) && this.#bytes.hasRoomFor(byteLength)

@@ -7,6 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Cause, Deferred, Effect, Exit, Fiber, Option, References } from "effect"
 import { TestClock } from "effect/testing"
 import { type RunRef } from "#core/log/state/log-state.ts"
+import { LimitUsage } from "#core/telemetry/limit-usage.ts"
 import { limits } from "#core/model/limits.ts"
 import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -379,6 +380,9 @@ describe("memory", () => {
         )
         yield* TestClock.adjust(1)
         assert.isAtMost(reader.cacheBytes(), cacheBytes)
+        const usages = yield* LimitUsage
+        usages.sample(false)
+        assert.strictEqual(usages.ratios().block_reads, 1)
         yield* Deferred.succeed(store.gate, undefined)
         const chunks = yield* Fiber.join(all)
         assert.deepStrictEqual(

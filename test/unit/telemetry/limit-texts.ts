@@ -1,4 +1,5 @@
 /** The value of each capacity limit, and what happens when it is reached, for the table in docs/reference/limits.md. */
+import { fetchLimits } from "#core/fetch/limits.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
@@ -44,6 +45,10 @@ export const LIMIT_TEXTS = {
     value: "`segments.in.flight`",
     effect: "Producers wait"
   },
+  bucket_puts: {
+    value: `twice \`segments.in.flight\` for each bucket, and at least ${count(limits.putsInFlightPerBucket)}`,
+    effect: "Writes fail, and producers retry"
+  },
   segments_at_risk: {
     value: count(logLimits.segmentsAtRiskMax),
     effect: "Writes to `async` topics wait for a quorum"
@@ -64,6 +69,10 @@ export const LIMIT_TEXTS = {
   fetch_memory: {
     value: "`fetch.bytes.in.flight`",
     effect: "Consumers wait"
+  },
+  block_reads: {
+    value: `${count(limits.blockReadsInFlight)} reads or half of the cache for buckets, and ${count(fetchLimits.ownerRequestsInFlight)} requests or a quarter of it for agents`,
+    effect: "Consumers wait for records that are not cached"
   },
   commands: {
     value: `${count(limits.commandsUnresolved)} of an agent, of which ${count(logLimits.itemCommandsMax)} are for requests with lists, and ${count(logLimits.commandsQueued)} at the sequencer`,

@@ -12,6 +12,7 @@ import { limits } from "#core/model/limits.ts"
 import { quorumLimits } from "#replication/quorum/limits.ts"
 import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { QuorumNotReached } from "#core/ports/segment-store.ts"
+import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type World, type WorldBucket, holds, makeAddress, makeWorld, missingBuckets, timed } from "./quorum-world.ts"
 import { watchBuffers } from "../../../support/watch-buffers.ts"
@@ -117,6 +118,18 @@ describe("a write to three regions", () => {
       })
     )
   }
+
+  it.effect.each([1, 2])("reports full PUT slots only if a quorum needs them (%i buckets hang)", (hanging) =>
+    Effect.gen(function* () {
+      const usages = new LimitUsages()
+      const world = yield* Effect.provideService(makeWorld(), LimitUsage, usages)
+      world.buckets.forEach((each, index) => setMode(each, index < hanging ? "hang" : "ok", index))
+      yield* startWrites(world, limits.putsInFlightPerBucket, CHUNKS)
+      yield* TestClock.adjust(100)
+      usages.sample(false)
+      assert.strictEqual(usages.ratios().bucket_puts, hanging - 1)
+    })
+  )
 
   it.effect.each(["slow", "hang"] as const)("retains pooled chunks until the last copy has ended (%s)", (third) =>
     Effect.gen(function* () {
