@@ -8,15 +8,12 @@ import { LoginSourceFailed } from "./login-source-failed.ts"
 export const readTokenFile = (path: string): Effect.Effect<BearerToken, LoginSourceFailed> =>
   Effect.tryPromise({
     try: async () => {
-      const file = await open(path)
-      try {
-        const { buffer, bytesRead } = await file.read(Buffer.alloc(loginLimits.tokenBytesMax))
-        const value = buffer.toString("utf8", 0, bytesRead).trim()
-        if (value === "") throw new LoginSourceFailed({ message: `the token file ${path} is empty` })
-        return { value }
-      } finally {
-        await file.close()
-      }
+      await using file = await open(path)
+
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(loginLimits.tokenBytesMax))
+      const value = buffer.toString("utf8", 0, bytesRead).trim()
+      if (value === "") throw new LoginSourceFailed({ message: `the token file ${path} is empty` })
+      return { value }
     },
     catch: (cause) => {
       if (cause instanceof LoginSourceFailed) return cause

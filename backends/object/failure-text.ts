@@ -31,6 +31,18 @@ export const responseText = (response: {
   return message === "" || message === code ? name : `${name}: ${shown(message)}`
 }
 
+/** A failure to get an access token. */
+export interface TokenError {
+  /** The HTTP status from the token endpoint, or 0 if it did not respond. */
+  readonly status: number
+  /** The OAuth `error` field, or a socket's errno. */
+  readonly code: string
+  readonly message: string
+}
+
+export const noTokenText = (error: TokenError): string =>
+  `no access token: ${responseText({ ...error, status: error.status || undefined })}`
+
 export const placeText = (url: string, endpoint: string | undefined): string =>
   endpoint === undefined ? url : `${url} on ${endpoint}`
 

@@ -2,7 +2,7 @@
  * Publishes the counters of an agent's components as metrics. The callbacks only read numbers, and none of them runs
  * while a record is produced or fetched.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { failuresOf } from "#backends/object/instrumented.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
 import { LAG_METRICS, type LagSeries, lagSeriesOf } from "#core/groups/coordinator/lag-series.ts"
@@ -15,12 +15,11 @@ import { SequencerView } from "#core/log/sequenced-log.ts"
 import { agentGroupOf, isProduction } from "#core/model/agent-profile.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
-import { type Mirrors } from "#replication/mirror/mirrors.ts"
 import { type MoveProgress, MoveStatus } from "#replication/copies/tiering/tiering.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { RepairStatus } from "#replication/copies/repair/repairer.ts"
 import { type CopyCounters } from "#replication/copies/copy-engine.ts"
-import { type CollectorStatus, observeGarbageCollection } from "#replication/garbage-collection/collector.ts"
+import { observeGarbageCollection } from "#replication/garbage-collection/collector.ts"
 import { BackgroundScrubStatus } from "#replication/copies/scrub/background-scrub.ts"
 import { programLimits } from "../limits.ts"
 import { type OwnedBucket } from "#replication/buckets/ownership.ts"
@@ -29,7 +28,7 @@ import { observeMirrors } from "#replication/mirror/status/metrics.ts"
 import { observeSnapshots } from "#replication/snapshots/snapshot-metrics.ts"
 import { ArchiveStatus } from "#replication/archive/archiver.ts"
 import { observeTransactions } from "#reports/status/sections/transactions/collect.ts"
-import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
+import { type Observation, byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 
 interface AgentParts {
   readonly listener: string
@@ -44,27 +43,7 @@ interface AgentParts {
 const SHARD = { shard: "0" }
 
 /** Registers the metrics until the scope closes. */
-export const observeAgent = Effect.fnUntraced(function* (
-  parts: AgentParts
-): Effect.fn.Return<
-  void,
-  never,
-  | Metrics
-  | CommitLog
-  | FollowedLog
-  | SequencerView
-  | ClusterView
-  | PeerDirectory
-  | QuorumStatus
-  | RepairStatus
-  | BackgroundScrubStatus
-  | CollectorStatus
-  | ArchiveStatus
-  | MoveStatus
-  | Mirrors
-  | RunReader
-  | Scope.Scope
-> {
+export const observeAgent = Effect.fnUntraced(function* (parts: AgentParts) {
   const { observe } = yield* Metrics
   const { state, nowMs } = yield* CommitLog
   const { logClock } = yield* FollowedLog
@@ -362,15 +341,13 @@ const observeBlocks = Effect.gen(function* () {
   const { observe } = yield* Metrics
   const { counters } = yield* RunReader
   const { counters: quorum } = yield* QuorumStatus
-  const by = (attribute: string, values: Readonly<Record<string, number>>): ReadonlyArray<Observation> =>
-    Object.entries(values).map(([name, value]) => ({ value, attributes: { [attribute]: name } }))
   yield* observe("meridian_blocks_read", () => {
     const { localReads: bucket, remoteReads } = quorum
-    return by("from", { agent: counters.peerReads, bucket, remote_bucket: remoteReads })
+    return byLabel("from", { agent: counters.peerReads, bucket, remote_bucket: remoteReads })
   })
   yield* observe("meridian_block_bytes_read", () => {
     const { peerReadBytes, peerReadBytesOtherZone } = counters
-    return by("from", {
+    return byLabel("from", {
       agent: peerReadBytes - peerReadBytesOtherZone,
       agent_other_zone: peerReadBytesOtherZone,
       bucket: quorum.localReadBytes,
@@ -378,11 +355,11 @@ const observeBlocks = Effect.gen(function* () {
     })
   })
   yield* observe("meridian_blocks_not_given", () =>
-    by("reason", { failed: counters.peerReadsFailed, corrupt: counters.peerReadsCorrupt })
+    byLabel("reason", { failed: counters.peerReadsFailed, corrupt: counters.peerReadsCorrupt })
   )
   yield* observe("meridian_blocks_served", () => {
     const { blocksServed, blocksServedFromCache: cache } = counters
-    return by("from", { cache, bucket: blocksServed - cache })
+    return byLabel("from", { cache, bucket: blocksServed - cache })
   })
   yield* observe("meridian_block_bytes_served", () => one(counters.blockBytesServed))
 })

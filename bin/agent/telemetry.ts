@@ -27,7 +27,7 @@ import {
 import { Effect, type Scope } from "effect"
 import { ValueType } from "@opentelemetry/api"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { Series, type SeriesRead } from "#core/telemetry/metrics/metric-spec.ts"
+import { Series, type SeriesRead, byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -114,18 +114,11 @@ export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> =
   )
   yield* metrics.observe("meridian_process_memory_bytes", () => {
     const memory = process.memoryUsage()
-    return [
-      { value: memory.rss, attributes: { type: "resident" } },
-      { value: memory.heapUsed, attributes: { type: "heap" } },
-      { value: memory.external, attributes: { type: "external" } }
-    ]
+    return byLabel("type", { resident: memory.rss, heap: memory.heapUsed, external: memory.external })
   })
   yield* metrics.observe("meridian_process_cpu_seconds", () => {
     const cpu = process.cpuUsage()
-    return [
-      { value: cpu.user / 1e6, attributes: { mode: "user" } },
-      { value: cpu.system / 1e6, attributes: { mode: "system" } }
-    ]
+    return byLabel("mode", { user: cpu.user / 1e6, system: cpu.system / 1e6 })
   })
   // Reading the histogram resets it, so both event loop metrics share one reading per collection.
   let readAtMs = -Infinity

@@ -24,7 +24,7 @@ import { BlockServer } from "../peer/block-server.ts"
 import { peerLimits } from "../peer/limits.ts"
 import { makeCommandHandler } from "../peer/peer-commands.ts"
 import { coordinatorPeersLayer, makeGroupHandler } from "../peer/peer-coordinator.ts"
-import { PeerLinks } from "../peer/peer-links.ts"
+import { ownIdentity, PeerLinks } from "../peer/peer-links.ts"
 import { listen } from "../peer/peer-listener.ts"
 import { makeLogHandlers, makeLogPeers } from "../peer/peer-log-peers.ts"
 import { makeAddressesHandler } from "../peer/peer-addresses.ts"
@@ -38,7 +38,6 @@ import { Authorization } from "#core/security/authorization/authorization.ts"
 import { authorizationLayer, makeDenialsHandler } from "../peer/peer-denials.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
 import { outageLayer, type OutageOptions } from "../peer/outage-watch.ts"
-import { ownIdentity } from "../peer/own-links.ts"
 
 interface PeeredLogOptions extends RegionPreference {
   readonly shard: number

@@ -26,7 +26,7 @@ import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/sch
 import { PeerHello } from "./api/10000-peer-hello.ts"
 import { PeerProof } from "./api/10009-peer-proof.ts"
 import { peerLimits } from "./limits.ts"
-import { peerApis } from "./peer-apis.ts"
+import { peerApis } from "./peer-session.ts"
 import { PeerError, peerErrorOf } from "./peer-error.ts"
 import { identityOf, type PeerIdentity } from "./peer-identity.ts"
 import {
@@ -284,9 +284,7 @@ const makePeerConnection = (made: {
 const toPendingRequest = <A extends Api>(
   { response, abandon }: PendingRequest<A>,
   peer: string
-): PendingPeerRequest<A> => {
-  return { response: Effect.mapError(response, (error) => peerErrorOf(error, peer)), abandon }
-}
+): PendingPeerRequest<A> => ({ response: Effect.mapError(response, (error) => peerErrorOf(error, peer)), abandon })
 
 /** Errors while connecting are definite, because no request has been sent yet. */
 const connectErrorOf = (error: Parameters<typeof peerErrorOf>[0], peer: string): PeerError => {

@@ -24,7 +24,10 @@ import { connect, type PeerConnection, type TrafficClass } from "./peer-connecti
 import { PeerError } from "./peer-error.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { type LinkContext, ManagedLink, type PeerAddress, type PeerLink } from "./peer-link.ts"
-import { type PeerSecurity } from "./peer-security.ts"
+import { PeerSecurity } from "./peer-security.ts"
+import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { assert } from "#core/model/assert.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
 
 export { type TrafficClass } from "./peer-connection.ts"
 export { type PeerAddress, type PeerLink } from "./peer-link.ts"
@@ -142,3 +145,28 @@ const connectTo = (
   { name, session, peerHost, peerPort }: PeerAddress,
   traffic: TrafficClass
 ) => connect({ host: peerHost, port: peerPort, self, clusterId, security, expected: { name, session }, traffic })
+
+/** Provides this agent's links to the other agents, under its own identity. */
+export const linksLayer = ({
+  shard
+}: {
+  readonly shard: number
+}): Layer.Layer<PeerLinks, never, FollowedLog | PeerDirectory | Connector | Metrics> =>
+  Layer.unwrap(
+    Effect.gen(function* () {
+      const own = yield* ownIdentity(shard)
+      const directory = yield* PeerDirectory
+      return PeerLinks.layer({ ...own, members: directory.allAgents })
+    })
+  )
+
+/**
+ * Reads this agent's identity and the cluster id. The cluster id is in the genesis entry, which only the first shard
+ * has, and which `FollowedLog` has already applied.
+ */
+export const ownIdentity = Effect.fnUntraced(function* (shard: number) {
+  const { self } = yield* PeerDirectory
+  const { clusterId } = (yield* FollowedLog).tail.state
+  assert(clusterId !== undefined, `shard ${shard} has no genesis`)
+  return { self, clusterId, security: yield* PeerSecurity }
+})

@@ -1,5 +1,5 @@
 /**
- * The listener on which an agent serves other agents. It uses Kafka's framing with the agents' own APIs (peer-apis.ts).
+ * The listener on which an agent serves other agents. It uses Kafka's framing with the agents' own APIs (peer-session.ts).
  *
  * Connections, budgets and dispatch are shared with the Kafka listener (core/server), with three differences:
  * - All requests run concurrently, because a submit takes as long as a commit.
@@ -8,13 +8,13 @@
  */
 import { Clock, Effect, type Scope } from "effect"
 import { type ConnectionPolicy, makeConnectionSet } from "#core/server/connection-set.ts"
-import { makeDispatcher, type RequestCounters } from "#core/server/dispatcher.ts"
+import { makeDispatcher } from "#core/server/dispatcher.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ListenError, Network, NO_CERTIFICATE } from "#core/ports/network.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { Metrics, makeCounters, type Counters } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { hostOfPeer } from "#core/model/host.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -23,6 +23,7 @@ import { PeerGreeting } from "./peer-greeting.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { NO_PEER_SECURITY, type PeerSecurity } from "./peer-security.ts"
 import { type PeerHandlers, PeerSession } from "./peer-session.ts"
+import { byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 
 export { type PeerConnectionContext, type PeerHandlers } from "./peer-session.ts"
 
@@ -48,6 +49,7 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
   const network = yield* Network
   const metrics = yield* Metrics
   const clock = yield* Clock.Clock
+  // The peer port has its own counters, so that the agent's counters describe only clients.
   const counters = makeCounters()
   const requestBudget = new RequestBudget(peerLimits.peerRequestBytesInFlight, peerLimits.peerRequestBytesSmall)
   const connections = yield* makeConnectionSet({
@@ -100,7 +102,7 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
 })
 
 /** A refused agent retries continuously, so refusals are logged at a limited rate for each host. */
-const refusalLog = (clock: Clock.Clock, counters: PeerCounters) => {
+const refusalLog = (clock: Clock.Clock, counters: Counters) => {
   const logged = new LogLimiter({ pauseMs: serverLimits.refusalLogMs, keysMax: serverLimits.refusedClientsMax })
   return (peer: string) =>
     (reason: string): Effect.Effect<void> => {
@@ -111,45 +113,25 @@ const refusalLog = (clock: Clock.Clock, counters: PeerCounters) => {
     }
 }
 
-interface PeerCounters extends RequestCounters {
-  connectionsAccepted: number
-  connectionsRefused: number
-  connectionsFailed: number
-  socketsPaused: number
-}
-
-const makeCounters = (): PeerCounters => {
-  return {
-    connectionsAccepted: 0,
-    connectionsRefused: 0,
-    connectionsFailed: 0,
-    socketsPaused: 0,
-    requests: 0,
-    requestBytes: 0,
-    responseBytes: 0,
-    requestsUnsupported: 0,
-    requestsMalformed: 0,
-    requestsThrottled: 0,
-    requestsDefective: 0
-  }
-}
-
-const observe = Effect.fnUntraced(function* (metrics: Metrics["Service"], counters: PeerCounters, open: () => number) {
+const observe = Effect.fnUntraced(function* (metrics: Metrics["Service"], counters: Counters, open: () => number) {
   yield* metrics.observe("meridian_peer_connections_open", () => [{ value: open() }])
-  yield* metrics.observe("meridian_peer_connections", () => [
-    { value: counters.connectionsAccepted, attributes: { outcome: "accepted" } },
-    { value: counters.connectionsRefused, attributes: { outcome: "refused" } },
-    { value: counters.connectionsFailed, attributes: { outcome: "failed" } }
-  ])
+  yield* metrics.observe("meridian_peer_connections", () =>
+    byLabel("outcome", {
+      accepted: counters.connectionsAccepted,
+      refused: counters.connectionsRefused,
+      failed: counters.connectionsFailed
+    })
+  )
   yield* metrics.observe("meridian_peer_sockets_paused", () => [{ value: counters.socketsPaused }])
-  yield* metrics.observe("meridian_peer_requests", () => [
-    { value: counters.requests, attributes: { outcome: "answered" } },
-    { value: counters.requestsUnsupported, attributes: { outcome: "unsupported" } },
-    { value: counters.requestsMalformed, attributes: { outcome: "malformed" } },
-    { value: counters.requestsDefective, attributes: { outcome: "defective" } }
-  ])
-  yield* metrics.observe("meridian_peer_bytes", () => [
-    { value: counters.requestBytes, attributes: { direction: "read" } },
-    { value: counters.responseBytes, attributes: { direction: "written" } }
-  ])
+  yield* metrics.observe("meridian_peer_requests", () =>
+    byLabel("outcome", {
+      answered: counters.requests,
+      unsupported: counters.requestsUnsupported,
+      malformed: counters.requestsMalformed,
+      defective: counters.requestsDefective
+    })
+  )
+  yield* metrics.observe("meridian_peer_bytes", () =>
+    byLabel("direction", { read: counters.requestBytes, written: counters.responseBytes })
+  )
 })

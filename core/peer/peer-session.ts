@@ -22,7 +22,6 @@ import { PeerWriteCheck } from "./api/10006-peer-write-check.ts"
 import { PeerAddresses } from "./api/10007-peer-addresses.ts"
 import { PeerReport } from "./api/10008-peer-report.ts"
 import { PeerProof } from "./api/10009-peer-proof.ts"
-import { advertisedPeerVersions } from "./peer-apis.ts"
 import { type PeerGreeting } from "./peer-greeting.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { PeerDenials } from "./api/10010-peer-denials.ts"
@@ -31,6 +30,37 @@ import { PeerUpkeep } from "./api/10012-peer-upkeep.ts"
 import { PeerPut } from "./api/10013-peer-put.ts"
 import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
 import { PeerQuorumReached } from "./api/10015-peer-quorum-reached.ts"
+import { advertise } from "#core/protocol/registry.ts"
+
+/**
+ * The APIs that a peer listener serves: the agents' own APIs, and ApiVersions, which starts every connection.
+ *
+ * The agents' APIs are private. They may change between Meridian versions, but only by adding API versions, because
+ * agents of adjacent versions run together during an upgrade.
+ *
+ * The list is sorted by key. Keys below 10,000 belong to Kafka.
+ */
+export const peerApis = [
+  ApiVersions,
+  PeerHello,
+  PeerSubmit,
+  PeerEntries,
+  PeerPing,
+  PeerBlock,
+  PeerGroup,
+  PeerWriteCheck,
+  PeerAddresses,
+  PeerReport,
+  PeerProof,
+  PeerDenials,
+  PeerCommand,
+  PeerUpkeep,
+  PeerPut,
+  PeerSubmitEarly,
+  PeerQuorumReached
+] as const
+
+export const advertisedPeerVersions = advertise(peerApis)
 
 /** The connection on which a request arrived. Handlers get the same object for all requests on that connection. */
 export interface PeerConnectionContext {

@@ -19,8 +19,7 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentAccess, type ArchiveOptions, openAgentAccess } from "./agent-access.ts"
 import { archiveLimits } from "./limits.ts"
-import { type NewestViewOptions, openNewestView } from "./newest-view.ts"
-import { type ArchiveView } from "./view.ts"
+import { type ArchiveView, type NewestViewOptions, openNewestView } from "./view.ts"
 
 export const layer = (options: ArchiveOptions & NewestViewOptions) => Layer.effect(ArchivedPages, make(options))
 

@@ -4,54 +4,41 @@
  * written last, so a base that has one is complete.
  */
 import { Effect } from "effect"
-import { list, number, record, text, uuid } from "#core/log/format/field.ts"
+import { list, number, record, text, uuid, type ValueOf } from "#core/log/format/field.ts"
 import { type KnownAgent, type ProgressNote } from "#core/ports/metadata-store.ts"
 import { type ArchiveBuckets, type ArchiveUnavailable, type Listing } from "./archive-buckets.ts"
-import { type Layer, LAYERS } from "./layers.ts"
+import { LAYERS } from "./layers.ts"
 import { type BaseName, parseBaseName, prefixOf } from "./layout.ts"
-import { type Slice, SLICES } from "./list-slices.ts"
-import { type LogPlace } from "./log-objects.ts"
+import { SLICES } from "./list-slices.ts"
 import { type Part, PARTS, type Table } from "./parts.ts"
 import { decode, encode, seal, unseal } from "./sealing.ts"
 import { type TimelineAccess } from "./timelines.ts"
-
-export interface Manifest extends LogPlace {
-  readonly shard: number
-  /** The checkpoint's chunks. */
-  readonly checkpoint: ReadonlyArray<Part>
-  readonly layers: ReadonlyArray<Layer>
-  /** The pages that locate the old copies of moved records. */
-  readonly oldCopies: ReadonlyArray<Layer>
-  readonly slices: ReadonlyArray<Slice>
-  /** The database's time at which the base was complete. */
-  readonly writtenAtMs: number
-  /** The database's time at which all slices were last read. */
-  readonly slicesReadAtMs: number
-  /** The number of the last loss of rows (core/log/tail/log-history.ts). The notes do not include the losses. */
-  readonly losses: number
-  readonly notes: ReadonlyArray<Part>
-  readonly agents: ReadonlyArray<Part>
-}
 
 export interface Base extends Manifest {
   readonly name: BaseName
 }
 
-const MANIFEST = record<Manifest>({
+const MANIFEST = record({
   shard: number("shard"),
   seq: number("seq"),
   nonce: uuid("nonce"),
   epoch: number("epoch"),
+  /** The checkpoint's chunks. */
   checkpoint: PARTS,
   layers: LAYERS,
+  /** The pages that locate the old copies of moved records. */
   oldCopies: LAYERS,
   slices: SLICES,
+  /** The database's time at which the base was complete. */
   writtenAtMs: number("time of the base"),
+  /** The database's time at which all slices were last read. */
   slicesReadAtMs: number("time of the slices"),
+  /** The number of the last loss of rows (core/log/tail/log-history.ts). The notes do not include the losses. */
   losses: number("losses"),
   notes: PARTS,
   agents: PARTS
 })
+export type Manifest = ValueOf<typeof MANIFEST>
 
 export const NOTES: Table<ProgressNote> = {
   rows: list("notes", 2, record<ProgressNote>({ name: text("note's name"), value: number("note's value") })),

@@ -7,11 +7,10 @@
  * have been reported as failed.
  */
 import { Effect, Layer } from "effect"
-import { number, record, uuid } from "#core/log/format/field.ts"
+import { number, record, uuid, type ValueOf } from "#core/log/format/field.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { chainAfter } from "#core/log/tail/row-chain.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
-import { type LogRow, type LogTail as RowId } from "#core/ports/metadata-store.ts"
 import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Membership } from "#regions/membership.ts"
@@ -28,11 +27,8 @@ import { decode, encode, seal, unseal } from "./sealing.ts"
 import { type TimelineAccess } from "./timelines.ts"
 
 /** The rows follow the row with this seq and nonce. */
-export interface FinalStatement extends RowId {
-  readonly rows: ReadonlyArray<LogRow>
-}
-
-const STATEMENT = record<FinalStatement>({ seq: number("seq"), nonce: uuid("nonce"), rows: ROWS })
+const STATEMENT = record({ seq: number("seq"), nonce: uuid("nonce"), rows: ROWS })
+export type FinalStatement = ValueOf<typeof STATEMENT>
 
 /** The commit log must start after this layer, so that the agent never sends another row once this layer stops. */
 export const layer = (options: ArchiveOptions): Layer.Layer<KeptRows, never, FollowedLog | Membership | Entropy> =>

@@ -6,25 +6,20 @@
  * whether the previous base has the same part. The id is random, so an id that was deleted is never used again.
  */
 import { Effect } from "effect"
-import { byteArray, type Field, list, record, uuid } from "#core/log/format/field.ts"
+import { byteArray, type Field, list, record, uuid, type ValueOf } from "#core/log/format/field.ts"
 import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type ArchiveBuckets, type ArchiveError, type ArchiveUnavailable, noValidCopy } from "./archive-buckets.ts"
 import { partKeyOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
 import { decode, derive, encode, seal, unseal } from "./sealing.ts"
 import { type TimelineAccess } from "./timelines.ts"
 
-export interface StoredPart {
-  readonly id: Uuid
-  readonly secret: Uint8Array
-}
-
 export type Part = StoredPart | { readonly content: Uint8Array }
 
 export const isStored = (part: Part): part is StoredPart => "id" in part
 
-const STORED = record<StoredPart>({ id: uuid("part's id"), secret: byteArray("part's secret") })
+const STORED = record({ id: uuid("part's id"), secret: byteArray("part's secret") })
+export type StoredPart = ValueOf<typeof STORED>
 const CONTENT = byteArray("part's content")
 
 export const PART: Field<Part> = {

@@ -11,9 +11,8 @@ import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type ArchiveError, ArchiveGap } from "./archive-buckets.ts"
 import { claimKeyOf, prefixOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
-import { type NewestViewOptions, openNewestView } from "./newest-view.ts"
+import { type ArchiveView, type NewestViewOptions, openNewestView } from "./view.ts"
 import { type ArchiveAccess, listClaims } from "./timelines.ts"
-import { type ArchiveView } from "./view.ts"
 
 /** The store of a view, and the seq at which the view ends. */
 export interface StillView extends Pick<ArchiveView, "store"> {

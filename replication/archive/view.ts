@@ -22,12 +22,13 @@ import {
   type SegmentListQuery
 } from "#core/ports/metadata-store.ts"
 import { inSlices } from "#core/runtime/slices.ts"
-import { type ArchiveError, noValidCopy } from "./archive-buckets.ts"
+import { type ArchiveError, ArchiveGap, noValidCopy } from "./archive-buckets.ts"
 import { BaseReader } from "./base-reader.ts"
 import { loadRecords, startLogAt } from "./load.ts"
 import { type LogRead, readLog } from "./log-objects.ts"
-import { type OpenedArchive } from "./open-archive.ts"
+import { openArchive, type OpenedArchive } from "./open-archive.ts"
 import { replayRows } from "./replay.ts"
+import { type ArchiveAccess, listClaims } from "./timelines.ts"
 
 type Store = MetadataStore["Service"]
 
@@ -163,4 +164,28 @@ const readLists = Effect.fnUntraced(function* (reader: BaseReader, scratch: Stor
     .concat(yield* scratch.segmentLists(query))
     .sort(compareLists)
     .slice(0, limit)
+})
+
+export interface NewestViewOptions {
+  /** Creates an empty store in memory. */
+  readonly makeScratch: Effect.Effect<MetadataStore["Service"]>
+  readonly pageRuns: number | undefined
+}
+
+/**
+ * Opens a view for an agent that serves clients from it. Such a view must never show a history that has been replaced.
+ * An agent that has a log state passes its timeline and its seq.
+ */
+export const openNewestView = Effect.fnUntraced(function* (
+  access: ArchiveAccess,
+  { makeScratch, pageRuns }: NewestViewOptions,
+  { timeline, untilSeq }: { readonly timeline?: number; readonly untilSeq?: number } = {}
+): Effect.fn.Return<ArchiveView, ArchiveError | MetadataError> {
+  const archive = yield* openArchive(access)
+  if (archive === undefined) return yield* new ArchiveGap({ message: "the buckets have no archive" })
+  const used = timeline ?? archive.timeline.number
+  const newest = Math.max(archive.timeline.number, ...(yield* listClaims(access)))
+  if (used < newest) return yield* new ArchiveGap({ message: `timeline ${newest} has replaced timeline ${used}` })
+  if (used !== archive.timeline.number) return yield* new ArchiveGap({ message: `timeline ${used} has no base yet` })
+  return yield* openView(archive, { scratch: yield* makeScratch, pageRuns, untilSeq })
 })

@@ -101,9 +101,8 @@ const searchToEnd = Effect.fnUntraced(function* (
   }
 })
 
-const cursorOf = ({ cursors }: Search, partition: PartitionState): Cursor => {
-  return cursors.getOrInsert(partition, { partition, offset: 0, ranges: [], isAfterLocal: false })
-}
+const cursorOf = ({ cursors }: Search, partition: PartitionState): Cursor =>
+  cursors.getOrInsert(partition, { partition, offset: 0, ranges: [], isAfterLocal: false })
 
 const searchPages = (source: IndexSource, search: Search, cursors: ReadonlyArray<Cursor>) => {
   const ranges = cursors.map((cursor) => {

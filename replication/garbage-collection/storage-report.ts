@@ -33,6 +33,7 @@ import { LiveMarks } from "./mark.ts"
 import { type IndexSource, type OffsetRange, type WalkError, walkPages } from "./page-walk.ts"
 import { dueAtMsOf, readTasks } from "./tasks.ts"
 import { joinRanges } from "./time-range.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 export interface Amount {
   segments: number
@@ -126,10 +127,7 @@ const measureBacklog = Effect.fnUntraced(function* (source: ReportSource): Effec
     (task) => task.kind !== "audited" && (task.kind !== "garbage" || dueAtMsOf(task, delayMs) <= nowMs)
   )
   return {
-    rangesMs: joinRanges(due).reduce(
-      (ms, { fromMs, beforeMs }) => ms + Math.max(0, Math.min(beforeMs, nowMs) - fromMs),
-      0
-    ),
+    rangesMs: sumOf(joinRanges(due), ({ fromMs, beforeMs }) => Math.max(0, Math.min(beforeMs, nowMs) - fromMs)),
     lateMs: due.reduce((ms, task) => Math.max(ms, nowMs - dueAtMsOf(task, delayMs)), 0)
   }
 })

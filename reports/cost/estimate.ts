@@ -31,6 +31,7 @@ import {
   segmentsPerSecond
 } from "./planned-load.ts"
 import { LIST_PRICES, type PriceKind, priceKindOf, type PriceTable } from "./prices.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 /**
  * The inputs of an estimate. They correspond to the flags of `meridian cost`, and error messages refer to them by those
@@ -327,10 +328,7 @@ const pricedBucket = (name: string, region: string, own: PriceKind, { priceAs }:
 
 /** Returns the monthly cost of PUT requests, counting at most `putsMax` per second in each bucket. */
 export const putsPerMonth = ({ cost, prices }: CostReport, putsMax: number): number =>
-  cost.buckets.reduce(
-    (sum, { bucket, requests }) => sum + (Math.min(requests.puts, putsMax) / 1_000) * prices[bucket.kind].put,
-    0
-  ) *
+  sumOf(cost.buckets, ({ bucket, requests }) => (Math.min(requests.puts, putsMax) / 1_000) * prices[bucket.kind].put) *
   3_600 *
   HOURS_PER_MONTH
 

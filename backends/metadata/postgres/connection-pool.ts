@@ -50,31 +50,25 @@ export class ConnectionPool {
     this.prune()
     const connection = this.idle.pop()
     if (connection !== undefined) return Promise.resolve(connection)
-    return new Promise((resolve, reject) => {
-      const end = (): void => {
-        clearTimeout(timer)
-        signal.removeEventListener("abort", onAbort)
-        this.waiters.delete(waiter)
-      }
-      const waiter: Waiter = {
-        resolve: (found) => {
-          end()
-          resolve(found)
-        },
-        reject: (failure) => {
-          end()
-          reject(failure)
-        }
-      }
-      const onAbort = (): void => waiter.reject(refusal("TimedOut", "the caller cancelled the call", "statement"))
-      const timer = setTimeout(
-        () => waiter.reject(refusal("TimedOut", "no connection to the database became free in time", "statement")),
-        Math.max(0, deadlineMs - performance.now())
-      )
-      signal.addEventListener("abort", onAbort)
-      this.waiters.add(waiter)
-      this.grow()
-    })
+    const { promise, resolve, reject } = Promise.withResolvers<PostgresConnection>()
+    const waiter: Waiter = {
+      resolve: (found) => end(() => resolve(found)),
+      reject: (failure) => end(() => reject(failure))
+    }
+    const end = (settle: () => void): void => {
+      clearTimeout(timer)
+      signal.removeEventListener("abort", onAbort)
+      this.waiters.delete(waiter)
+      settle()
+    }
+    const onAbort = (): void => waiter.reject(refusal("TimedOut", "the caller cancelled the call", "statement"))
+    const onTimeout = (): void =>
+      waiter.reject(refusal("TimedOut", "no connection to the database became free in time", "statement"))
+    const timer = setTimeout(onTimeout, Math.max(0, deadlineMs - performance.now()))
+    signal.addEventListener("abort", onAbort)
+    this.waiters.add(waiter)
+    this.grow()
+    return promise
   }
 
   release(connection: PostgresConnection): void {
@@ -105,11 +99,8 @@ export class ConnectionPool {
 
   /** The time at which the oldest pending statement was sent. */
   get oldestSentAtMs(): number | undefined {
-    let oldest: number | undefined
-    for (const { sentAtMs } of this.all) {
-      if (sentAtMs !== undefined && (oldest === undefined || sentAtMs < oldest)) oldest = sentAtMs
-    }
-    return oldest
+    const times = [...this.all].flatMap(({ sentAtMs }) => sentAtMs ?? [])
+    return times.length === 0 ? undefined : Math.min(...times)
   }
 
   /** Destroys the matching connections, and fails their pending statements. */

@@ -32,7 +32,6 @@ export class PostgresFailure extends Error {
   readonly scope: FailureScope
   /** The SQLSTATE, if the error came from the server. */
   readonly code: string | undefined
-  readonly constraint: string | undefined
 
   constructor(options: {
     readonly reason: MetadataError["reason"]
@@ -40,14 +39,12 @@ export class PostgresFailure extends Error {
     readonly scope: FailureScope
     readonly message: string
     readonly code?: string | undefined
-    readonly constraint?: string | undefined
   }) {
     super(options.message)
     this.reason = options.reason
     this.outcome = options.outcome
     this.scope = options.scope
     this.code = options.code
-    this.constraint = options.constraint
   }
 
   /** True if the database rolled the statement back and expects the client to retry it. */
@@ -90,7 +87,7 @@ export const connectFailure = (error: unknown, server: ServerName): PostgresFail
   const code = codeOf(error)
   const at = addressOf(server)
   const field = `(${server.field})`
-  const known = code === undefined ? undefined : CONNECT_MESSAGES.get(code)?.(server, at, field, textOf(error))
+  const known = code === undefined ? undefined : CONNECT_MESSAGES[code]?.(server, at, field, textOf(error))
   if (known !== undefined) return failure(known[0], known[1], code)
   if (isSqlState(code)) return failure(reasonOf(code), `${at} refused the connection ${field}: ${textOf(error)}`, code)
   return code !== undefined && isTlsCode(code)
@@ -127,39 +124,37 @@ const refusedUser: ConnectMessage = ({ user }, at, field) => [
   `${at} rejected the password of user "${user}" ${field}: correct the user name or the password`
 ]
 
-const CONNECT_MESSAGES: ReadonlyMap<string, ConnectMessage> = new Map<string, ConnectMessage>(
-  Object.entries({
-    ECONNREFUSED: nothingListens,
-    ENOTFOUND: unknownHost,
-    EAI_AGAIN: unknownHost,
-    EHOSTUNREACH: unreachable,
-    ENETUNREACH: unreachable,
-    "28P01": refusedUser,
-    // The server's message gives the cause: an unknown user, no matching entry in `pg_hba.conf` (for example, no entry
-    // for connections without TLS), or a rejected certificate or token.
-    [INVALID_AUTHORIZATION]: ({ user }, at, field, reason) => [
-      "Misconfigured",
-      `${at} denied access to user "${user}" ${field}: ${reason}`
-    ],
-    "3D000": ({ database }, at, field) => [
-      "Misconfigured",
-      `the database "${database}" does not exist at ${at} ${field}: create it (CREATE DATABASE ${quoteName(database)}), or correct the name`
-    ],
-    [TOO_MANY_CONNECTIONS]: (_server, at, field) => [
-      "Unavailable",
-      `${at} has reached its connection limit ${field}: raise max_connections, or run fewer agents`
-    ],
-    "57P03": (_server, at, field) => [
-      "Unavailable",
-      `${at} is starting up or shutting down ${field}: the connection will be retried`
-    ],
-    "42501": ({ user, database }, at, field) => [
-      "Misconfigured",
-      `user "${user}" may not connect to the database "${database}" at ${at} ${field}: ` +
-        `GRANT CONNECT ON DATABASE ${quoteName(database)} TO ${quoteName(user)}`
-    ]
-  } satisfies Record<string, ConnectMessage>)
-)
+const CONNECT_MESSAGES: Readonly<Record<string, ConnectMessage>> = {
+  ECONNREFUSED: nothingListens,
+  ENOTFOUND: unknownHost,
+  EAI_AGAIN: unknownHost,
+  EHOSTUNREACH: unreachable,
+  ENETUNREACH: unreachable,
+  "28P01": refusedUser,
+  // The server's message gives the cause: an unknown user, no matching entry in `pg_hba.conf` (for example, no entry
+  // for connections without TLS), or a rejected certificate or token.
+  [INVALID_AUTHORIZATION]: ({ user }, at, field, reason) => [
+    "Misconfigured",
+    `${at} denied access to user "${user}" ${field}: ${reason}`
+  ],
+  "3D000": ({ database }, at, field) => [
+    "Misconfigured",
+    `the database "${database}" does not exist at ${at} ${field}: create it (CREATE DATABASE ${quoteName(database)}), or correct the name`
+  ],
+  [TOO_MANY_CONNECTIONS]: (_server, at, field) => [
+    "Unavailable",
+    `${at} has reached its connection limit ${field}: raise max_connections, or run fewer agents`
+  ],
+  "57P03": (_server, at, field) => [
+    "Unavailable",
+    `${at} is starting up or shutting down ${field}: the connection will be retried`
+  ],
+  "42501": ({ user, database }, at, field) => [
+    "Misconfigured",
+    `user "${user}" may not connect to the database "${database}" at ${at} ${field}: ` +
+      `GRANT CONNECT ON DATABASE ${quoteName(database)} TO ${quoteName(user)}`
+  ]
+}
 
 /** Classifies an error that the server returned for a statement. */
 export const statementFailure = (error: unknown, statement: string, server: ServerName): PostgresFailure => {
@@ -175,8 +170,7 @@ export const statementFailure = (error: unknown, statement: string, server: Serv
     outcome: isDefinite(code) && !mayHaveCrashed(code, error) ? "definite" : "indefinite",
     scope: scopeOf(code),
     message: statementMessage(code, error, statement, server),
-    code,
-    constraint: (error as { readonly constraint?: string }).constraint
+    code
   })
 }
 

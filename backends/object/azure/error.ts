@@ -11,7 +11,7 @@
  */
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import type { AzureIdentity } from "./credentials.ts"
-import { responseText, DAMAGED_FIX, PROXY_FIX } from "#backends/object/failure-text.ts"
+import { responseText, DAMAGED_FIX, PROXY_FIX, type TokenError, noTokenText } from "#backends/object/failure-text.ts"
 import { clockFix, REASON_BY_STATUS, type StoreFailure } from "#backends/object/http/fault.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 
@@ -112,18 +112,10 @@ const fixOf = (refusal: AzureErrorResponse): string | undefined => {
   }
 }
 
-export interface AzureTokenError {
-  /** The HTTP status from the token endpoint, or 0 if it did not respond. */
-  readonly status: number
-  /** The OAuth `error` field, or an errno. */
-  readonly code: string
-  readonly message: string
-}
-
 /** Classifies a failure to get a token for an identity. The storage request itself was not sent. */
-export const classifyAzureTokenError = (kind: AzureIdentity["kind"], error: AzureTokenError): StoreFailure => {
-  const { status, code, message } = error
-  const text = `no access token: ${responseText({ code, status: status === 0 ? undefined : status, message })}`
+export const classifyAzureTokenError = (kind: AzureIdentity["kind"], error: TokenError): StoreFailure => {
+  const { status } = error
+  const text = noTokenText(error)
   const isOver = status === 0 || status === 404 || status === 410 || status === 429 || status >= 500
   return { reason: isOver ? "Unavailable" : "AccessDenied", outcome: "definite", text, fix: tokenFix(kind, status) }
 }

@@ -19,9 +19,10 @@ import {
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { parseJson } from "#core/model/json.ts"
 import { type AzureIdentity } from "./credentials.ts"
-import { type AzureTokenError, classifyAzureTokenError } from "./error.ts"
+import { classifyAzureTokenError } from "./error.ts"
 import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/connections.ts"
 import { CloudFault, type HttpFault } from "#backends/object/http/fault.ts"
+import { type TokenError } from "../failure-text.ts"
 
 const SCOPE = "https://storage.azure.com/.default"
 
@@ -122,7 +123,7 @@ interface Attempt {
   readonly transport: Transport
   readonly signal: AbortSignal
   /** Why the latest HTTP request failed. The library's errors omit the status and the errno. */
-  error: AzureTokenError | undefined
+  error: TokenError | undefined
 }
 
 /** The library uses the first managed identity's HTTP client for all others, so there is one client for all buckets. */
@@ -158,7 +159,7 @@ const httpClient: HttpClient = {
   }
 }
 
-const errorOf = (status: number, body: string): AzureTokenError | undefined => {
+const errorOf = (status: number, body: string): TokenError | undefined => {
   const json = parseJson(body)
   // The library's error would quote the response, which may contain a part of a token.
   if (status === 200) return json === undefined ? { status, code: "", message: "the response is not JSON" } : undefined

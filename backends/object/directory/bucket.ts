@@ -110,12 +110,8 @@ export const makeDirectory = async (path: string): Promise<void> => {
 
 /** Flushes the entries of a directory to disk. */
 export const syncDirectory = async (path: string): Promise<void> => {
-  const handle = await open(path, "r")
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(path, "r")
+  await handle.sync()
 }
 
 /** All buckets on this thread share the counter, because two of them may use the same directory. */
@@ -200,15 +196,11 @@ const makeBucket = async (bucket: DirectoryBucket): Promise<void> => {
 
 const sweepTemporaries = async (bucket: DirectoryBucket): Promise<void> => {
   const temporaries = join(bucket.directory, TEMPORARY_DIRECTORY)
-  const ownerIsGone = new Map<string, boolean>()
+  const ownerIsGone = new Map<string, Promise<boolean>>()
   const names = await readdir(temporaries)
   for (const name of names.slice(0, objectStoreLimits.temporaryFilesSwept)) {
     const owner = name.slice(0, name.lastIndexOf("~"))
-    let isGone = ownerIsGone.get(owner)
-    if (isGone === undefined) {
-      isGone = await isOwnerGone(owner, bucket.owner)
-      ownerIsGone.set(owner, isGone)
-    }
+    const isGone = await ownerIsGone.getOrInsertComputed(owner, () => isOwnerGone(owner, bucket.owner))
     const path = join(temporaries, name)
     if (isGone || (await isAncient(path))) await unlessAbsent(unlink(path))
   }
@@ -246,11 +238,7 @@ const readOwnerId = async (): Promise<string> => {
 const UNKNOWN_START = "0"
 
 const readProcessStart = async (pid: string): Promise<string | undefined> => {
-  try {
-    const status = await readFile(`/proc/${pid}/stat`, "latin1")
-    // The second field is in parentheses and may contain any character. The start time is the 20th field after it.
-    return status.slice(status.lastIndexOf(")") + 2).split(" ")[19]
-  } catch {
-    return undefined
-  }
+  const status = await readFile(`/proc/${pid}/stat`, "latin1").catch(() => undefined)
+  // The second field is in parentheses and may contain any character. The start time is the 20th field after it.
+  return status?.slice(status.lastIndexOf(")") + 2).split(" ")[19]
 }

@@ -15,6 +15,7 @@ import { CloudFault } from "#backends/object/http/fault.ts"
 import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
 import { limits } from "#core/model/limits.ts"
 import { TunnelAgent } from "#backends/proxy-tunnels.ts"
+import { type TokenError } from "../failure-text.ts"
 
 /** Returns the headers that authorize one request. Rejects with CloudFault. */
 export type Authorize = () => Promise<Readonly<Record<string, string>>>
@@ -106,7 +107,7 @@ export const findCredentialsProblem = (json: string | undefined): string | undef
 }
 
 /** Extracts the parts of a Gaxios error that are safe to show. Its request and its configuration contain secrets. */
-const tokenErrorOf = (error: unknown): Parameters<typeof classifyGcsTokenError>[0] => {
+const tokenErrorOf = (error: unknown): TokenError => {
   const fields = (typeof error === "object" && error !== null ? error : {}) as {
     readonly code?: unknown
     readonly message?: unknown

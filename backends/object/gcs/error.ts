@@ -9,7 +9,7 @@
  * Sources: cloud.google.com/storage/docs/json_api/v1/status-codes, and responses from fake-gcs-server.
  */
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
-import { responseText, PROXY_FIX } from "#backends/object/failure-text.ts"
+import { responseText, PROXY_FIX, type TokenError, noTokenText } from "#backends/object/failure-text.ts"
 import { clockFix, REASON_BY_STATUS, type StoreFailure } from "#backends/object/http/fault.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 
@@ -117,15 +117,9 @@ const NO_CREDENTIALS =
   '"gcloud auth application-default login", or a service account of the machine'
 
 /** Classifies a failure to get a token. The storage request itself was not sent. */
-export const classifyGcsTokenError = (error: {
-  /** The HTTP status from the token endpoint, or 0 if it did not respond. */
-  readonly status: number
-  /** The OAuth `error` field, or a socket's errno. */
-  readonly code: string
-  readonly message: string
-}): StoreFailure => {
-  const { status, code, message } = error
-  const text = `no access token: ${responseText({ code, status: status === 0 ? undefined : status, message })}`
+export const classifyGcsTokenError = (error: TokenError): StoreFailure => {
+  const { status, code } = error
+  const text = noTokenText(error)
   if (code === "invalid_grant" || code === "invalid_client" || code === "unauthorized_client") {
     return { reason: "AccessDenied", outcome: "definite", text, fix: TOKEN_REFUSED }
   }

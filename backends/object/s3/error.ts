@@ -19,6 +19,7 @@ import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import { responseText, DAMAGED_FIX, failureText, placeText, PROXY_FIX } from "#backends/object/failure-text.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 import { partitionOfRegion } from "#core/ports/cloud-endpoints.ts"
+import { type StoreFailure } from "../http/fault.ts"
 
 /** The facts about a failure, as plain data without the SDK's classes. */
 export interface S3Failure {
@@ -44,14 +45,7 @@ export interface S3Place {
   readonly isExpress: boolean
 }
 
-interface S3Classification {
-  readonly reason: ObjectStoreReason
-  readonly outcome: "definite" | "indefinite"
-  /** The suggested fix, or undefined if the reason is explanation enough. */
-  readonly fix: string | undefined
-}
-
-export const classifyS3Failure = (failure: S3Failure, place: S3Place): S3Classification => {
+export const classifyS3Failure = (failure: S3Failure, place: S3Place): Omit<StoreFailure, "text"> => {
   const row = rowOf(failure, place)
   const fix = typeof row.fix === "function" ? row.fix(place, failure) : row.fix
   const isRead = place.operation === "get" || place.operation === "head" || place.operation === "list"

@@ -1,7 +1,6 @@
 /** Collects the declarations of all features (all.ts) for the engine, which knows only their interface [pure]. */
 import { assert } from "#core/model/assert.ts"
-import { type LogFeature, type OverlayParts, type StateParts } from "./feature.ts"
-import { type SharedState } from "./shared.ts"
+import { type LogFeature, type OverlayParts, type SharedState, type StateParts } from "./feature.ts"
 import * as all from "./all.ts"
 
 /** The union of the `FeatureTypes` of all features. */

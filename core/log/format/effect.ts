@@ -2,9 +2,8 @@
  * All effects, which are the contents of log entries [pure]. The features declare them, and the log state applies them
  * without making any further decisions.
  */
-import { type EffectCodec, type EffectKind } from "../features/feature.ts"
+import { type EffectCodec, type EffectKind, type SharedOverlay, type SharedState } from "../features/feature.ts"
 import { type AllTypes, collectKinds } from "../features/registry.ts"
-import { type SharedOverlay, type SharedState } from "../features/shared.ts"
 
 export type LogEffect = AllTypes["effects"]
 

@@ -20,6 +20,9 @@ export interface Field<Value> {
   readonly read: (reader: EntryReader, topicIds: ReadonlyArray<Uuid>) => Value
 }
 
+/** The type of the values that a codec writes and reads. */
+export type ValueOf<Codec> = Codec extends Field<infer Value> ? Readonly<Value> : never
+
 export const number = (name: string): Field<number> => ({
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(name)

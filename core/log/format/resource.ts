@@ -1,11 +1,5 @@
 /** The resources that have configs [pure]. */
-import { type Field, list, oneOf, pair, record, text } from "./field.ts"
-
-/** For a topic, `name` is the topic id. For a broker, an empty `name` means all brokers. */
-export interface ConfigResource {
-  readonly type: "topic" | "broker" | "group" | "quota"
-  readonly name: string
-}
+import { type Field, list, oneOf, pair, record, text, type ValueOf } from "./field.ts"
 
 /** The resource that holds the dynamic configs of the whole cluster. */
 export const ALL_BROKERS: ConfigResource = { type: "broker", name: "" }
@@ -16,9 +10,11 @@ export const isResource = (resource: ConfigResource, { type, name }: ConfigResou
 /** Configs sorted by key, without duplicate keys. */
 export type Configs = ReadonlyArray<readonly [key: string, value: string]>
 
-export const resourceField = record<ConfigResource>({
+/** For a topic, `name` is the topic id. For a broker, an empty `name` means all brokers. */
+export const resourceField = record({
   type: oneOf("resource type", ["topic", "broker", "group", "quota"]),
   name: text("configured resource")
 })
+export type ConfigResource = ValueOf<typeof resourceField>
 
 export const configsField: Field<Configs> = list("configs", 2, pair(text("config key"), text("config value")))

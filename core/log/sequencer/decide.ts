@@ -11,10 +11,9 @@
  *   arrives.
  */
 import { timesPassed } from "#core/log/features/control/feature.ts"
-import { type DecideContext } from "#core/log/features/feature.ts"
+import { type DecideContext, type SharedEffect } from "#core/log/features/feature.ts"
 import { FEATURES } from "#core/log/features/registry.ts"
 import { isCommitBatches } from "#core/log/features/segments/format.ts"
-import { type SharedEffect } from "#core/log/features/shared.ts"
 import {
   type Command,
   COMMAND_KINDS,

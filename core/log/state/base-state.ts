@@ -18,21 +18,16 @@ import { ResourceConfigs } from "./resource-configs.ts"
 import { NO_SIZE, sizeOfTopic, sizeWith, type StateSize } from "./state-size.ts"
 import { NO_CONFIGS, type TopicLog } from "./topic-log.ts"
 import { type TopicState } from "./topic-state.ts"
-import { record, text, uuid } from "../format/field.ts"
+import { record, text, uuid, type ValueOf } from "../format/field.ts"
 
 /** The agent that is the sequencer of a shard for one epoch. */
-export interface EpochHolder {
-  readonly name: string
-  /** Identifies the process. A restarted agent counts as a different sequencer. */
-  readonly session: Uuid
-  readonly region: string
-}
-
-export const holderField = record<EpochHolder>({
+export const holderField = record({
   name: text("sequencer's name"),
+  /** Identifies the process. A restarted agent counts as a different sequencer. */
   session: uuid("sequencer's session"),
   region: text("sequencer's region")
 })
+export type EpochHolder = ValueOf<typeof holderField>
 
 export interface BaseView {
   /** The seq of the last applied entry, or 0 before the first. */

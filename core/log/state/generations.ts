@@ -15,20 +15,22 @@
 import { limits } from "#core/model/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type Field, list, number, record, signed } from "../format/field.ts"
-import { type TopicPartition } from "../format/partition.ts"
+import { type Field, list, number, record, signed, type ValueOf } from "../format/field.ts"
+import { type TopicPartition, PARTITION_FIELDS } from "../format/partition.ts"
 
 /** Consecutive whole runs of one partition that are rewritten into one run. */
-export interface RewritePiece extends TopicPartition {
+export const pieceField = record({
+  ...PARTITION_FIELDS,
   /** The generation of the index pages that will hold the piece. */
-  readonly generation: number
-  readonly baseOffset: number
-  readonly nextOffset: number
+  generation: number("generation"),
+  baseOffset: number("piece's base offset"),
+  nextOffset: number("piece's next offset"),
   /** The total size of the runs that the piece replaces. */
-  readonly inputBytes: number
+  inputBytes: number("input bytes"),
   /** The byte position of `nextOffset` (see PartitionState.bytePositionOf). */
-  readonly position: number
-}
+  position: number("piece's byte position")
+})
+export type RewritePiece = ValueOf<typeof pieceField>
 
 export interface RewrittenRange {
   readonly generation: number

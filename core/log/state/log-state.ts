@@ -13,7 +13,7 @@
  */
 import { type GroupCommit } from "../features/groups/group-log.ts"
 import { type AllOverlays, type AllStates, type AllViews, FEATURES, uniqueMap } from "../features/registry.ts"
-import { type SharedEffect } from "../features/shared.ts"
+import { type SharedEffect } from "../features/feature.ts"
 import { checkLevel, EFFECT_KINDS, type LogEffect } from "../format/effect.ts"
 import { decodeEntry, encodeEntry } from "../format/entry.ts"
 import { type RunRef, type SegmentRef } from "../format/run-ref.ts"

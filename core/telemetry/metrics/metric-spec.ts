@@ -64,6 +64,10 @@ export interface Observation {
   readonly attributes?: Attributes
 }
 
+/** Makes one observation for each value of a label, as in `byLabel("mode", { user: 3, system: 1 })`. */
+export const byLabel = (label: string, values: Readonly<Record<string, number>>): ReadonlyArray<Observation> =>
+  Object.entries(values).map(([name, value]) => ({ value, attributes: { [label]: name } }))
+
 export interface SeriesRead {
   readonly spec: ObservedSpec
   readonly observations: ReadonlyArray<Observation>

@@ -11,8 +11,7 @@
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectHead } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/segment/segment-key.ts"
-import { parseSegmentKey, segmentKeyFirst } from "#core/segment/segment-key.ts"
+import { parseSegmentKey, type SegmentAddress, segmentKeyFirst } from "#core/segment/segment-key.ts"
 import { type BucketSetMoves, type TopologyBucketSet } from "#regions/topology/topology.ts"
 
 export type MovingSet = TopologyBucketSet & { readonly moves: BucketSetMoves }

@@ -1,10 +1,9 @@
 /** The configs of topics, brokers, groups and quotas [pure]. They are part of the base state. */
-import { type DecideContext, type LogFeature, type Sent } from "../feature.ts"
+import { type DecideContext, type LogFeature, type Sent, type SharedState } from "../feature.ts"
 import { isOutdatedRollback } from "../ownership/mirror-rules.ts"
 import { isPromotionResource, promotionIn } from "../ownership/topic-ownership.ts"
 import { conflictsWithEvacuation } from "../placement/placement-rules.ts"
 import { noteUseOf } from "../placement/topic-moves.ts"
-import { type SharedState } from "../shared.ts"
 import { assignedTopicIdOf, isAssignmentResource } from "../topics/declared-replicas.ts"
 import { configsBytesMax, EFFECT_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
 import { list, record, uuid, verdict } from "#core/log/format/field.ts"

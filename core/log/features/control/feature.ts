@@ -1,9 +1,8 @@
 /** The log's own bookkeeping [pure]: its first entry, epochs, format level, clocks and index flushes. */
-import { type DecideContext, type Internal, type LogFeature, type Sent } from "../feature.ts"
+import { type DecideContext, type Internal, type LogFeature, type Sent, type SharedState } from "../feature.ts"
 import { changesBucketSet } from "../placement/topic-moves.ts"
 import { withoutListed } from "../rewrites/rewrites.ts"
 import { pagedRisksAtLevel, pagedRisksThrough } from "../risks/sole-copies.ts"
-import { type SharedState } from "../shared.ts"
 import { always, isTime, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { number, record, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, FORMAT_LEVEL, hasFeature } from "#core/log/format/format-level.ts"

@@ -2,9 +2,8 @@
  * Declares and decides the command that stores the progress of a reverse feed [pure]. Several agents may feed one
  * partition, and any of them may be frozen, so an update must continue the stored revision of the current term.
  */
-import { type LogFeature, type Section, type Sent } from "../feature.ts"
+import { type LogFeature, type Section, type Sent, type SharedOverlay } from "../feature.ts"
 import { residentJumpsOf } from "../offset-maps/offset-maps.ts"
-import { type SharedOverlay } from "../shared.ts"
 import { assertCounts, assertTopicId, EFFECT_BYTES_MAX, nothingToCheck } from "#core/log/format/checks.ts"
 import { flag, list, number, oneOf, optional, record, resultCodec, text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"

@@ -1,7 +1,6 @@
 /** The commands, effects and checkpoint section of groups [pure]. group-log.ts has the state. */
-import { type Coordinated, type FixedSection, type LogFeature } from "../feature.ts"
+import { type Coordinated, type FixedSection, type LogFeature, type SharedOverlay } from "../feature.ts"
 import { dueCopiedOffsets } from "../ownership/mirror-rules.ts"
-import { type SharedOverlay } from "../shared.ts"
 import {
   always,
   assertCounts,

@@ -1,5 +1,14 @@
 /** The commands, effects and checkpoint sections of inline runs and their packs [pure]. format.ts explains them. */
-import { type Applying, type FixedSection, type Local, type LogFeature, type Section, type Sent } from "../feature.ts"
+import {
+  type Applying,
+  type FixedSection,
+  type Local,
+  type LogFeature,
+  type Section,
+  type Sent,
+  type SharedOverlay,
+  type SharedState
+} from "../feature.ts"
 import { commitRuns, rememberCommit } from "../segments/feature.ts"
 import { type CommitSegmentResult } from "../segments/format.ts"
 import { commitResult } from "../segments/run-results.ts"
@@ -12,7 +21,6 @@ import {
   runsBytesMax
 } from "../segments/segment-check.ts"
 import { isCommitPipelined } from "../segments/segment-rules.ts"
-import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
 import { assertPartition, EFFECT_BYTES_MAX, isTime, nothingToCheck, stringsBytesMax } from "#core/log/format/checks.ts"
 import {

@@ -2,10 +2,9 @@
  * Declares and decides the commands that maintain the offset maps of mirrors [pure].
  * Several agents may do the same work, and any of them may be frozen, so each command states what it expects to find.
  */
-import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
-import { type SharedOverlay } from "../shared.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent, type SharedOverlay } from "../feature.ts"
 import { assertCounts, assertTopicId, nothingToCheck } from "#core/log/format/checks.ts"
-import { list, number, record, text, type Verdict, verdict } from "#core/log/format/field.ts"
+import { list, number, record, text, type Verdict, verdict, type ValueOf } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CarryStep } from "#core/segment/run-summary.ts"
@@ -25,12 +24,6 @@ import { assertCarryStep, CARRY_STEP_BYTES_MAX, carryStepField, isNextCarryStep,
 export interface PageJumps {
   readonly kind: "page-jumps"
   readonly ranges: ReadonlyArray<PagedRange>
-}
-
-/** Identifies one commit of a group's offset. */
-export interface FedOffset extends TopicPartition {
-  readonly offset: number
-  readonly committedAtMs: number
 }
 
 /**
@@ -83,11 +76,14 @@ const assertItem = ({ topicId, ...numbers }: TopicPartition): void => {
 
 const pagedRange = { ...PARTITION_FIELDS, firstPage: number("first page"), nextPage: number("next page") }
 const pagedRanges = record({ ranges: list("paged ranges", 19, record<PagedRange>(pagedRange)) })
-const fedOffset = record<FedOffset>({
+
+/** Identifies one commit of a group's offset. */
+const fedOffset = record({
   ...PARTITION_FIELDS,
   offset: number("offset"),
   committedAtMs: number("commit time")
 })
+export type FedOffset = ValueOf<typeof fedOffset>
 const detour = record({ offset: number("detour's offset"), sourceOffset: number("detour's source offset") })
 
 const OFFSET_MAPS_SECTION: Section<OffsetMap, OffsetMapsState> = {

@@ -7,10 +7,9 @@
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
 import { bucketMembersIn, evacuatedRegionsOf, REGIONS_RESOURCE } from "./quorum-members.ts"
 import { bucketSetOfTopic, localSetOf, parsePlacement, pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { type DecideContext } from "../feature.ts"
+import { type DecideContext, type SharedEffect, type SharedState } from "../feature.ts"
 import { type Configure } from "../configs/format.ts"
 import { isWrittenOff } from "../risks/sole-copies.ts"
-import { type SharedEffect, type SharedState } from "../shared.ts"
 import { ALL_BROKERS, type ConfigResource, type Configs, isResource } from "#core/log/format/resource.ts"
 
 export const isEvacuated = ({ overlay }: DecideContext, region: string | undefined): boolean =>

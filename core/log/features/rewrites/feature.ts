@@ -6,11 +6,10 @@ import { isUuid } from "#core/model/uuid.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type RunRef } from "#core/log/format/run-ref.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import { parametersField, type RewritePiece } from "#core/log/state/generations.ts"
+import { parametersField, type RewritePiece, pieceField } from "#core/log/state/generations.ts"
 import { assertCounts, assertTopicId, isTime } from "#core/log/format/checks.ts"
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "#core/log/format/run-codec.ts"
-import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
-import { type SharedOverlay } from "../shared.ts"
+import { type FixedSection, type LogFeature, type Sent, type SharedOverlay } from "../feature.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
 import {
   type Field,
@@ -41,15 +40,7 @@ import {
 } from "./format.ts"
 import { applyStep, NO_REWRITES, type RewritesImage, RewritesOverlay, type RewritesState } from "./rewrites.ts"
 import { PARTITION_FIELDS, partitionKeyOf } from "#core/log/format/partition.ts"
-
-const pieceField = record<RewritePiece>({
-  ...PARTITION_FIELDS,
-  generation: number("generation"),
-  baseOffset: number("piece's base offset"),
-  nextOffset: number("piece's next offset"),
-  inputBytes: number("input bytes"),
-  position: number("piece's byte position")
-})
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 const outputsPlanField = record<Omit<RewritePlan, "joined">>({
   kind: oneOf("kind of rewrite", REWRITE_KINDS),
@@ -146,10 +137,7 @@ const stepBytesMax = (step: RewriteStep): number => {
     )
   }
   if (step.name !== "written") return 64
-  const numbers = step.outputs.reduce(
-    (sum, { blockOffsets, runs }) => sum + 4 + blockOffsets.length + 3 * runs.length,
-    0
-  )
+  const numbers = sumOf(step.outputs, ({ blockOffsets, runs }) => 4 + blockOffsets.length + 3 * runs.length)
   return 64 + 3 * step.bucket.length + NUMBER_BYTES_MAX * numbers
 }
 
@@ -207,10 +195,7 @@ const assertJoined = ({ baseOffset, nextOffset, inputBytes, runs }: JoinedPiece)
     run.baseOffset === (runs[index - 1]?.nextOffset ?? baseOffset) &&
     run.segment.seq >= (runs[index - 1]?.segment.seq ?? 1)
   assert(runs.every(follows) && runs.at(-1)?.nextOffset === nextOffset, "joined runs must cover their piece in order")
-  assert(
-    runs.reduce((sum, run) => sum + run.byteLength, 0) === inputBytes,
-    "joined runs must add up to the size of their piece"
-  )
+  assert(sumOf(runs, (run) => run.byteLength) === inputBytes, "joined runs must add up to the size of their piece")
 }
 
 const assertWritten = ({ segmentBytes, appendTimeMs, blockOffsets, runs }: WrittenOutput): void => {

@@ -6,10 +6,9 @@
  * plan that would bring listed offsets back makes the list outdated. A move can save lost offsets, so the list
  * is also outdated if the move of one of its topics has advanced since `seenSeq`. The sender checks for earlier swaps.
  */
-import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent, type SharedOverlay } from "../feature.ts"
 import { isOutputId } from "../rewrites/format.ts"
 import { outputsOf } from "../rewrites/rewrites.ts"
-import { type SharedOverlay } from "../shared.ts"
 import { always, assertTopicId } from "#core/log/format/checks.ts"
 import {
   type Field,

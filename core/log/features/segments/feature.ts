@@ -2,10 +2,9 @@
  * The commit of a segment [pure]. This is the cluster's hottest serial code, so its codecs are written by hand.
  * segment-rules.ts decides the command.
  */
-import { type Applying, type LogFeature, type Sent } from "../feature.ts"
+import { type Applying, type LogFeature, type Sent, type SharedOverlay, type SharedState } from "../feature.ts"
 import { type InlineIdentity } from "../inline/inline-id.ts"
 import { noteUseOf } from "../placement/topic-moves.ts"
-import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { stringBytesMax } from "#core/log/format/checks.ts"
 import { text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"

@@ -1,6 +1,6 @@
 /** Checks the commands and effects that commit batches, and bounds their size [pure]. */
 import { type Pack } from "../inline/format.ts"
-import { type SharedOverlay } from "../shared.ts"
+import { type SharedOverlay } from "../feature.ts"
 import {
   assertIdentity,
   assertOwner,

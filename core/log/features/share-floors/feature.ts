@@ -7,22 +7,13 @@
  */
 import { type Local, type LogFeature, type Section } from "../feature.ts"
 import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
-import { flag, list, number, pair, record, uuid, type Verdict } from "#core/log/format/field.ts"
+import { flag, list, number, pair, record, uuid, type Verdict, type ValueOf } from "#core/log/format/field.ts"
 import { type BaseState } from "#core/log/state/base-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { assertCount } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 
 export const SHARE_FLOORS_FORMAT = { level: 7 }
-
-export interface ShareFloors {
-  /** The log's time when the floors were set. */
-  readonly sinceMs: number
-  /** The database's time at which they expire. */
-  readonly untilMs: number
-  /** A partition that is not listed has the floor 0. */
-  readonly offsets: ReadonlyArray<number>
-}
 
 interface FloorsState {
   shareFloors: ReadonlyMap<Uuid, ShareFloors>
@@ -54,11 +45,15 @@ const apply = (state: BaseState & FloorsState, { nowMs, untilMs, isAtEnd }: Floo
   )
 }
 
-const FLOORS = record<ShareFloors>({
+const FLOORS = record({
+  /** The log's time when the floors were set. */
   sinceMs: number("time of the floors"),
+  /** The database's time at which they expire. */
   untilMs: number("expiry of the floors"),
+  /** A partition that is not listed has the floor 0. */
   offsets: list("floors", 1, number("floor"))
 })
+export type ShareFloors = ValueOf<typeof FLOORS>
 
 const FLOORS_SECTION: Section<readonly [Uuid, ShareFloors], FloorsState> = {
   tag: 36,

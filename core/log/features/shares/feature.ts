@@ -20,6 +20,7 @@ import { changeMember, resetShares, startShares } from "./group-rules.ts"
 import { areOrdered } from "./offset-ranges.ts"
 import { type SharePartition } from "./share-partition.ts"
 import { type SharesState, type SharesView, ShareTable } from "./share-table.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 const { groupId, memberField, pendingField, RESET_FIELDS, SHARE_FIELDS } = Format
 
@@ -129,10 +130,7 @@ export const SHARES: LogFeature<{
         acquisitions.forEach(assertAcquisition)
       },
       bytesMax: ({ settlements, acquisitions }) =>
-        [...settlements.map(settlementBytesMax), ...acquisitions.map(acquisitionBytesMax)].reduce(
-          (sum, bytes) => sum + bytes,
-          0
-        ),
+        sumOf(settlements, settlementBytesMax) + sumOf(acquisitions, acquisitionBytesMax),
       isPipelined: always,
       decide: (context, { settlements, acquisitions }) => {
         const results = settlements.map((settlement) => settle(context, settlement))

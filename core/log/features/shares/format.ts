@@ -1,24 +1,21 @@
 /** The commands and effects of share groups, and their codecs [pure]. */
 import { stringBytesMax, stringsBytesMax } from "#core/log/format/checks.ts"
-import { type Field, flag, list, number, oneOf, optionalText, record, text, uuid } from "#core/log/format/field.ts"
+import {
+  type Field,
+  flag,
+  list,
+  number,
+  oneOf,
+  optionalText,
+  record,
+  text,
+  uuid,
+  type ValueOf
+} from "#core/log/format/field.ts"
 import { type OffsetRange, PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type PendingRange, type SharePlace, type ShareUpdate } from "./share-partition.ts"
 
 export const SHARES_FORMAT = { level: 6 }
-
-export interface ShareMember {
-  readonly memberId: string
-  readonly epoch: number
-  /** The epoch that the member sent last. It stays valid, because the response with the new one may be lost. */
-  readonly previousEpoch: number
-  readonly rackId: string | undefined
-  readonly clientId: string
-  readonly clientHost: string
-  readonly topicNames: ReadonlyArray<string>
-  /** A member is assigned all partitions of its topics. */
-  readonly assigned: ReadonlyArray<{ readonly topicId: Uuid; readonly partitionCount: number }>
-}
 
 export interface ShareGroup {
   readonly groupId: string
@@ -107,18 +104,6 @@ export interface WantedShare extends TopicPartition {
   readonly hasYielded: boolean
 }
 
-/** Locks up to `recordsMax` offsets, from the partitions in order. The sender finds them in its log state by `lockId`. */
-export interface Acquisition {
-  readonly groupId: string
-  readonly region: string
-  readonly lockId: number
-  readonly lockMs: number
-  readonly recordsMax: number
-  readonly pendingMax: number
-  readonly deliveryLimit: number
-  readonly partitions: ReadonlyArray<WantedShare>
-}
-
 /** The settlements are decided first. Everything names its lock, so the command is safe to repeat. */
 export interface DeliverShares {
   readonly kind: "deliver-shares"
@@ -149,16 +134,19 @@ export type ShareEffect = ShareMemberChanged | SharesReset | ShareUpdated
 
 export const groupId = text("share group id")
 
-export const memberField = record<ShareMember>({
+export const memberField = record({
   memberId: text("member id"),
   epoch: number("member epoch"),
+  /** The epoch that the member sent last. It stays valid, because the response with the new one may be lost. */
   previousEpoch: number("previous member epoch"),
   rackId: optionalText("rack"),
   clientId: text("client id"),
   clientHost: text("client host"),
   topicNames: list("subscribed topics", 1, text("topic name")),
+  /** A member is assigned all partitions of its topics. */
   assigned: list("assigned topics", 17, record({ topicId: uuid("topic id"), partitionCount: number("partitions") }))
 })
+export type ShareMember = ValueOf<typeof memberField>
 
 export const memberBytesMax = (member: Omit<ShareMember, "epoch">): number =>
   128 +
@@ -196,7 +184,8 @@ export const settlementField = record<Settlement>({
   lockMs: number("lock duration")
 })
 
-export const acquisitionField = record<Acquisition>({
+/** Locks up to `recordsMax` offsets, from the partitions in order. The sender finds them in its log state by `lockId`. */
+export const acquisitionField = record({
   groupId,
   region: text("region"),
   lockId: number("lock id"),
@@ -210,3 +199,4 @@ export const acquisitionField = record<Acquisition>({
     record({ ...PARTITION_FIELDS, readableOffset: number("readable offset"), hasYielded: flag("yield") })
   )
 })
+export type Acquisition = ValueOf<typeof acquisitionField>

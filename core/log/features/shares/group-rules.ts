@@ -1,8 +1,7 @@
 /** Decides the commands that change the members and the start offsets of a share group [pure]. */
 import { shareMembersMaxOf } from "#core/config/client-limits.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
-import { type DecideContext } from "../feature.ts"
-import { type SharedOverlay } from "../shared.ts"
+import { type DecideContext, type SharedOverlay } from "../feature.ts"
 import {
   type ChangeShareMember,
   memberBytesMax,

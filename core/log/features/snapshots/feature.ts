@@ -1,6 +1,12 @@
 /** Declares and decides the commands of snapshots, and settles the pending snapshot [pure]. See snapshots.ts. */
-import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
-import { type SharedOverlay, type SharedState } from "../shared.ts"
+import {
+  type DecideContext,
+  type LogFeature,
+  type Section,
+  type Sent,
+  type SharedOverlay,
+  type SharedState
+} from "../feature.ts"
 import { assertTopicId, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { list, number, oneOf, record, resultCodec, text, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"

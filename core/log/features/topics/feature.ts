@@ -1,8 +1,7 @@
 /** The commands and effects of topics [pure]. Topics are part of the base state, and topic-rules.ts has the rules. */
-import { type LogFeature, type Sent } from "../feature.ts"
+import { type LogFeature, type Sent, type SharedOverlay, type SharedState } from "../feature.ts"
 import { type GroupRecord } from "../groups/group-log.ts"
 import { noteUseOf } from "../placement/topic-moves.ts"
-import { type SharedOverlay, type SharedState } from "../shared.ts"
 import {
   assertPartition,
   assertTopicId,

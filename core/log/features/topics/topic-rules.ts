@@ -1,11 +1,10 @@
 /** The commands of topics and their rules [pure]. A deleted topic is kept for a later restore (state/kept-topic.ts). */
 import { deleteGraceMsOf } from "#core/config/topic-config.ts"
-import { type DecideContext } from "../feature.ts"
+import { type DecideContext, type SharedOverlay } from "../feature.ts"
 import { hasRoomForOffsets } from "../groups/group-limits.ts"
 import { GroupLogs } from "../groups/group-log.ts"
 import { isMirrored } from "../ownership/topic-ownership.ts"
 import { isEvacuated } from "../placement/placement-rules.ts"
-import { type SharedOverlay } from "../shared.ts"
 import { hasRoomForMarkers, writeMarkers } from "../transactions/transaction-rules.ts"
 import { ALL_BROKERS, type Configs } from "#core/log/format/resource.ts"
 import { type Verdict } from "../../format/field.ts"

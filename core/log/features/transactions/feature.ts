@@ -2,8 +2,7 @@
  * The commands, effects and checkpoint section of transactions [pure]. format.ts explains them, transaction-rules.ts
  * decides the commands, and transaction-table.ts has the state.
  */
-import { type Coordinated, type FixedSection, type LogFeature, type Sent } from "../feature.ts"
-import { type SharedState } from "../shared.ts"
+import { type Coordinated, type FixedSection, type LogFeature, type Sent, type SharedState } from "../feature.ts"
 import {
   always,
   assertCounts,
