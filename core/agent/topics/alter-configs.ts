@@ -10,7 +10,7 @@ import { changeItems } from "#core/log/commit-log.ts"
 import { brokerConfigsProblem, dynamicConfigByName } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
 import { CLIENT_LIMIT_CONFIGS, CLIENT_LIMITS_FORMAT } from "#core/config/client-limits.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
 import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
@@ -230,7 +230,7 @@ const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<stri
       const set = new Map([...change.after].filter(([config]) => named.has(config)))
       const early = CLIENT_LIMIT_CONFIGS.find((config) => set.has(config.name))
       if (early !== undefined && !hasFeature(services.log.state, CLIENT_LIMITS_FORMAT))
-        return refusal(errorCodes.INVALID_REQUEST, `${early.name} can be set once the cluster has format level 7`)
+        return refusal(errorCodes.INVALID_REQUEST, missingFeatureText(CLIENT_LIMITS_FORMAT, early.name))
       const ignored = ignoredProtectionProblem(set, services.settings)
       return invalidConfig(ignored ?? placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? change.after
     }

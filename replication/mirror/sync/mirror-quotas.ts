@@ -25,7 +25,7 @@ import {
   quotasIn
 } from "#core/config/client-quota.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type Precondition } from "#core/log/submit-while.ts"
 import { auditChange } from "#core/security/authorization/change-audit.ts"
@@ -123,7 +123,7 @@ const enforcementProblem = (entity: QuotaEntity, key: string, value: number): st
 export const surveyQuotas = ({ source, log }: OpenMirror): Effect.Effect<ReadonlyArray<EntityQuotas>, Failure> => {
   const refusal = (why: string): MirrorError => new MirrorError({ message: `${why}; or remove \`quotas\`` })
   if (!hasFeature(log.state, COPIED_QUOTAS_FORMAT))
-    return Effect.fail(refusal("older agents cannot copy quotas: wait until the upgrade has finished"))
+    return Effect.fail(refusal(missingFeatureText(COPIED_QUOTAS_FORMAT, "copying quotas")))
   return Effect.mapError(readSourceQuotas(source), (error) => {
     if (isUnsupported(error)) return refusal("the source cannot list its quotas: upgrade it to Kafka 2.6 or later")
     const fix = "the mirror's user needs the DescribeConfigs permission on the cluster"
