@@ -2,6 +2,7 @@
  * The allowed differences between Meridian's responses and Apache Kafka's, with their reasons. A full run fails if an
  * entry matches nothing, which keeps the lists up to date.
  */
+import { CLIENT_LIMIT_CONFIGS } from "#core/config/client-limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { UNANSWERED } from "./player.ts"
 
@@ -93,7 +94,15 @@ const inWritten: ReadonlyArray<Allowed> = [
   {
     where: /^IncrementalAlterConfigs v\d of a group: .*errorMessage/,
     when: (their, our) => String(our).replace(/\. The allowed range is \d+ to \d+\.$/, "") === their,
-    reason: "Kafka's message names a broker setting that Meridian lacks, so Meridian adds the allowed range"
+    reason: "Kafka's message only names the broker config with the limit, and Meridian adds the allowed range"
+  },
+  {
+    where: new RegExp(
+      `^IncrementalAlterConfigs v\\d decided of \\w+: (${CLIENT_LIMIT_CONFIGS.map(({ name }) => RegExp.escape(name)).join("|")})=`
+    ),
+    when: (their) =>
+      their === errorCodes.INVALID_REQUEST || String(their).startsWith("Cannot update these configs dynamically"),
+    reason: "Meridian can change the limits for clients while it runs, and Kafka needs a restart"
   },
   {
     where: /^IncrementalAlterConfigs v\d of nobody's metrics\/.*errorMessage/,
