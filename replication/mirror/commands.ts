@@ -394,7 +394,7 @@ const restart: Act<"restart"> = Effect.fnUntraced(function* (cluster, args) {
   const results = yield* Effect.forEach(
     chosen,
     ({ topicId }) => submitWhile(log, isMirrorTopic(topicId), { kind: "delete-topic", topicId, mayBeDone: true }),
-    { concurrency: mirrorLimits.mirrorCommandsAtOnce }
+    { concurrency: mirrorLimits.mirrorRecordsAtOnce }
   )
   const inSnapshot = chosen.find((_, index) => results[index]?.result === "in-snapshot")
   if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
@@ -430,7 +430,7 @@ const remove: Act<"delete"> = Effect.fnUntraced(function* (cluster, args) {
     yield* releaseQuotas(log, name, precondition)
     const records = lastPromotionsOf(log.state, name).map(({ topicId }) => promotionResourceOf(topicId))
     yield* Effect.forEach([...notesOf(log.state, name), ...records], clear, {
-      concurrency: mirrorLimits.mirrorCommandsAtOnce
+      concurrency: mirrorLimits.mirrorRecordsAtOnce
     })
     yield* retireNames(log, name, precondition)
     yield* noteFormerSource(cluster)

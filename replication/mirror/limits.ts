@@ -74,7 +74,7 @@ export const mirrorLimits = {
   /** The time that the search for direct writes may read, and the bytes of a partition in each of its requests. */
   mirrorDirectSearchMs: 5_000,
   mirrorDirectSearchBytes: 1 * MiB,
-  /** The number of topics whose promotion is recorded concurrently, while their producers wait. */
+  /** The number of topics that an operator's command changes concurrently, in the log alone. */
   mirrorRecordsAtOnce: 512,
   /** A promotion requires that the source receives no records and no offset commits for this long. */
   mirrorQuietMs: 5_000,

@@ -1,8 +1,9 @@
 /** `meridian mirror verify`: compares each mirror topic with its source, and reports how much was compared. */
-import { Effect } from "effect"
+import { Effect, Fiber, Semaphore } from "effect"
 import { bytesText, plural } from "#core/model/text/formatting.ts"
 import { type CheckedPartition, checkPartition, verdictOf } from "#replication/mirror/verify/partition-check.ts"
-import { failed } from "../../process/command-failed.ts"
+import { type MirrorError } from "#replication/mirror/mirror-error.ts"
+import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { linesText, print, printable, report } from "../shared/output.ts"
 import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 
@@ -17,6 +18,8 @@ const FAILED_TOPICS_IN_A_ROW_MAX = 3
 
 const PINNED_ADVICE = ", and verify each pinned topic through an agent in its region"
 
+type CheckError = CommandFailed | MirrorError
+
 export const verify = (flags: TopicFlags) =>
   withCluster(flags, (send) => verifyTopics(send, flags.name, patternsOf(flags)))
 
@@ -30,13 +33,19 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
   const compared: Array<{ topic: string; verdict: string; partitions: ReadonlyArray<CheckedPartition> }> = []
   let failedInARow = 0
   let hasPinnedFailure = false
-  for (const topic of chosen) {
-    const partitions = Array.from({ length: topic.partitions }, (_, partition) => partition)
-    const found = yield* Effect.result(
-      Effect.forEach(partitions, (partition) => checkPartition(send, name, topic, partition), {
-        concurrency: CONCURRENT_PARTITIONS
-      })
+  const permits = Semaphore.makeUnsafe(CONCURRENT_PARTITIONS)
+  const check = (topic: (typeof chosen)[number]): Effect.Effect<ReadonlyArray<CheckedPartition>, CheckError> =>
+    Effect.forEach(
+      Array.from({ length: topic.partitions }, (_, partition) => partition),
+      (partition) => permits.withPermit(checkPartition(send, name, topic, partition)),
+      { concurrency: CONCURRENT_PARTITIONS }
     )
+  // The next topics start early, because most topics have too few partitions to use all permits.
+  const checks: Array<Fiber.Fiber<ReadonlyArray<CheckedPartition>, CheckError>> = []
+  for (const [index, topic] of chosen.entries()) {
+    for (const next of chosen.slice(index + checks.length, index + CONCURRENT_PARTITIONS))
+      checks.push(yield* Effect.forkChild(check(next)))
+    const found = yield* Effect.result(Fiber.join(checks.shift()!))
     if (found._tag === "Failure") {
       if (found.failure._tag === "CommandFailed" && found.failure.exitCode === 2) return yield* found.failure
       yield* print(`${printable(`${topic.name}: not compared (${found.failure.message})`)}\n`)

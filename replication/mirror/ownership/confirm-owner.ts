@@ -151,7 +151,7 @@ const discardTopics = Effect.fnUntraced(function* (
       if (sourceTopic === undefined || pinIn(vacancy.placement) === undefined) return
       yield* log.submit(buildVacancyChange(log.state, topic.name, { ...vacancy, sourceTopic }))
     }),
-    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+    { concurrency: mirrorLimits.mirrorRecordsAtOnce, discard: true }
   )
 })
 

@@ -27,7 +27,7 @@ export const retireNames = (
   Effect.forEach(
     reservationsOf(log.state, mirror).map((each) => buildVacancyChange(log.state, each.name, asRetired(each))),
     (command) => submitWhile(log, precondition, command),
-    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+    { concurrency: mirrorLimits.mirrorRecordsAtOnce, discard: true }
   )
 
 /** No retired name is ever forgotten, so their number is limited by refusing new mirrors. */

@@ -48,3 +48,19 @@ it.live("stops after three pinned topics if the source is down", () =>
     assert.notInclude(message, "through an agent in its region")
   })
 )
+
+it.live.each([1, 6])("compares four partitions at a time, in topics of %i, and reports them in order", (partitions) =>
+  Effect.gen(function* () {
+    const topics = Array.from({ length: 9 }, (_, index) => ({ name: `t${index}`, partitions }))
+    let [running, runningMax] = [0, 0]
+    const ask = Effect.fnUntraced(function* (action: string, { topic }: { readonly topic?: string }) {
+      if (action !== "verify") return action === "topics" ? topics : []
+      runningMax = Math.max(runningMax, ++running)
+      for (let turn = 0; turn < (topic === "t0" ? 50 : 10); turn++) yield* Effect.yieldNow
+      running--
+      return { records: 1, bytes: 70, goneAtSource: 0, nextOffset: 1, endOffset: 1, differsAt: 0 }
+    })
+    const { message } = yield* Effect.flip(verifyTopics(ask as Send, "old", []))
+    assert.deepEqual([runningMax, message.match(/t\d(?=\/0)/g)], [4, topics.map(({ name }) => name)])
+  })
+)
