@@ -4,17 +4,23 @@
  * A request only increments counters in its connection's row. Everything else happens when somebody reads the table.
  * The table has at most `agentLimits.clientRowsMax` rows, and reports when it had no room for a connection. A closed
  * connection counts for as long as its traffic is recent, because some programs connect again for each record.
+ *
+ * An unsupported request usually closes its connection, and the client then repeats it on a new one. Such requests
+ * therefore have their own table, with one entry for each client, API and version.
  */
 import { Schema } from "effect"
-import { type Client } from "#core/model/client-libraries.ts"
+import { type Client, type Refusal, UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { hostOfPeer } from "#core/model/host.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { zoneHintOf } from "#core/model/zone-hint.ts"
 import { type LeaderPolicy } from "#core/ports/leader-policy.ts"
+import { Metadata } from "#core/protocol/api/03-metadata.ts"
+import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type ConnectionHistory } from "#core/server/connection-history.ts"
-import { type RequestContext } from "#core/server/reply.ts"
+import { type Sender } from "#core/server/reply.ts"
 import { telemetryLimits } from "#core/telemetry/limits.ts"
 import { LoadMeter, type MeteredPartition, ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { type Counting, isRecent, RecentCounts } from "#core/telemetry/recent-counts.ts"
@@ -49,6 +55,16 @@ export interface ClientConnection {
   /** Undefined unless the client has recently produced, or fetched. */
   readonly producer: ConnectedProducer | undefined
   readonly consumer: ConnectedConsumer | undefined
+  /** If set, this entry stands for the past connections on which the client has sent this unsupported request. */
+  readonly refusal?: Refusal
+}
+
+type Origin = Pick<ClientConnection, "clientId" | "principal" | "host" | "region" | "hasUnknownZone">
+
+interface RefusedRequest extends Omit<Refusal, "agoMs"> {
+  readonly origin: Origin
+  readonly client: Client
+  readonly atMs: number
 }
 
 export interface ConnectedConsumer {
@@ -62,14 +78,17 @@ export const topicsOf = ({ producer, consumer }: ClientConnection): ReadonlyArra
   ...(consumer?.topics ?? [])
 ]
 
-type Sender = Pick<RequestContext, "history" | "clientId" | "principal" | "peer" | "listener" | "client">
-
 export class ClientTable {
   readonly #rows = new Map<ConnectionHistory, ClientRow>()
+  readonly #refusals = new BoundedMap<string, RefusedRequest>(agentLimits.refusalsMax, ({ atMs }) => {
+    this.#droppedAtMs = Math.max(this.#droppedAtMs, atMs)
+  })
+  /** The connections that have sent ApiVersions, and no Metadata yet. */
+  readonly #opening = new WeakSet<ConnectionHistory>()
   readonly #regionOf: (listener: string) => string
   readonly #hasZone: LeaderPolicy["hasZone"]
   #sweptAtMs = -Infinity
-  #refusedAtMs = -Infinity
+  #droppedAtMs = -Infinity
 
   constructor(regionOf: (listener: string) => string, hasZone: LeaderPolicy["hasZone"]) {
     this.#regionOf = regionOf
@@ -79,9 +98,27 @@ export class ClientTable {
   /** Returns the connection's row, or undefined if the table is full. The client must have authenticated. */
   rowOf(sender: Sender): ClientRow | undefined {
     const row = this.#rows.get(sender.history) ?? this.#add(sender)
-    // Only some requests reveal a library that reports no name.
-    if (row?.client.library === "") row.client = sender.client
+    // Only some requests reveal a library that reports no name, and a later request can rule it out.
+    const { client, history } = sender
+    if (row !== undefined && client !== row.client && client !== UNKNOWN_CLIENT)
+      row.client = client.isGuessed && this.#opening.has(history) ? row.client : client
     return row
+  }
+
+  /**
+   * Java 2.3 uses the request versions of kafkajs, but sends ApiVersions on every connection. kafkajs sends it only on
+   * its way to Metadata, and the sockets in docs/clients.md send it without a client id.
+   */
+  noteOpening({ history, clientId }: Sender, apiKey: number): void {
+    if (apiKey === ApiVersions.key && clientId !== null) this.#opening.add(history)
+    else if (apiKey === Metadata.key) this.#opening.delete(history)
+  }
+
+  /** Records a request whose API or version is not supported. The client must have authenticated. */
+  noteRefusal(sender: Sender, api: string, version: number): void {
+    const [origin, { client, history }] = [this.#originOf(sender), sender]
+    const key = JSON.stringify([origin, api, version])
+    this.#refusals.set(key, { origin, client, api, version, atMs: history.lastArrivalMs })
   }
 
   read(nowMs: number): { readonly connections: ReadonlyArray<ClientConnection>; readonly isComplete: boolean } {
@@ -91,23 +128,35 @@ export class ClientTable {
       if (connection.isOpen || connection.producer || connection.consumer) connections.push(connection)
       else this.#rows.delete(history)
     }
-    return { connections, isComplete: !isRecent(this.#refusedAtMs, nowMs) }
+    for (const { origin, client, api, version, atMs } of this.#refusals.values()) {
+      const refusal = { api, version, agoMs: Math.round(nowMs - atMs) }
+      if (refusal.agoMs >= agentLimits.refusalKeptMs) continue
+      connections.push({ ...origin, client, isOpen: false, producer: undefined, consumer: undefined, refusal })
+    }
+    return { connections, isComplete: !isRecent(this.#droppedAtMs, nowMs) }
   }
 
   #add(sender: Sender): ClientRow | undefined {
     const nowMs = sender.history.lastArrivalMs
     if (this.#rows.size >= agentLimits.clientRowsMax) this.#removeClosed(nowMs)
     if (this.#rows.size >= agentLimits.clientRowsMax) {
-      this.#refusedAtMs = nowMs
+      this.#droppedAtMs = nowMs
       return undefined
     }
-    const [region, zone] = [this.#regionOf(sender.listener), zoneHintOf(sender.clientId)]
-    const row = new ClientRow(sender, {
-      region,
-      hasUnknownZone: zone !== undefined && !this.#hasZone({ region, zone })
-    })
+    const row = new ClientRow(sender.history, this.#originOf(sender))
     this.#rows.set(sender.history, row)
     return row
+  }
+
+  #originOf({ clientId, principal, peer, listener }: Sender): Origin {
+    const [region, zone] = [this.#regionOf(listener), zoneHintOf(clientId)]
+    return {
+      clientId: truncate(clientId ?? ""),
+      principal: truncate(principal),
+      host: hostOfPeer(peer),
+      region,
+      hasUnknownZone: zone !== undefined && !this.#hasZone({ region, zone })
+    }
   }
 
   /** Every request of a connection without a row calls this method, so it searches only once in a while. */
@@ -117,33 +166,24 @@ export class ClientTable {
     const closed = [...this.#rows.keys()].filter(({ isClosed }) => isClosed)
     const expired = closed.filter(({ lastArrivalMs }) => !isRecent(lastArrivalMs, nowMs))
     for (const history of expired.length > 0 ? expired : closed) this.#rows.delete(history)
-    if (expired.length === 0) this.#refusedAtMs = nowMs
+    if (expired.length === 0) this.#droppedAtMs = nowMs
   }
 }
 
 /** Counters use the arrival of the connection's last request as the time, so that they need not read the clock. */
 class ClientRow {
-  client: Client
+  client = UNKNOWN_CLIENT
   readonly #history: ConnectionHistory
-  readonly #origin: Pick<ClientConnection, "clientId" | "principal" | "host" | "region" | "hasUnknownZone">
+  readonly #origin: Origin
   #load: LoadMeter | undefined
   #producerId = -1
   #requestsInFlightMax = 0
   #responses: RecentCounts<{ count: number; totalMs: number }> | undefined
   #fetches: RecentCounts<{ records: number; bytes: number; readonly topics: Set<string> }> | undefined
 
-  constructor(
-    { history, client, clientId, principal, peer }: Sender,
-    place: Pick<ClientConnection, "region" | "hasUnknownZone">
-  ) {
-    this.client = client
+  constructor(history: ConnectionHistory, origin: Origin) {
     this.#history = history
-    this.#origin = {
-      clientId: truncate(clientId ?? ""),
-      principal: truncate(principal),
-      host: hostOfPeer(peer),
-      ...place
-    }
+    this.#origin = origin
   }
 
   /** Counts the batches of one request, before the request enters the producer's window. */

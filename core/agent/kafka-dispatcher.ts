@@ -16,6 +16,7 @@ import { CUT_OFF } from "../security/requests/cut-off.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { apiVersions } from "./handlers/18-api-versions.ts"
 import * as all from "./handlers/all.ts"
+import { unlessInZooKeeper } from "./zookeeper-offsets.ts"
 import { clusterCommand } from "./handlers/20000-cluster-command.ts"
 
 /** The handlers in order of their API keys. An API that is missing here is neither served nor advertised. */
@@ -81,7 +82,8 @@ export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher 
   const { counters, record } = services.metrics
   const handlers = [...HANDLERS, ...PRIVATE_HANDLERS] as unknown as ReadonlyArray<Handler<Api>>
   const served = handlers.map(({ api, make }): ServedApi => {
-    const handle = withCloseWait(services, api, withArchiveWait(services, api, make(services) as ServedApi["handle"]))
+    const own = unlessInZooKeeper(services, api, make(services) as ServedApi["handle"])
+    const handle = withCloseWait(services, api, withArchiveWait(services, api, own))
     const limited = FETCH_APIS.has(api.key) ? withinQuota(services, handle) : handle
     return {
       api,
@@ -96,7 +98,9 @@ export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher 
     clock: services.clock,
     quotas: services.quotas,
     appliedSeq: () => services.log.state.seq,
+    onUnsupported: (sender, apiName, apiVersion) => services.clients.noteRefusal(sender, apiName, apiVersion),
     onResponse: ({ key }, tookMs, context) => {
+      services.clients.noteOpening(context, key)
       const client = UNLISTED_APIS.has(key) ? undefined : services.clients.rowOf(context)
       if (key !== Produce.key) return
       client?.noteProduceResponse(tookMs)

@@ -43,6 +43,9 @@ export const agentLimits = {
   /** The number of connections in the table of clients, and how often a full table looks for closed ones. */
   clientRowsMax: 10_000,
   clientRowsSweepMs: 1_000,
+  /** The number of unsupported requests that an agent remembers, one for each client, API and version, and for how long. */
+  refusalsMax: 1_000,
+  refusalKeptMs: 24 * 3_600_000,
   /** The number of redirected group members that an agent remembers, at about 200 bytes each. */
   redirectedMembersMax: 10_000,
   /** How often an agent checks whether it must redirect its clients. */

@@ -3,6 +3,7 @@
  * docs/clients.md#raise-a-producers-throughput explains them to users.
  */
 import { type ClientConnection, type ConnectedProducer } from "./client-table.ts"
+import { type Library } from "#core/model/client-libraries.ts"
 import { hasFixedRequests, type ProduceLoad, SMALL_BATCH_BYTES } from "#core/telemetry/produce-load.ts"
 
 /**
@@ -106,16 +107,20 @@ export const isKnownLibrary = (library: string): boolean => SETTINGS.has(library
 export const settingsOf = (library: string): ProducerSettings => SETTINGS.get(library) ?? UNKNOWN_LIBRARY
 
 /** `mayGetAliases` is true if a newer librdkafka would get more broker ids, and so a wider window. */
-export const adviceOf = (library: string, cause: LimitCause, mayGetAliases: boolean): string =>
+export const adviceOf = ({ library, isLibraryGuessed }: Library, cause: LimitCause, mayGetAliases: boolean): string =>
+  (isLibraryGuessed === true ? `if the library is ${library}, ` : "") +
   settingsOf(library).advice[cause] +
   (cause === "requests in flight" && mayGetAliases ? ". librdkafka 2.10 or later also gets more connections" : "")
 
 /** The default client ids of the libraries that report no name, always or in some versions. */
 const DEFAULT_CLIENT_ID = /^(aiokafka|kafka-python|sarama|kafkajs)(?:$|-)/
 
-/** Only reports use this guess. No behavior of an agent depends on the client id (core/model/client-libraries.ts). */
-export const libraryOf = ({ client, clientId }: Pick<ClientConnection, "client" | "clientId">): string =>
-  client.library || (DEFAULT_CLIENT_ID.exec(clientId)?.[1] ?? "")
+/** Only reports guess by the client id. No behavior of an agent depends on it (core/model/client-libraries.ts). */
+export const libraryOf = ({ client, clientId }: Pick<ClientConnection, "client" | "clientId">): Library => {
+  const isReported = client.library !== "" && client.isGuessed !== true
+  const library = isReported ? client.library : (DEFAULT_CLIENT_ID.exec(clientId)?.[1] ?? client.library)
+  return { library, isLibraryGuessed: !isReported && library !== "" }
+}
 
 /** Returns whether the producer is blocked, or has a request in flight for at least this share of the time. */
 export const isMostlyWaiting = ({ load, latencyMs, isBlocked }: ConnectedProducer, share = 0.5): boolean =>

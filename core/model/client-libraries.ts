@@ -75,6 +75,25 @@ export interface Client {
   /** The version that the client reported, or an empty string. */
   readonly version: string
   readonly traits: ReadonlySet<ClientTrait>
+  /** Set if the client has reported no name, and only the version of a request suggests the library. */
+  readonly isGuessed?: true
+}
+
+/** A client's library in a report. */
+export interface Library {
+  /** Empty if the library is unknown. */
+  readonly library: string
+  /** Whether the name is inferred from request versions or the client id. Agents of 0.4.0 do not report it. */
+  readonly isLibraryGuessed?: boolean | undefined
+}
+
+/** An unsupported request that a client has sent. */
+export interface Refusal {
+  /** The API's name, or `API key N` if no version of the API is supported. */
+  readonly api: string
+  readonly version: number
+  /** The time since the client last sent the request. */
+  readonly agoMs: number
 }
 
 interface ClientLibrary {
@@ -159,6 +178,9 @@ export const END_MARKER_SINCE_VERSION = 11
 
 export const UNKNOWN_CLIENT: Client = { library: "", version: "", traits: new Set() }
 
+/** A client without a name whose requests have ruled out every library that can be guessed. */
+export const OTHER_CLIENT: Client = { ...UNKNOWN_CLIENT }
+
 /** A longer name or version is ignored, because the connection would keep it in memory. */
 const SOFTWARE_LENGTH_MAX = 100
 
@@ -177,9 +199,10 @@ export const clientOfSoftware = (reportedName: string, reportedVersion: string, 
 export const brokerIdsFor = ({ traits }: Client, settings: { readonly producerBrokerIds: number }): number =>
   traits.has("acceptsBrokerAliases") ? settings.producerBrokerIds : 1
 
-const UNNAMED_CLIENTS = CLIENT_LIBRARIES.flatMap(({ library, requestVersions, traits }) =>
-  requestVersions === undefined ? [] : [{ requestVersions, client: { library, version: "", traits: new Set(traits) } }]
-)
+const UNNAMED_CLIENTS = CLIENT_LIBRARIES.flatMap(({ library, requestVersions, traits }) => {
+  const client: Client = { library, version: "", traits: new Set(traits), isGuessed: true }
+  return requestVersions === undefined ? [] : [{ requestVersions, client }]
+})
 
 /** Returns whether none of the libraries that report no name would use this version. */
 export const rulesOutUnnamedClients = (apiName: string, apiVersion: number): boolean =>

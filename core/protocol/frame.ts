@@ -73,6 +73,21 @@ export const decodeRequestHeader = (frame: Buffer, registry: Registry): RequestH
   return { apiKey, apiVersion, correlationId, clientId, bodyOffset: hasTags ? skipTags(frame, headerEnd) : headerEnd }
 }
 
+/**
+ * Reads the header of a request whose API or version is not served. Returns undefined unless the frame looks like a
+ * request, because other bytes, such as a SASL token on a listener without SASL, may be secrets.
+ */
+export const decodeUnservedHeader = (
+  frame: Buffer
+): Omit<RequestHeader, "correlationId" | "bodyOffset"> | undefined => {
+  const clientIdOffset = FIXED_HEADER_BYTES + 2
+  if (frame.length < clientIdOffset) return undefined
+  const [apiKey, apiVersion] = [frame.readUInt16BE(0), frame.readUInt16BE(2)]
+  const end = clientIdOffset + Math.max(frame.readInt16BE(FIXED_HEADER_BYTES), 0)
+  if (apiKey > 0xff || apiVersion > 0xff || end > frame.length) return undefined
+  return { apiKey, apiVersion, clientId: frame.toString("utf8", clientIdOffset, end) }
+}
+
 /** Decodes the body of a request for `api`. Buffers in the result are views of the frame. */
 export const decodeRequestBody = <A extends Api>(api: A, header: RequestHeader, frame: Buffer): RequestOf<A> => {
   assertAbout(header.apiKey, header.apiKey === api.key, "the header must have the key of its API")

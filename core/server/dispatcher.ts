@@ -12,6 +12,7 @@ import {
   type Client,
   clientOfRequest,
   clientOfSoftware,
+  OTHER_CLIENT,
   rulesOutUnnamedClients,
   UNKNOWN_CLIENT
 } from "#core/model/client-libraries.ts"
@@ -20,6 +21,7 @@ import {
   readdressResponse,
   decodeRequestBody,
   decodeRequestHeader,
+  decodeUnservedHeader,
   encodeResponse,
   type RequestHeader
 } from "#core/protocol/frame.ts"
@@ -38,7 +40,7 @@ import {
 } from "./request.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { EncodedReply, NO_RESPONSE, type Reply, type RequestContext } from "./reply.ts"
+import { EncodedReply, NO_RESPONSE, type Reply, type RequestContext, type Sender } from "./reply.ts"
 
 /** One API of a listener. */
 export interface ServedApi extends RequestTraits {
@@ -66,6 +68,8 @@ interface DispatcherOptions {
   readonly counters: RequestCounters
   readonly clock: Clock.Clock
   readonly onResponse?: (api: Api, tookMs: number, context: RequestContext) => void
+  /** Called if an authenticated client sends an unsupported API or version. */
+  readonly onUnsupported?: (sender: Sender, apiName: string, apiVersion: number) => void
   readonly quotas?: Quotas
   readonly appliedSeq?: () => number
 }
@@ -101,13 +105,6 @@ export const makeDispatcher = (options: DispatcherOptions): RequestDispatcher =>
   const served = new Map(options.served.map((each) => [each.api.key, each]))
   const registry = makeRegistry(options.served.map(({ api }) => api))
 
-  const refuse = (error: unknown): Hangup => {
-    if (!(error instanceof ProtocolError)) throw error
-    if (error.reason === "unknown-api" || error.reason === "unsupported-version") counters.requestsUnsupported++
-    else counters.requestsMalformed++
-    return { hangup: error.message }
-  }
-
   const dispatch = (
     frame: Buffer,
     connection: ConnectionInfo,
@@ -121,7 +118,7 @@ export const makeDispatcher = (options: DispatcherOptions): RequestDispatcher =>
       if (isNewerApiVersions(header)) return Effect.succeed(rejectNewerApiVersions(header))
       body = decodeRequestBody(served.get(header.apiKey)!.api, header, frame)
     } catch (error) {
-      return Effect.succeed(refuse(error))
+      return Effect.succeed(refuse(options, error, { frame, connection, handles }))
     }
     const { apiKey, apiVersion, clientId } = header
     const { api, handle } = served.get(apiKey)!
@@ -172,6 +169,28 @@ export const makeDispatcher = (options: DispatcherOptions): RequestDispatcher =>
   }
 }
 
+const refuse = (
+  { counters, served, onUnsupported }: DispatcherOptions,
+  error: unknown,
+  {
+    frame,
+    connection,
+    handles
+  }: { readonly frame: Buffer; readonly connection: ConnectionInfo; readonly handles: RequestHandles }
+): Hangup => {
+  if (!(error instanceof ProtocolError)) throw error
+  const isUnsupported = error.reason === "unknown-api" || error.reason === "unsupported-version"
+  if (isUnsupported) counters.requestsUnsupported++
+  else counters.requestsMalformed++
+  const header = isUnsupported && handles.login?.isPending !== true ? decodeUnservedHeader(frame) : undefined
+  if (header !== undefined) {
+    const { apiKey, apiVersion, clientId } = header
+    const sender = { ...connection, client: connection.client ?? UNKNOWN_CLIENT, clientId, history: handles.history }
+    onUnsupported?.(sender, served.find(({ api }) => api.key === apiKey)?.api.name ?? `API key ${apiKey}`, apiVersion)
+  }
+  return { hangup: error.message }
+}
+
 /**
  * Returns the library that sent a request. A request settles it for the connection, if the request has a name
  * or rules out the libraries that report none.
@@ -181,8 +200,7 @@ const identifyClient = (connection: ConnectionInfo, api: Api, apiVersion: number
     const { clientSoftwareName: name, clientSoftwareVersion: version } = body as RequestOf<typeof ApiVersions>
     if (name !== "") connection.client = clientOfSoftware(name, version, apiVersion)
   }
-  if (connection.client === undefined && rulesOutUnnamedClients(api.name, apiVersion))
-    connection.client = UNKNOWN_CLIENT
+  if (connection.client === undefined && rulesOutUnnamedClients(api.name, apiVersion)) connection.client = OTHER_CLIENT
   return connection.client ?? clientOfRequest(api.name, apiVersion)
 }
 

@@ -36,3 +36,6 @@ export class EncodedReply {
     this.frame = frame
   }
 }
+
+/** The part of a request's context that identifies its client. */
+export type Sender = Pick<RequestContext, "history" | "clientId" | "principal" | "peer" | "listener" | "client">

@@ -10,6 +10,7 @@
  * An anonymous client with its library's default id could be any application, so its host identifies it.
  */
 import { type ClientConnection, topicsOf } from "#core/agent/client-table.ts"
+import { type Refusal } from "#core/model/client-libraries.ts"
 import { ANONYMOUS } from "#core/security/rules/principal.ts"
 import { sumOfTraffic } from "#reports/status/overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
@@ -30,13 +31,14 @@ const DEFAULT_PATTERN = /^(|rdkafka|kgo|sarama|kafkajs|(kafka-python-|aiokafka-)
 
 /** Describes a connection as an application of its own. */
 export const applicationOf = (connection: ClientConnection): Application => {
-  const { clientId, principal, host, region, client, isOpen, producer, consumer } = connection
-  const library = libraryOf(connection)
+  const { clientId, principal, host, region, client, isOpen, producer, consumer, refusal } = connection
+  const { library, isLibraryGuessed = false } = libraryOf(connection)
   const defects = defectsOf(library, connection)
   return {
     clientId,
     principal,
     library,
+    isLibraryGuessed,
     version: client.version,
     region,
     hosts: { shown: [host], hasMore: false },
@@ -52,7 +54,8 @@ export const applicationOf = (connection: ClientConnection): Application => {
     limit: ownLimitOf(connection),
     hasUnknownZone: connection.hasUnknownZone,
     defects: defects.flatMap(({ id, isAvoided }) => (isAvoided ? [] : id)),
-    avoidedDefects: defects.flatMap(({ id, isAvoided }) => (isAvoided ? id : []))
+    avoidedDefects: defects.flatMap(({ id, isAvoided }) => (isAvoided ? id : [])),
+    refusals: refusal === undefined ? [] : [refusal]
   }
 }
 
@@ -121,6 +124,7 @@ const sumOfGroups = (same: ReadonlyArray<ClientGroup>): ClientGroup => {
   const { library, version, region } = same[0]!
   return {
     library,
+    isLibraryGuessed: same.some(({ isLibraryGuessed }) => isLibraryGuessed === true),
     version,
     region,
     connections: sum(({ connections }) => connections),
@@ -131,11 +135,19 @@ const sumOfGroups = (same: ReadonlyArray<ClientGroup>): ClientGroup => {
     limit: same.find(({ limit }) => limit !== null)?.limit ?? null,
     hasUnknownZone: same.some(({ hasUnknownZone }) => hasUnknownZone === true),
     defects: unionOf(same.map(({ defects }) => defects)),
-    avoidedDefects: unionOf(same.map(({ avoidedDefects }) => avoidedDefects))
+    avoidedDefects: unionOf(same.map(({ avoidedDefects }) => avoidedDefects)),
+    refusals: latestOf(same.flatMap(({ refusals = [] }) => refusals))
   }
 }
 
-const urgencyOf = (group: ClientGroup): number => Number(group.limit !== null) + Number(needsAttention(group))
+const latestOf = (refusals: ReadonlyArray<Refusal>): ReadonlyArray<Refusal> => {
+  const byAge = refusals.toSorted((left, right) => left.agoMs - right.agoMs)
+  const byRequest = Map.groupBy(byAge, ({ api, version }) => `${api} ${version}`)
+  return Array.from(byRequest.values(), (same) => same[0]!).slice(0, clientListLimits.applicationRefusalsMax)
+}
+
+const urgencyOf = (group: ClientGroup): number =>
+  (group.refusals?.length ? 2 : Number(group.limit !== null)) + Number(needsAttention(group))
 
 const bytesOf = (group: ClientGroup): number => group.bytesWrittenPerSecond + group.bytesReadPerSecond
 

@@ -54,7 +54,7 @@ const isMatch = (connection: ClientConnection, filter: ClientFilter): boolean =>
 
 /** Returns the library's name, with and without its version. */
 const libraryNamesOf = (connection: ClientConnection): ReadonlyArray<string> =>
-  ["", connection.client.version].map((version) => libraryText({ library: libraryOf(connection), version }))
+  ["", connection.client.version].map((version) => libraryText({ library: libraryOf(connection).library, version }))
 
 const matchesAny = (patterns: ReadonlyArray<string>, names: ReadonlyArray<string>): boolean =>
   patterns.length === 0 || patterns.some((pattern) => names.some((name) => matchesGlob(pattern, name)))

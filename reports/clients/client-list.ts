@@ -4,7 +4,8 @@
  */
 import { type Traffic } from "#reports/status/overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
-import { bytesText } from "#core/model/text/formatting.ts"
+import { type Library, type Refusal } from "#core/model/client-libraries.ts"
+import { bytesText, durationText } from "#core/model/text/formatting.ts"
 
 export interface ClientList<Row = Application> {
   /** The applications that need attention come first, and then the busiest. `total` is a lower bound if there are gaps. */
@@ -16,9 +17,8 @@ export interface ClientList<Row = Application> {
 }
 
 /** The facts that identify nobody. */
-export interface ClientGroup extends Traffic {
-  /** The library and its version are empty if they are unknown. */
-  readonly library: string
+export interface ClientGroup extends Traffic, Library {
+  /** The version of the library. It is empty if it is unknown. */
   readonly version: string
   readonly region: string
   /** The open connections. */
@@ -36,6 +36,8 @@ export interface ClientGroup extends Traffic {
   readonly defects: ReadonlyArray<string>
   /** The ids of the known defects that agents work around. */
   readonly avoidedDefects: ReadonlyArray<string>
+  /** The unsupported requests of the last 24 hours, the latest first. Agents of 0.4.0 do not report them. */
+  readonly refusals?: ReadonlyArray<Refusal>
 }
 
 /** The connections of one application in one region. */
@@ -80,13 +82,30 @@ export const needsAttention = (group: ClientGroup): boolean => findingsText(grou
 export const UNKNOWN_ZONE_ADVICE =
   "zone=NAME in the client id is not a zone of the region, so the client uses agents of all zones: write a zone of the topology"
 
-export const libraryText = ({ library, version }: Pick<ClientGroup, "library" | "version">): string =>
-  `${library || "unknown"} ${version}`.trimEnd()
+export const libraryText = ({
+  library,
+  isLibraryGuessed,
+  version = ""
+}: Library & { readonly version?: string }): string =>
+  `${library || "unknown"} ${isLibraryGuessed === true ? "(guessed)" : version}`.trimEnd()
+
+export const REFUSAL_ADVICE =
+  "upgrade the library, or configure it for Kafka 0.11 or later and for offsets in Kafka (docs/reference/kafka-compatibility.md)"
+
+export const refusalsText = ({ refusals = [] }: ClientGroup): string =>
+  refusals.map(({ api, version, agoMs }) => `${api} v${version} (${durationText(agoMs)} ago)`).join(", ")
+
+/** The defects of a guessed library may not affect the application. */
+export const bugText = ({ isLibraryGuessed }: Library): string =>
+  isLibraryGuessed === true ? "possible bug" : "known bug"
 
 /** Returns a few words for a table's cell. They are empty if there is no finding. */
-export const findingsText = ({ limit, defects, hasUnknownZone }: ClientGroup): string =>
-  [
+export const findingsText = (group: ClientGroup): string => {
+  const { limit, defects, hasUnknownZone, refusals = [] } = group
+  return [
+    ...(refusals.length > 0 ? ["refused requests"] : []),
     ...(limit === null ? [] : [`limited by ${limit.cause}`]),
-    ...(defects.length > 0 ? ["known bugs"] : []),
+    ...(defects.length > 0 ? [`${bugText(group)}s`] : []),
     ...(hasUnknownZone === true ? ["unknown zone"] : [])
   ].join(", ")
+}

@@ -25,7 +25,7 @@ const ClientFilter = Schema.Struct({
   libraries: Patterns,
   regions: Patterns,
   topics: Patterns,
-  /** Whether to list only the applications that are limited by their settings, or have known defects or an unknown zone. */
+  /** Whether to list only the applications that have a finding. */
   needsAttention: withDefault(Schema.Boolean, false)
 })
 export type ClientFilter = typeof ClientFilter.Type

@@ -7,6 +7,8 @@ export const clientListLimits = {
   applicationsCacheMs: 2_000,
   /** The number of hosts, and of topics, that are listed for an application. */
   applicationNamesMax: 5,
+  /** The number of unsupported requests that are listed for an application. */
+  applicationRefusalsMax: 10,
   /** The number and the length of the patterns in each list of a filter. Every agent matches them against every connection. */
   filterPatternsMax: 16,
   filterPatternLengthMax: 256

@@ -31,7 +31,7 @@ export const ownLimitOf = (connection: ClientConnection): OwnLimit | null => {
   const { load, isBlocked, requestsInFlightMax } = producer
   if (load.seconds < agentLimits.producerObservedSecondsMin) return null
   const library = libraryOf(connection)
-  const { batchBytes } = settingsOf(library)
+  const { batchBytes } = settingsOf(library.library)
   const mayGetAliases = producer.producerId >= 0 && !load.isTransactional && !client.traits.has("acceptsBrokerAliases")
   const limit = (cause: LimitCause, why: string): OwnLimit => ({
     cause,

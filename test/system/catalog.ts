@@ -2,7 +2,7 @@
 import { type BackgroundQueue } from "./background.ts"
 import { benchmarkSmoke, loadVerification } from "./benchmark-smoke.ts"
 import { brokerAliases } from "./clients/broker-aliases.ts"
-import { compatibility, differential, generatedReplay } from "./clients/compatibility.ts"
+import { compatibility, differential, generatedReplay, oldVersionsReplay } from "./clients/compatibility.ts"
 import { consumerGroups } from "./clients/consumer-groups.ts"
 import { hotPartition } from "./clients/hot-partition.ts"
 import { messageSchema } from "./clients/message-schema.ts"
@@ -100,6 +100,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   azureStore,
   differential,
   generatedReplay,
+  oldVersionsReplay,
   compatibility,
   consumerGroups,
   secureSource,

@@ -12,6 +12,8 @@ import {
   inlineWritersOf,
   libraryText,
   type Names,
+  REFUSAL_ADVICE,
+  refusalsText,
   UNKNOWN_ZONE_ADVICE
 } from "#reports/clients/client-list.ts"
 import { type ClientFilter, ClientsCommand } from "#reports/clients/client-requests.ts"
@@ -66,6 +68,7 @@ export const clientsText = (list: ClientList, detail: Detail): string => {
   const omitted = total > shown.length ? [`and ${total - shown.length} more (a filter shows them)`] : []
   return linesText(
     total === 0 ? ["no clients were found"] : [...table, ...omitted],
+    listed("refused requests", refusalLines(shown)),
     listed("limited by their own settings", shown.flatMap(limitLines)),
     listed(
       "writing inline, which costs more than segments",
@@ -99,6 +102,13 @@ const VERBOSE_COLUMNS: ReadonlyArray<Column<Application>> = [
   { head: "topics", cell: ({ topics }) => namesText(topics) }
 ]
 
+const refusalLines = (applications: ReadonlyArray<Application>): Lines => {
+  const lines = applications
+    .filter(({ refusals = [] }) => refusals.length > 0)
+    .map((each) => `${nameOf(each)} (${each.region}, ${namesText(each.hosts)}): ${refusalsText(each)}`)
+  return lines.length === 0 ? [] : [...lines, `    ${REFUSAL_ADVICE}`]
+}
+
 const limitLines = (application: Application): Lines => {
   const { limit, region, hosts } = application
   if (limit === null) return []
@@ -108,9 +118,13 @@ const limitLines = (application: Application): Lines => {
 const unknownZoneLines = (application: Application): Lines =>
   application.hasUnknownZone === true ? [`${nameOf(application)} (${application.region}): ${UNKNOWN_ZONE_ADVICE}`] : []
 
+const conditionOf = ({ library, isLibraryGuessed }: Application): string =>
+  isLibraryGuessed === true ? ` (if it uses ${library})` : ""
+
 const defectLines = ({ applications, defects }: ClientList, field: "defects" | "avoidedDefects"): Lines =>
   defects.flatMap(({ id, problem, advice }) => {
-    const names = [...new Set(applications.shown.filter((each) => each[field].includes(id)).map(nameOf))]
+    const listing = applications.shown.filter((each) => each[field].includes(id))
+    const names = [...new Set(listing.map((each) => nameOf(each) + conditionOf(each)))]
     if (names.length === 0) return []
     const affected = firstItemsText(names.slice(0, programLimits.clientsNamed), names.length)
     return [`${id}: ${affected}`, `    ${problem}.`, `    ${advice}.`]

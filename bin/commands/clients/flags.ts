@@ -20,7 +20,7 @@ export const clients = command("clients", {
     topics: topicPatterns("topic", 0, "that a client has written or read in the last minute"),
     needsAttention: toggle(
       "needs-attention",
-      "Show only clients that are limited by their settings, have known bugs or name an unknown zone"
+      "Show only clients that send unsupported requests, are limited by their settings, have known bugs or name an unknown zone"
     ),
     verbose: toggle("verbose", "Also show hosts, topics, and the bugs that agents work around"),
     ...clusterFlags

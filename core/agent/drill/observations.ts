@@ -5,6 +5,7 @@
  * drilled region record what the client was doing, and the others record when it continued. Times count from the start of
  * the drill.
  */
+import { type Library } from "#core/model/client-libraries.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ClientConnection } from "../client-table.ts"
 import { libraryOf } from "../producer-settings.ts"
@@ -25,12 +26,11 @@ export const ACTIVITIES: ReadonlyMap<string, Activity> = new Map([
   ["EndTxn", "transaction"]
 ])
 
-export interface Observation {
+export interface Observation extends Library {
   readonly clientId: string
   readonly host: string
   readonly activity: Activity
   readonly region: string
-  library: string
   /** Set if the activity used the region in the minute before the drill. A steady one is never silent by its own choice. */
   before?: "steady" | "occasional"
   /** The arrival of the first request that got no response. */
@@ -90,7 +90,7 @@ export class Observations {
     const { clientId, host } = client
     const key = `${activity} ${host} ${clientId}`
     const row = this.#rows.get(key) ?? { clientId, host, activity, region: this.#region, library: "" }
-    row.library ||= libraryOf(client)
+    if (row.library === "") Object.assign(row, libraryOf(client))
     if (this.#rows.has(key) || this.#rows.size < applicationDrillLimits.observationsMax) this.#rows.set(key, row)
     else this.isComplete = false
     return row

@@ -1,5 +1,5 @@
 /**
- * ListOffsets (key 2), v1-11.
+ * ListOffsets (key 2), v0-11.
  *
  * The timestamp selects what is returned:
  * - -1 (latest): the high watermark after a log barrier, which includes records acknowledged in any region. With
@@ -8,6 +8,9 @@
  * - -3 (v7+): the offset and timestamp of the record with the largest timestamp.
  * - -5 (v9+) and -6 (v11+): (-1, -1), because there is no tiered storage.
  * - 0 or more: the first record with at least this timestamp, or (-1, -1) without an error if there is none.
+ *
+ * v0 lists the boundaries of log segments up to the timestamp, newest first. A partition has no such segments, so the
+ * list has the offset that v1 returns, or the high watermark if there is none, and then the log start.
  *
  * With read_committed, a search by timestamp returns (-1, -1) if its record is not below the last stable offset.
  * A search reads records, so it gets NOT_LEADER_OR_FOLLOWER if the topic is pinned to another region.
@@ -54,8 +57,8 @@ const EARLIEST_PENDING_UPLOAD = -6
 
 /** The first version that supports each special timestamp. */
 const SINCE: ReadonlyMap<Int64, number> = new Map([
-  [LATEST, 1],
-  [EARLIEST, 1],
+  [LATEST, 0],
+  [EARLIEST, 0],
   [MAX_TIMESTAMP, 7],
   [EARLIEST_LOCAL, 8],
   [LATEST_TIERED, 9],
@@ -131,6 +134,11 @@ const buildPartitionResponse = (
     onFailure: () => refused(partitionIndex, errorCodes.KAFKA_STORAGE_ERROR),
     onSuccess: ({ offset, timestampMs }) => {
       if (mayBeStale && offset < 0) return refused(partitionIndex, ERROR_UNCONFIRMED)
+      if (options.apiVersion === 0) {
+        const boundaries = new Set([offset < 0 ? state.highWatermark : offset, state.logStartOffset])
+        const oldStyleOffsets = [...boundaries].slice(0, Math.max(requested.maxNumOffsets, 0))
+        return { partitionIndex, errorCode: errorCodes.NONE, oldStyleOffsets }
+      }
       // Older versions have no leader epoch.
       const hasEpoch = options.apiVersion >= 4 && !omitsOffsetEpochs(services.log.state, options.client, state.topic)
       const leaderEpoch = hasEpoch && offset >= 0 ? LOG_EPOCH : NO_EPOCH

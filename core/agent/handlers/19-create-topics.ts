@@ -1,5 +1,5 @@
 /**
- * CreateTopics (key 19), v2-7.
+ * CreateTopics (key 19), v0-7.
  *
  * Any agent can create topics, and every agent knows the topic once the response is sent. The bucket set replicates the
  * records, so the replication factor may exceed the number of agents. The factor and any manual assignment are kept

@@ -1,5 +1,5 @@
 /**
- * DeleteTopics (key 20), v1-6.
+ * DeleteTopics (key 20), v0-6.
  *
  * Deletes topics by name, or from v6 on also by id. A topic that is listed more than once, in either form, is not
  * deleted and gets a single INVALID_REQUEST. The id of a deleted topic is never reused. Garbage collection deletes its

@@ -1,5 +1,5 @@
 /**
- * OffsetForLeaderEpoch (key 23), v2-4 (KIP-101, KIP-320).
+ * OffsetForLeaderEpoch (key 23), v0-4 (KIP-101, KIP-320).
  *
  * A consumer sends this request after a change of leader, to learn whether the log was truncated below its position.
  * All records have `LOG_EPOCH`, which ends at the log end offset. A higher epoch comes from another cluster, such as the

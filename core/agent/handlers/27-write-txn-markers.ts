@@ -1,5 +1,5 @@
 /**
- * WriteTxnMarkers (key 27), v1-2.
+ * WriteTxnMarkers (key 27), v0-2.
  *
  * An operator sends this request to abort a transaction, with `kafka-transactions.sh abort` (KIP-664). Kafka writes the
  * marker only to the listed partition, after which the transaction can still commit in its other partitions. Meridian

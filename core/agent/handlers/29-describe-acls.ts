@@ -1,5 +1,5 @@
 /**
- * DescribeAcls (key 29), v1-3.
+ * DescribeAcls (key 29), v0-3.
  *
  * Returns the ACLs that match the filter after a log barrier, grouped by resource pattern. With `acl.mode: off` it
  * returns SECURITY_DISABLED, like a Kafka without an authorizer. An unknown code in the filter gets INVALID_REQUEST.

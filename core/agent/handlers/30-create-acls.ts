@@ -1,5 +1,5 @@
 /**
- * CreateAcls (key 30), v1-3.
+ * CreateAcls (key 30), v0-3.
  *
  * The response is sent once the ACLs are in the log. Creating an existing ACL is not an error. An invalid ACL gets
  * INVALID_REQUEST, and the valid ACLs are still created. An ACL with the code ANY, MATCH or UNKNOWN is treated like any

@@ -1,5 +1,5 @@
 /**
- * DeleteAcls (key 31), v1-3.
+ * DeleteAcls (key 31), v0-3.
  *
  * After a log barrier, the handler deletes the ACLs that the filters match, and returns the deleted ACLs for each
  * filter. As in Kafka, nothing is deleted if the filters match more than `authorizationLimits.aclsPerRequestMax` ACLs.

@@ -1,5 +1,5 @@
 /**
- * DescribeConfigs (key 32), v1-4.
+ * DescribeConfigs (key 32), v0-4.
  *
  * Returns every config of a topic, broker or group, with its value, source and synonyms. v3+ adds the type and
  * documentation. The list must be complete, because clients read all configs, change some, and write them all back.
@@ -20,7 +20,8 @@ import {
   describeBrokerConfigs,
   describeClientMetrics,
   describeGroupConfigs,
-  describeTopicConfigs
+  describeTopicConfigs,
+  SOURCE_IDS
 } from "../topics/config-description.ts"
 import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
@@ -60,6 +61,7 @@ const found = (
   resourceName,
   configs: configs.map((config) => ({
     ...config,
+    isDefault: config.configSource === SOURCE_IDS.default,
     synonyms: options.includeSynonyms ? config.synonyms : [],
     documentation: options.includeDocumentation ? config.documentation : null
   }))

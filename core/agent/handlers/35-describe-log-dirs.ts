@@ -1,5 +1,5 @@
 /**
- * DescribeLogDirs (key 35), v1-5.
+ * DescribeLogDirs (key 35), v0-5.
  *
  * An agent has no log directories, so it reports one fictitious directory. The directory contains the partitions that
  * the agent leads in the caller's Metadata, so each partition appears on exactly one broker. Other requested

@@ -26,7 +26,7 @@ export interface ConfigDescription {
 }
 
 /** Kafka's ids of config sources. */
-const SOURCE_IDS: Readonly<Record<ConfigSource, number>> = {
+export const SOURCE_IDS: Readonly<Record<ConfigSource, number>> = {
   topic: 1,
   broker: 2,
   cluster: 3,

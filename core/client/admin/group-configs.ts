@@ -28,7 +28,7 @@ export const fetchGroupConfigs = (
     cluster,
     { operation, timeoutMs },
     Effect.fnUntraced(function* ({ from }) {
-      const [result] = (yield* cluster.request(from, { api: DescribeConfigs, body })).results
+      const [result] = (yield* cluster.request(from, { api: DescribeConfigs, versionMin: 1, body })).results
       if (result === undefined) return yield* unavailable(operation, NO_RESULT)
       yield* checkErrorCode(result.errorCode, operation)
       return new Map(

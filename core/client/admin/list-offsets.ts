@@ -77,7 +77,7 @@ const listed = (
     { places, name: "ListOffsets", timeoutMs },
     Effect.fnUntraced(function* (leader, some) {
       const body = requestOf(some, timestampMs, timeoutMs)
-      const { topics } = yield* cluster.request(leader, { api: ListOffsets, body, items: some.length })
+      const { topics } = yield* cluster.request(leader, { api: ListOffsets, versionMin: 1, body, items: some.length })
       const found: Array<Listed> = []
       for (const { name: topic, partitions } of topics) {
         for (const { partitionIndex: partition, errorCode, offset, timestamp, leaderEpoch } of partitions) {

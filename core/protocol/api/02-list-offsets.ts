@@ -1,12 +1,12 @@
 /**
- * 2 ListOffsets, versions 1-11, flexible from 6.
+ * 2 ListOffsets, versions 0-11, flexible from 6.
  *
  *   request  => replica_id isolation_level(2+) [topics] timeout_ms(10+)
  *     topics => name [partitions]
- *       partitions => partition_index current_leader_epoch(4+) timestamp
+ *       partitions => partition_index current_leader_epoch(4+) timestamp max_num_offsets(0)
  *   response => throttle_time_ms(2+) [topics]
  *     topics => name [partitions]
- *       partitions => partition_index error_code timestamp offset leader_epoch(4+)
+ *       partitions => partition_index error_code [old_style_offsets](0) timestamp(1+) offset(1+) leader_epoch(4+)
  *
  * Special timestamps: -1 latest, -2 earliest, -3 largest timestamp (7+), -4 earliest local (8+), -5 newest tiered (9+),
  * -6 earliest pending upload (11+).
@@ -16,7 +16,7 @@ import { api, array, exactInt64, int16, int32, int64, int8, string } from "../sc
 export const ListOffsets = api({
   key: 2,
   name: "ListOffsets",
-  versions: "1-11",
+  versions: "0-11",
   flexible: "6+",
   request: {
     replicaId: int32(),
@@ -26,7 +26,8 @@ export const ListOffsets = api({
       partitions: array({
         partitionIndex: int32(),
         currentLeaderEpoch: int32("4+", { default: -1, ignorable: true }),
-        timestamp: exactInt64()
+        timestamp: exactInt64(),
+        maxNumOffsets: int32("0", { default: 1 })
       })
     }),
     timeoutMs: int32("10+", { ignorable: true })
@@ -38,8 +39,9 @@ export const ListOffsets = api({
       partitions: array({
         partitionIndex: int32(),
         errorCode: int16(),
-        timestamp: exactInt64({ default: -1 }),
-        offset: int64({ default: -1 }),
+        oldStyleOffsets: array("0", int64()),
+        timestamp: exactInt64("1+", { default: -1 }),
+        offset: int64("1+", { default: -1 }),
         leaderEpoch: int32("4+", { default: -1 })
       })
     })

@@ -1,9 +1,10 @@
 /**
- * 8 OffsetCommit, versions 2-10, flexible from 8.
+ * 8 OffsetCommit, versions 0-10, flexible from 8.
  *
- *   request  => group_id generation_id_or_member_epoch member_id group_instance_id(7+) retention_time_ms(2-4) [topics]
+ *   request  => group_id generation_id_or_member_epoch(1+) member_id(1+) group_instance_id(7+) retention_time_ms(2-4)
+ *               [topics]
  *     topics => name(-9) | topic_id(10+) [partitions]
- *       partitions => partition_index committed_offset committed_leader_epoch(6+) committed_metadata
+ *       partitions => partition_index committed_offset committed_leader_epoch(6+) commit_timestamp(1) committed_metadata
  *   response => throttle_time_ms(3+) [topics]
  *     topics => name(-9) | topic_id(10+) [partitions]
  *       partitions => partition_index error_code
@@ -17,12 +18,12 @@ import { api, array, int16, int32, int64, string, uuid } from "../schema.ts"
 export const OffsetCommit = api({
   key: 8,
   name: "OffsetCommit",
-  versions: "2-10",
+  versions: "0-10",
   flexible: "8+",
   request: {
     groupId: string(),
-    generationIdOrMemberEpoch: int32({ default: -1, ignorable: true }),
-    memberId: string({ ignorable: true }),
+    generationIdOrMemberEpoch: int32("1+", { default: -1, ignorable: true }),
+    memberId: string("1+", { ignorable: true }),
     groupInstanceId: string("7+", { nullable: true, default: null }),
     retentionTimeMs: int64("2-4", { default: -1, ignorable: true }),
     topics: array({
@@ -32,6 +33,7 @@ export const OffsetCommit = api({
         partitionIndex: int32(),
         committedOffset: int64(),
         committedLeaderEpoch: int32("6+", { default: -1, ignorable: true }),
+        commitTimestamp: int64("1", { default: -1, ignorable: true }),
         committedMetadata: string({ nullable: true })
       })
     })

@@ -1,5 +1,5 @@
 /**
- * 9 OffsetFetch, versions 1-10, flexible from 6.
+ * 9 OffsetFetch, versions 0-10, flexible from 6.
  *
  *   request  => group_id(-7) [topics](-7) [groups](8+) require_stable(7+)
  *     topics => name [partition_indexes]                                         null from 2 on: all topics
@@ -19,7 +19,7 @@ import { api, array, bool, int16, int32, int64, string, uuid } from "../schema.t
 export const OffsetFetch = api({
   key: 9,
   name: "OffsetFetch",
-  versions: "1-10",
+  versions: "0-10",
   flexible: "6+",
   request: {
     groupId: string("0-7"),

@@ -1,12 +1,12 @@
 /**
- * 19 CreateTopics, versions 2-7, flexible from 5.
+ * 19 CreateTopics, versions 0-7, flexible from 5.
  *
- *   request  => [topics] timeout_ms validate_only
+ *   request  => [topics] timeout_ms validate_only(1+)
  *     topics => name num_partitions replication_factor [assignments] [configs]
  *       assignments => partition_index [broker_ids]
  *       configs     => name value
- *   response => throttle_time_ms [topics]
- *     topics => name topic_id(7+) error_code error_message num_partitions(5+) replication_factor(5+) [configs](5+)
+ *   response => throttle_time_ms(2+) [topics]
+ *     topics => name topic_id(7+) error_code error_message(1+) num_partitions(5+) replication_factor(5+) [configs](5+)
  *               <topic_config_error_code>(5+)
  *       configs => name value read_only config_source is_sensitive
  *
@@ -17,7 +17,7 @@ import { api, array, bool, int16, int32, int8, string, uuid } from "../schema.ts
 export const CreateTopics = api({
   key: 19,
   name: "CreateTopics",
-  versions: "2-7",
+  versions: "0-7",
   flexible: "5+",
   request: {
     topics: array({
@@ -34,15 +34,15 @@ export const CreateTopics = api({
       })
     }),
     timeoutMs: int32({ default: 60_000 }),
-    validateOnly: bool({ default: false })
+    validateOnly: bool("1+", { default: false })
   },
   response: {
-    throttleTimeMs: int32({ ignorable: true }),
+    throttleTimeMs: int32("2+", { ignorable: true }),
     topics: array({
       name: string(),
       topicId: uuid("7+", { ignorable: true }),
       errorCode: int16(),
-      errorMessage: string({ nullable: true, ignorable: true }),
+      errorMessage: string("1+", { nullable: true, ignorable: true }),
       topicConfigErrorCode: int16("5+", { tag: 0, ignorable: true }),
       numPartitions: int32("5+", { default: -1, ignorable: true }),
       replicationFactor: int16("5+", { default: -1, ignorable: true }),

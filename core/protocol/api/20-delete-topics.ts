@@ -1,9 +1,9 @@
 /**
- * 20 DeleteTopics, versions 1-6, flexible from 4.
+ * 20 DeleteTopics, versions 0-6, flexible from 4.
  *
  *   request  => [topics](6+) [topic_names](-5) timeout_ms
  *     topics => name topic_id                                          one of the two: name null, or id zero
- *   response => throttle_time_ms [responses]
+ *   response => throttle_time_ms(1+) [responses]
  *     responses => name topic_id(6+) error_code error_message(5+)
  */
 import { api, array, int16, int32, string, uuid } from "../schema.ts"
@@ -11,7 +11,7 @@ import { api, array, int16, int32, string, uuid } from "../schema.ts"
 export const DeleteTopics = api({
   key: 20,
   name: "DeleteTopics",
-  versions: "1-6",
+  versions: "0-6",
   flexible: "4+",
   request: {
     topics: array("6+", {
@@ -22,7 +22,7 @@ export const DeleteTopics = api({
     timeoutMs: int32()
   },
   response: {
-    throttleTimeMs: int32({ ignorable: true }),
+    throttleTimeMs: int32("1+", { ignorable: true }),
     responses: array({
       name: string({ nullable: "6+" }),
       topicId: uuid("6+", { ignorable: true }),

@@ -1,12 +1,12 @@
 /**
- * 23 OffsetForLeaderEpoch, versions 2-4, flexible from 4.
+ * 23 OffsetForLeaderEpoch, versions 0-4, flexible from 4.
  *
  *   request  => replica_id(3+) [topics]
  *     topics => topic [partitions]
- *       partitions => partition current_leader_epoch leader_epoch
- *   response => throttle_time_ms [topics]
+ *       partitions => partition current_leader_epoch(2+) leader_epoch
+ *   response => throttle_time_ms(2+) [topics]
  *     topics => topic [partitions]
- *       partitions => error_code partition leader_epoch end_offset
+ *       partitions => error_code partition leader_epoch(1+) end_offset
  *
  * replica_id is -1 for a consumer and -2 for a debugging tool.
  */
@@ -15,7 +15,7 @@ import { api, array, int16, int32, int64, string } from "../schema.ts"
 export const OffsetForLeaderEpoch = api({
   key: 23,
   name: "OffsetForLeaderEpoch",
-  versions: "2-4",
+  versions: "0-4",
   flexible: "4+",
   request: {
     replicaId: int32("3+", { default: -2, ignorable: true }),
@@ -23,19 +23,19 @@ export const OffsetForLeaderEpoch = api({
       topic: string(),
       partitions: array({
         partition: int32(),
-        currentLeaderEpoch: int32({ default: -1, ignorable: true }),
+        currentLeaderEpoch: int32("2+", { default: -1, ignorable: true }),
         leaderEpoch: int32()
       })
     })
   },
   response: {
-    throttleTimeMs: int32({ ignorable: true }),
+    throttleTimeMs: int32("2+", { ignorable: true }),
     topics: array({
       topic: string(),
       partitions: array({
         errorCode: int16(),
         partition: int32(),
-        leaderEpoch: int32({ default: -1, ignorable: true }),
+        leaderEpoch: int32("1+", { default: -1, ignorable: true }),
         endOffset: int64({ default: -1 })
       })
     })

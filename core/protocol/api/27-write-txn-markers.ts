@@ -1,5 +1,5 @@
 /**
- * 27 WriteTxnMarkers, versions 1-2, flexible.
+ * 27 WriteTxnMarkers, versions 0-2, flexible from 1.
  *
  *   request  => [markers]
  *     markers => producer_id producer_epoch transaction_result [topics] coordinator_epoch transaction_version(2+)
@@ -17,7 +17,7 @@ import { api, array, bool, int16, int32, int64, int8, string } from "../schema.t
 export const WriteTxnMarkers = api({
   key: 27,
   name: "WriteTxnMarkers",
-  versions: "1-2",
+  versions: "0-2",
   flexible: "1+",
   request: {
     markers: array({

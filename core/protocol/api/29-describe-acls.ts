@@ -1,25 +1,25 @@
 /**
- * 29 DescribeAcls, versions 1-3, flexible from 2.
+ * 29 DescribeAcls, versions 0-3, flexible from 2.
  *
- *   request  => resource_type_filter resource_name_filter pattern_type_filter principal_filter host_filter operation
- *               permission_type                                                  names: null matches any
+ *   request  => resource_type_filter resource_name_filter pattern_type_filter(1+) principal_filter host_filter
+ *               operation permission_type                                        names: null matches any
  *   response => throttle_time_ms error_code error_message [resources]
- *     resources => resource_type resource_name pattern_type [acls]
+ *     resources => resource_type resource_name pattern_type(1+) [acls]
  *       acls => principal host operation permission_type
  *
- * Version 3 adds the resource type 7 (user), and no fields.
+ * Version 0 knows only literal patterns. Version 3 adds the resource type 7 (user), and no fields.
  */
 import { api, array, int16, int32, int8, string } from "../schema.ts"
 
 export const DescribeAcls = api({
   key: 29,
   name: "DescribeAcls",
-  versions: "1-3",
+  versions: "0-3",
   flexible: "2+",
   request: {
     resourceTypeFilter: int8(),
     resourceNameFilter: string({ nullable: true }),
-    patternTypeFilter: int8({ default: 3 }),
+    patternTypeFilter: int8("1+", { default: 3 }),
     principalFilter: string({ nullable: true }),
     hostFilter: string({ nullable: true }),
     operation: int8(),
@@ -32,7 +32,7 @@ export const DescribeAcls = api({
     resources: array({
       resourceType: int8(),
       resourceName: string(),
-      patternType: int8({ default: 3 }),
+      patternType: int8("1+", { default: 3 }),
       acls: array({
         principal: string(),
         host: string(),

@@ -1,8 +1,8 @@
 /**
- * 30 CreateAcls, versions 1-3, flexible from 2.
+ * 30 CreateAcls, versions 0-3, flexible from 2.
  *
  *   request  => [creations]
- *     creations => resource_type resource_name resource_pattern_type principal host operation permission_type
+ *     creations => resource_type resource_name resource_pattern_type(1+) principal host operation permission_type
  *   response => throttle_time_ms [results]                                       in the order of the request
  *     results => error_code error_message
  */
@@ -11,13 +11,13 @@ import { api, array, int16, int32, int8, string } from "../schema.ts"
 export const CreateAcls = api({
   key: 30,
   name: "CreateAcls",
-  versions: "1-3",
+  versions: "0-3",
   flexible: "2+",
   request: {
     creations: array({
       resourceType: int8(),
       resourceName: string(),
-      resourcePatternType: int8({ default: 3 }),
+      resourcePatternType: int8("1+", { default: 3 }),
       principal: string(),
       host: string(),
       operation: int8(),

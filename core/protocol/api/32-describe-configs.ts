@@ -1,11 +1,12 @@
 /**
- * 32 DescribeConfigs, versions 1-4, flexible from 4.
+ * 32 DescribeConfigs, versions 0-4, flexible from 4.
  *
- *   request  => [resources] include_synonyms include_documentation(3+)
+ *   request  => [resources] include_synonyms(1+) include_documentation(3+)
  *     resources => resource_type resource_name [configuration_keys]        null: all keys
  *   response => throttle_time_ms [results]
  *     results => error_code error_message resource_type resource_name [configs]
- *       configs  => name value read_only config_source is_sensitive [synonyms] config_type(3+) documentation(3+)
+ *       configs  => name value read_only is_default(0) config_source(1+) is_sensitive [synonyms](1+) config_type(3+)
+ *                   documentation(3+)
  *       synonyms => name value source
  *
  * Resource types: 2 topic, 4 broker, 8 broker logger, 16 client metrics, 32 group.
@@ -15,7 +16,7 @@ import { api, array, bool, int16, int32, int8, string } from "../schema.ts"
 export const DescribeConfigs = api({
   key: 32,
   name: "DescribeConfigs",
-  versions: "1-4",
+  versions: "0-4",
   flexible: "4+",
   request: {
     resources: array({
@@ -23,7 +24,7 @@ export const DescribeConfigs = api({
       resourceName: string(),
       configurationKeys: array({ nullable: true }, string())
     }),
-    includeSynonyms: bool({ default: false }),
+    includeSynonyms: bool("1+", { default: false }),
     includeDocumentation: bool("3+", { default: false })
   },
   response: {
@@ -37,9 +38,11 @@ export const DescribeConfigs = api({
         name: string(),
         value: string({ nullable: true }),
         readOnly: bool(),
-        configSource: int8({ default: -1, ignorable: true }),
+        isDefault: bool("0", { ignorable: true }),
+        configSource: int8("1+", { default: -1, ignorable: true }),
         isSensitive: bool(),
         synonyms: array(
+          "1+",
           { ignorable: true },
           {
             name: string(),

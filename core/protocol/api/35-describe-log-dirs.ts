@@ -1,5 +1,5 @@
 /**
- * 35 DescribeLogDirs, versions 1-5, flexible from 2.
+ * 35 DescribeLogDirs, versions 0-5, flexible from 2.
  *
  *   request  => [topics]                                                         null: all
  *     topics => topic [partitions]
@@ -13,7 +13,7 @@ import { api, array, bool, int16, int32, int64, string } from "../schema.ts"
 export const DescribeLogDirs = api({
   key: 35,
   name: "DescribeLogDirs",
-  versions: "1-5",
+  versions: "0-5",
   flexible: "2+",
   request: {
     topics: array(

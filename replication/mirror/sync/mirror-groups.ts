@@ -305,6 +305,7 @@ const commit = Effect.fnUntraced(function* (
         partitionIndex: partition,
         committedOffset: offset,
         committedLeaderEpoch: -1,
+        commitTimestamp: -1,
         committedMetadata: metadata
       }))
     }))

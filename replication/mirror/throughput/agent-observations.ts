@@ -11,6 +11,7 @@ const ForwardedConnection = Schema.Struct({
     host: Schema.String,
     region: Schema.String,
     library: Schema.String,
+    isLibraryGuessed: Schema.optional(Schema.Boolean),
     version: Schema.String
   }),
   producer: ConnectedProducer,

@@ -73,6 +73,7 @@ const forwardedProducersOf = (connections: ReadonlyArray<ForwardedConnection>): 
       load: sumOfLoads(same.map((each) => each.producer.load)),
       connected: {
         library: client.library,
+        isLibraryGuessed: client.isLibraryGuessed,
         sendsOneBatchPerRequest,
         brokerIds: producer.producerId >= 0 ? brokerIds : 1,
         connections: same.length,

@@ -2,6 +2,7 @@
  * The forecast of each producer's throughput after a promotion [pure]. It is the field `throughput` in the JSON of
  * `meridian mirror plan`, and of the dry runs of `promote` and `apply`. The field names are a public interface.
  */
+import { type Library } from "#core/model/client-libraries.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
 
 export interface ThroughputForecast {
@@ -30,13 +31,12 @@ export interface ProducerForecast extends Judgement {
   readonly meanBatchBytes: number
 }
 
-export interface ForwardedClient {
+export interface ForwardedClient extends Library {
   readonly clientId: string
   readonly principal: string
   readonly host: string
   readonly region: string
-  /** The library and its version are empty if they are unknown. */
-  readonly library: string
+  /** The version of the library. It is empty if it is unknown. */
   readonly version: string
 }
 

@@ -110,10 +110,9 @@ const forwardedConnectionOf = (
 ): ReadonlyArray<ForwardedConnection> => {
   const { clientId, principal, host, region, client, isOpen, producer } = connection
   if (!isOpen || producer === undefined) return []
-  const library = libraryOf(connection)
   return [
     {
-      client: { clientId, principal, host, region, library, version: client.version },
+      client: { clientId, principal, host, region, ...libraryOf(connection), version: client.version },
       producer,
       sendsOneBatchPerRequest: client.traits.has("sendsOneBatchPerRequest"),
       brokerIds: brokerIdsFor(client, settings)

@@ -17,6 +17,7 @@
  * Full batches reveal the batch size for both cases (core/telemetry/produce-load.ts). An idempotent producer of a known
  * library is assumed to have its default window, unless it is blocked on a smaller one.
  */
+import { type Library } from "#core/model/client-libraries.ts"
 import { bytesText, plural, roundRate } from "#core/model/text/formatting.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { type TimeRange } from "#core/produce/write-times.ts"
@@ -39,8 +40,7 @@ export interface ObservedProducer {
   readonly connected: Connected | undefined
 }
 
-export interface Connected {
-  readonly library: string
+export interface Connected extends Library {
   readonly sendsOneBatchPerRequest: boolean
   /** The number of broker ids that the producer gets when it is busy. */
   readonly brokerIds: number
@@ -85,7 +85,7 @@ export const judgeProducer = (producer: ObservedProducer, latencyOf: LatencyOf):
   const verdict = isObserved ? verdictOf(certain.best, possible.worst) : "unknown"
   const { cause, why } = verdict === "falls-behind" ? certain : possible
   const mayGetAliases = producer.isIdempotent && !load.isTransactional && connected?.brokerIds === 1
-  const advice = adviceOf(connected?.library ?? "", cause, mayGetAliases)
+  const advice = adviceOf(connected ?? { library: "" }, cause, mayGetAliases)
   const limit = isObserved ? { cause, why, advice } : TOO_NEW
   return {
     verdict,

@@ -316,7 +316,53 @@ const inGenerated: ReadonlyArray<Allowed> = [
   }
 ]
 
+/** These labels occur in the old versions too. The entries for the newer versions have the reasons. */
+const AS_IN_NEWER_VERSIONS = [
+  "CreateTopics v1 created: two replicas/",
+  "CreateTopics v1 created: assigned to an unknown broker/",
+  "DescribeConfigs v0 twice the same/results",
+  "DescribeLogDirs v0 of none/logDir",
+  "OffsetForLeaderEpoch v1 o-empty, epoch 1/topics/endOffset",
+  "OffsetForLeaderEpoch v1 o-empty, epoch -2/",
+  "Fetch v12 after an admin's abort/records/producerEpoch",
+  "ListOffsets v9 after a marker without an open transaction/topics/offset",
+  "WriteTxnMarkers v0 to commit/markers/errorCode 0 42"
+]
+
+const inOldVersions: ReadonlyArray<Allowed> = [
+  ...[...inBoth, ...inWritten, ...inTransactions].filter(({ where }) =>
+    AS_IN_NEWER_VERSIONS.some((label) => where.test(label))
+  ),
+  {
+    where: /^CreateTopics v7\/topics\/[^/]+\/configs$/,
+    reason: "Kafka 3.9 has three more topic configs. The replay against Kafka 4 compares this response"
+  },
+  {
+    where: /^DescribeConfigs v0 .*\/isDefault$/,
+    when: (their, our) => their === false && our === true,
+    reason: "Kafka 3.9 never sets the field, so a tool would take every default for an override"
+  },
+  {
+    where: /^DescribeConfigs v0 .*\/message\.timestamp\.after\.max\.ms\/value$/,
+    reason: "Kafka 4.0 has changed this default"
+  },
+  {
+    where: /^ListOffsets v0 o-\w+ at (\d|now - \d).*\/oldStyleOffsets$/,
+    when: (their, our) => String(their) === "" && String(our) !== "",
+    reason: "Kafka compares the time with that of its segment files, which are new. Meridian searches the records"
+  },
+  {
+    where: /^ListOffsets v0 a partition twice\//,
+    reason: "a repeated partition is refused as in later versions, because each search can read from a bucket"
+  },
+  {
+    where: /^OffsetFetch v0 of (what is absent\/topics\/r2\/partitions|no partition\/topics)$/,
+    reason: "the refusal lists the partitions as they were requested. Kafka omits repetitions and empty topics"
+  }
+]
+
 export const allowed = {
+  old: inOldVersions,
   written: [...inBoth, ...inWritten, ...inTransactions, ...inShareGroups],
   generated: [...inBoth, ...inGenerated]
 }

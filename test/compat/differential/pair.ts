@@ -2,6 +2,7 @@
 import { join } from "node:path"
 import { type KafkaCluster, startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { freePorts, startPlayground } from "../../system/harness.ts"
+import { type ReferenceBroker, versionOf } from "../old-versions.ts"
 
 export interface ReplayPair {
   readonly kafkaPort: number
@@ -24,6 +25,7 @@ const kafkaSettings = { ...settings, "transaction.abort.timed.out.transaction.cl
 
 export async function replayPair(
   dir: string,
+  reference: ReferenceBroker,
   running: { readonly kafkaPort?: number | undefined; readonly meridianPort?: number | undefined } = {}
 ): Promise<ReplayPair> {
   const ends: Array<() => Promise<void>> = []
@@ -39,7 +41,14 @@ export async function replayPair(
     return {
       kafkaPort:
         kafkaPort ??
-        portOf(await startKafka({ dir: join(dir, "kafka"), port: await freePorts(), properties: kafkaSettings })),
+        portOf(
+          await startKafka({
+            dir: join(dir, "kafka"),
+            port: await freePorts(),
+            version: versionOf(reference),
+            properties: kafkaSettings
+          })
+        ),
       meridianPort: meridianPort ?? portOf(await startPlayground(join(dir, "meridian"), { settings })),
       stop
     }

@@ -1,7 +1,6 @@
 /** Prepares a cluster for sequences: waits for its coordinators, and creates the two topics that all sequences read. */
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
-import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { DescribeTransactions } from "#core/protocol/api/65-describe-transactions.ts"
@@ -9,6 +8,7 @@ import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { until } from "../../support/until.ts"
+import { type ReferenceBroker } from "../old-versions.ts"
 import { type Cluster } from "./cluster.ts"
 import { hasWorked, Player } from "./player.ts"
 import { type Steps, shared } from "./step.ts"
@@ -23,9 +23,9 @@ const orderedTriesMax = 100
 /** Creates the marker topic, with which `Cluster.settle` detects that a broker has applied earlier changes. */
 export const makeMark = make(shared("mark"), 1, { "segment.ms": "1" })
 
-export async function prepare(cluster: Cluster): Promise<void> {
+export async function prepare(cluster: Cluster, reference: ReferenceBroker): Promise<void> {
   await Promise.all([coordinate(cluster), fillTopics(cluster)])
-  await coordinateShares(cluster)
+  if (reference === "Kafka 4") await coordinateShares(cluster)
 }
 
 /** Waits until share groups work. Kafka creates its internal topic for them at first use. This needs the marker topic. */
@@ -54,12 +54,6 @@ export async function coordinate(cluster: Cluster): Promise<void> {
   await wait("coordinates transactions", async () => {
     const { errorCode } = await cluster.request(FindCoordinator, 3, { key: "k", keyType: 1 })
     return errorCode !== errorCodes.COORDINATOR_NOT_AVAILABLE
-  })
-  // A new Meridian cluster needs a moment to reach the format level of transactions.
-  await wait("supports transactions", async () => {
-    const client = { clientSoftwareName: "replay", clientSoftwareVersion: "1" }
-    const { finalizedFeatures } = await cluster.request(ApiVersions, 4, client)
-    return finalizedFeatures.some(({ name, maxVersionLevel }) => name === "transaction.version" && maxVersionLevel >= 2)
   })
   await wait("has loaded its transactions", async () => {
     const transactionalIds = Array.from({ length: idsTried }, (_, index) => `${cluster.prefix}early-${index}`)

@@ -6,6 +6,8 @@
  * choices at random (such as a group's leader). One of Kafka's outcomes must match Meridian's. Sequences that always
  * differ in the same field count as one failure, which is shrunk to the steps that reproduce it.
  */
+import { strict as assert } from "node:assert"
+import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { type Allowed, allowed } from "./allowed.ts"
 import { Cluster } from "./cluster.ts"
@@ -14,13 +16,13 @@ import { sequenceOf } from "./generated/sequences.ts"
 import { type Asked, Player, UNANSWERED, sleep } from "./player.ts"
 import { prepare } from "./prepare.ts"
 import { type Sequence, type Step, type Steps, describe } from "./step.ts"
-import { written, writtenConcurrent } from "./written/sequences.ts"
+import { written, writtenConcurrent, writtenForOldVersions } from "./written/sequences.ts"
 
 export interface ReplayOptions {
   readonly kafkaPort: number
   readonly meridianPort: number
-  /** Either the written sequences, or `count` generated sequences starting at number `first`. */
-  readonly input: "written" | { readonly first: number; readonly count: number }
+  /** The written sequences for Kafka 4 or for Kafka 3.9, or `count` generated sequences starting at number `first`. */
+  readonly input: "written" | "old" | { readonly first: number; readonly count: number }
   /** Selects written sequences by their names. */
   readonly only?: RegExp | undefined
   /** The number of generated sequences that run at the same time. */
@@ -67,11 +69,12 @@ export async function replay(options: ReplayOptions): Promise<Replayed> {
     Cluster.open({ ...common, name: "Meridian", port: options.meridianPort })
   ])
   const [kafka, meridian] = clusters
-  const count = options.input === "written" ? writtenConcurrency : options.concurrency
+  const count = typeof options.input === "string" ? writtenConcurrency : options.concurrency
   const pairs = Array.from({ length: count }, (): PlayerPair => [new Player(kafka), new Player(meridian)])
   try {
-    await Promise.all(clusters.map(prepare))
+    await Promise.all(clusters.map((cluster) => prepare(cluster, options.input === "old" ? "Kafka 3.9" : "Kafka 4")))
     const { apiKeys } = await meridian.request(ApiVersions, 0, {})
+    if (options.input === "old") checkOldestVersions((await kafka.request(ApiVersions, 0, {})).apiKeys, apiKeys)
     return await new Run(options, apiKeys).all(pairs, nowMs)
   } finally {
     for (const each of [...pairs.flat(), ...clusters]) each.close()
@@ -82,6 +85,18 @@ interface Served {
   readonly apiKey: number
   readonly minVersion: number
   readonly maxVersion: number
+}
+
+/** Of the APIs that both advertise, only Fetch may lack old versions, which need the old record formats. */
+function checkOldestVersions(theirs: ReadonlyArray<Served>, ours: ReadonlyArray<Served>): void {
+  const lacking = ours.filter((our) =>
+    theirs.some((each) => each.apiKey === our.apiKey && each.minVersion < our.minVersion)
+  )
+  assert.deepEqual(
+    lacking.map(({ apiKey }) => apiKey),
+    [Fetch.key],
+    "the keys of the APIs that lack old versions"
+  )
 }
 
 type PlayerPair = readonly [kafka: Player, meridian: Player]
@@ -104,15 +119,18 @@ class Run {
 
   constructor(options: ReplayOptions, served: ReadonlyArray<Served>) {
     this.#options = options
-    this.#isWritten = options.input === "written"
-    this.#allowed = allowed[this.#isWritten ? "written" : "generated"]
+    this.#isWritten = typeof options.input === "string"
+    this.#allowed = allowed[typeof options.input === "string" ? options.input : "generated"]
     this.#served = served
   }
 
   async all(pairs: ReadonlyArray<PlayerPair>, nowMs: number): Promise<Replayed> {
     const { input, only, say } = this.#options
     const selected = (all: ReadonlyArray<Sequence>) => all.filter(({ name }) => only?.test(name) !== false).values()
-    const sequences = input === "written" ? selected(writtenConcurrent(nowMs)) : generated(input.first, input.count)
+    const sequences =
+      typeof input === "string"
+        ? selected(input === "old" ? writtenForOldVersions(nowMs) : writtenConcurrent(nowMs))
+        : generated(input.first, input.count)
     const startedAtMs = performance.now()
     let done = 0
     const work = async (players: PlayerPair, sequences: Iterator<Sequence>): Promise<void> => {

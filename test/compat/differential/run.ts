@@ -2,7 +2,8 @@
  * Sends requests to Apache Kafka and to Meridian, and compares every response: `npm run test:replay -- [OPTIONS]`.
  *
  *   --written     play the written sequences instead of generated ones
- *   --only REGEX  with --written, play only the sequences whose names match
+ *   --old         play the written sequences of the versions that Kafka 4.0 has removed, against Kafka 3.9
+ *   --only REGEX  with --written or --old, play only the sequences whose names match
  *   --count N     the number of generated sequences (20000)
  *   --first N     the number of the first sequence; `--first N --count 1` repeats sequence N
  *   --jobs N      the number of sequences that run at the same time (64)
@@ -30,6 +31,7 @@ async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       written: { type: "boolean", default: false },
+      old: { type: "boolean", default: false },
       only: { type: "string" },
       count: { type: "string", default: String(countDefault) },
       first: { type: "string", default: "1" },
@@ -44,12 +46,15 @@ async function main(): Promise<number> {
     return value
   }) as [number, number, number]
   const dir = mkdtempSync(join(tmpdir(), "meridian-replay-"))
-  const pair = await replayPair(dir, { kafkaPort: portOf(values.kafka), meridianPort: portOf(values.meridian) })
+  const pair = await replayPair(dir, values.old ? "Kafka 3.9" : "Kafka 4", {
+    kafkaPort: portOf(values.kafka),
+    meridianPort: portOf(values.meridian)
+  })
   try {
-    const input = values.written ? "written" : { first, count }
+    const input = values.old ? "old" : values.written ? "written" : { first, count }
     const only = values.only === undefined ? undefined : new RegExp(values.only)
     const replayed = await replay({ ...pair, input, only, concurrency: jobs, say: (line) => console.log(line) })
-    const isWhole = values.written ? only === undefined : count >= countDefault
+    const isWhole = typeof input === "string" ? only === undefined : count >= countDefault
     const unused = isWhole ? replayed.unused : []
     for (const line of reportOf({ ...replayed, unused })) console.log(line)
     return replayed.failures.length + replayed.notServed.length + unused.length === 0 ? 0 : 1

@@ -10,6 +10,7 @@
 import { assert } from "#core/model/assert.ts"
 import { type Api, type Fields, type ResponseOf, isIn } from "#core/protocol/schema.ts"
 import { type KafkaClient } from "../../integration/kafka-client.ts"
+import { oldestInKafka4 } from "../old-versions.ts"
 import { type Random } from "./generated/random.ts"
 
 /** Opens a connection as some principal. */
@@ -87,13 +88,14 @@ export const brokerName: Reference = { $: "brokerName" }
 export const isReference = (value: unknown): value is Reference =>
   typeof value === "object" && value !== null && Object.hasOwn(value, "$")
 
-/** Returns a step with a random version of the API. */
+/** Returns a step with a random version of the API that Kafka 4 serves. */
 export const step = (random: Random, api: Api, body: Body, mayWait?: true): Step => {
-  const version = random.between(api.versionMin, api.versionMax)
+  const version = random.between(oldestInKafka4(api), api.versionMax)
   return mayWait === true ? { api, version, body, mayWait } : { api, version, body }
 }
 
-export const versionsOf = (api: Api, first = api.versionMin): ReadonlyArray<number> =>
+/** Returns the versions that Kafka 4 serves. */
+export const versionsOf = (api: Api, first = oldestInKafka4(api)): ReadonlyArray<number> =>
   Array.from({ length: api.versionMax - first + 1 }, (_, index) => first + index)
 
 /** Request bodies by title. `false` marks a request that the version cannot express. */

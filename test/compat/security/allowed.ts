@@ -11,6 +11,8 @@ export const allowed: ReadonlyArray<Allowed> = [
     where: /\/errorMessage$/,
     when: (their, our) => {
       const operation = /^User:\w+ needs the operation (\w+) on the cluster$/.exec(String(our))?.[1]
+      // Kafka 3.9 does not name the operation.
+      if (their === "Request … is not authorized.") return operation !== undefined
       return their === `Request … needs ${operation?.toUpperCase()} permission.`
     },
     reason: "Kafka's message is a dump of the request; ours names the principal"
@@ -39,6 +41,25 @@ export const allowed: ReadonlyArray<Allowed> = [
     where: /^DescribeQuorum, .* \| Describe Cluster /,
     when: (_, our) => our === errorCodes.UNSUPPORTED_VERSION,
     reason: "there is no quorum of controllers"
+  },
+  {
+    where: /^Offset(Commit|Fetch), .* \| v0\/.*\/errorCode$/,
+    when: (_, our) => our === errorCodes.UNSUPPORTED_VERSION,
+    reason: "offsets in ZooKeeper are refused for every caller. Kafka first checks some permissions"
+  },
+  {
+    where: /^DescribeConfigs, of a group in old versions .*\/errorCode$/,
+    when: (_, our) => our === errorCodes.GROUP_AUTHORIZATION_FAILED,
+    reason: "Kafka 3.9 has no group configs. Meridian checks the permission, as in later versions"
+  },
+  {
+    where: /^DescribeConfigs, of a group in old versions \| DescribeConfigs Group \| v0\/~own\//,
+    reason: "Kafka 3.9 has no group configs. Meridian describes them to a caller with the permission"
+  },
+  {
+    where: /^Metadata, .* \| v[78]\/.*\/leaderEpoch$/,
+    when: (their, our) => their === 0 && our === -1,
+    reason: "a client with these versions may be an old Java client, whose epoch alternates between -1 and 0"
   },
   ...inAllShareResponses,
   {

@@ -12,6 +12,7 @@ import { Cluster } from "../differential/cluster.ts"
 import { Player } from "../differential/player.ts"
 import { coordinate, coordinateShares, makeMark } from "../differential/prepare.ts"
 import { type Connect, type Step, type Steps, versionsOf } from "../differential/step.ts"
+import { newestInKafka3, oldVersionsOf, REFERENCE_BROKERS, type ReferenceBroker } from "../old-versions.ts"
 import { clusterRows } from "./cluster-rows.ts"
 import { groupRows } from "./group-rows.ts"
 import { playLogins } from "./logins.ts"
@@ -24,6 +25,14 @@ import { topicRows } from "./topic-rows.ts"
 import { transactionRows } from "./transaction-rows.ts"
 
 export const rows: ReadonlyArray<Row> = [...topicRows, ...groupRows, ...clusterRows, ...transactionRows, ...shareRows]
+
+/** The rows that apply to versions which Kafka 4.0 has removed, restricted to those versions. */
+const oldRows = rows.flatMap((row): ReadonlyArray<Row> => {
+  const old = oldVersionsOf(row.api).filter((version) => version >= (row.versions?.[0] ?? 0))
+  return old.length === 0 ? [] : [{ ...row, what: `${row.what} in old versions`, versions: [old[0]!, old.at(-1)!] }]
+})
+
+const ROWS: Readonly<Record<ReferenceBroker, ReadonlyArray<Row>>> = { "Kafka 4": rows, "Kafka 3.9": oldRows }
 
 interface Caller {
   readonly name: string
@@ -44,8 +53,8 @@ const PREFIX = "matrix-"
 const concurrency = 32
 const aclsPerRequest = 1_000
 
-/** The cluster must be new. */
-export async function playMatrix(broker: SecuredBroker): Promise<Answers> {
+/** Plays the versions that these references have. The cluster must be new. */
+export async function playMatrix(broker: SecuredBroker, references = REFERENCE_BROKERS): Promise<Answers> {
   const connect = () => connectAsAdmin(broker)
   const cluster = await Cluster.open({
     name: broker.name,
@@ -55,12 +64,15 @@ export async function playMatrix(broker: SecuredBroker): Promise<Answers> {
     nowMs: Date.now()
   })
   const players = Array.from({ length: concurrency }, () => new Player(cluster))
-  const cells = rows
+  const hasNewRows = references.includes("Kafka 4")
+  // The name of a cell must not depend on which others are played.
+  const cells = [...rows, ...oldRows]
     .flatMap((row) => callersOf(row).map((caller) => ({ row, caller })))
     .map((cell, index) => ({ ...cell, name: `cell${index}` }))
+    .filter(({ row }) => references.some((reference) => ROWS[reference].includes(row)))
   try {
     await Promise.all([coordinate(cluster), play(players[0]!, "set-up", [makeMark, ...usersAndAcls(cells)])])
-    await coordinateShares(cluster)
+    if (hasNewRows) await coordinateShares(cluster)
     const played: Answers[] = []
     const queue = cells.entries()
     const work = async (player: Player): Promise<void> => {
@@ -68,11 +80,14 @@ export async function playMatrix(broker: SecuredBroker): Promise<Answers> {
         const by: Connect = () => cell.caller.connect(broker, cell.name)
         const steps = stepsOf(cell, by)
         const given = [...(cell.row.given ?? []), ...(cell.row.before ?? []).map((step) => ({ ...step, by }))]
-        const answers = await play(player, cell.name, [...given, ...steps])
+        const prepared = rows.includes(cell.row)
+          ? given
+          : given.map((step) => ({ ...step, version: Math.min(step.version, newestInKafka3(step.api)) }))
+        const answers = await play(player, cell.name, [...prepared, ...steps])
         played[index] = new Map(steps.map(({ what }, at) => [what, answers[given.length + at]]))
       }
     }
-    const [logins] = await Promise.all([playLogins(broker), ...players.map(work)])
+    const [logins] = await Promise.all([hasNewRows ? playLogins(broker) : new Map(), ...players.map(work)])
     return new Map([logins, ...played].flatMap((answers) => [...answers]))
   } finally {
     for (const each of [...players, cluster]) each.close()

@@ -2,13 +2,28 @@
  * One Apache Kafka node with TLS, all SASL mechanisms and the StandardAuthorizer. Its internal connections use mutual
  * TLS.
  */
+import { join } from "node:path"
 import { type KafkaCluster, type KafkaOptions, startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { freePorts } from "../../system/harness.ts"
+import { REFERENCE_BROKERS, versionOf } from "../old-versions.ts"
 import { type Credentials, PASSWORD } from "./credentials.ts"
+import { playMatrix } from "./matrix.ts"
+import { type Answers, MATRIX_SETTINGS } from "./recording.ts"
 import { type SecuredBroker } from "./secured-broker.ts"
 
 const MODULES = "org.apache.kafka.common.security"
 const SASL = "listener.name.sasl_ssl"
+
+/** Plays each version of the matrix on its reference broker. */
+export async function playMatrixOnKafka(credentials: Credentials, dir: string): Promise<Answers> {
+  const played: Answers[] = []
+  for (const [index, reference] of REFERENCE_BROKERS.entries()) {
+    const options = { dir: join(dir, `kafka-${index}`), version: versionOf(reference), properties: MATRIX_SETTINGS }
+    const kafka = await startSecuredKafka(credentials, options)
+    played.push(await playMatrix(kafka, [reference]).finally(kafka.stop))
+  }
+  return new Map(played.flatMap((answers) => [...answers]))
+}
 
 export async function startSecuredKafka(
   credentials: Credentials,

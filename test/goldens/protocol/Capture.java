@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Map;
 import java.util.Random;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.compress.Compression;
@@ -44,19 +45,28 @@ public class Capture {
     /** Beyond this a double rounds; whole int64s stand in the mode "extreme" only. */
     static final long EXACT = 1L << 53;
 
+    /** By API key, the last version that Kafka 4.0 has removed. Those of Produce and Fetch are not served. */
+    static final Map<Integer, Integer> REMOVED = Map.ofEntries(
+        Map.entry(2, 0), Map.entry(8, 1), Map.entry(9, 0), Map.entry(19, 1), Map.entry(20, 0), Map.entry(23, 1),
+        Map.entry(27, 0), Map.entry(29, 0), Map.entry(30, 0), Map.entry(31, 0), Map.entry(32, 0), Map.entry(35, 0));
+
     public static void main(String[] args) throws Exception {
+        boolean isOld = AppInfoParser.getVersion().startsWith("3.");
         for (int key : KEYS) {
+            if (isOld && !REMOVED.containsKey(key)) continue;
             ApiKeys api = ApiKeys.forId(key);
+            int last = isOld ? REMOVED.get(key) : api.messageType.highestSupportedVersion(true);
             List<String> cases = new ArrayList<>();
-            for (short v = api.messageType.lowestSupportedVersion(); v <= api.messageType.highestSupportedVersion(true); v++) {
+            for (short v = api.messageType.lowestSupportedVersion(); v <= last; v++) {
                 for (String mode : MODES) {
                     cases.add(capture(api, v, "request", mode));
                     cases.add(capture(api, v, "response", mode));
                 }
             }
-            String file = String.format("%02d-%s.json", key, kebab(api.name));
+            String file = String.format("%02d-%s%s.json", key, kebab(api.name), isOld ? "-old" : "");
             write(Path.of(args[0], file), String.format("\"api\":\"%s\",\"key\":%d", api.messageType.name, key), cases);
         }
+        if (isOld) return;
         for (String name : EMBEDDED) {
             List<String> cases = new ArrayList<>();
             for (short v = 0; v <= 3; v++) {

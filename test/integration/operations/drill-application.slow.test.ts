@@ -103,7 +103,10 @@ it("tells an application that fails over from one that does not, and affects no 
 
   const failed = await drill("stuck", "--for", "10s", "--allow")
   assert.strictEqual(failed.exitCode, 1)
-  assert.match(failed.stdout, /^stuck .* produce +did not move[^]*kafkajs: set a socketFactory[^]*bootstrap.servers/m)
+  assert.match(
+    failed.stdout,
+    /^stuck .* produce +did not move[^]*kafkajs \(guessed\): set a socketFactory[^]*bootstrap.servers/m
+  )
   await stuck.continues()
 
   // The lease ends a drill whose command is killed. Until then, the region serves the others, and no second drill starts.

@@ -12,12 +12,15 @@ import { join } from "node:path"
 import { until } from "../../support/until.ts"
 import { type Finished, type Host, type Running, start, stop } from "../child-process.ts"
 import { type Compiled, installKafka, javaArguments, runJava } from "./installation.ts"
+import { installOldKafka, listens } from "./old-kafka.ts"
 
 export interface KafkaOptions {
   /** Data, logs and configuration of the cluster. */
   readonly dir: string
   /** The nodes serve clients on `port`, `port + 1` and so on. The controllers use the ports after those. */
   readonly port: number
+  /** The default is the version in pom.xml. */
+  readonly version?: "3.9.1" | undefined
   readonly nodes?: number
   /** The host of each node. The default is loopback. */
   readonly hosts?: readonly Host[]
@@ -94,14 +97,14 @@ export function toolClass(name: string): string {
 /** Starts a cluster, and returns when every node has logged that it has started. */
 export async function startKafka(options: KafkaOptions): Promise<KafkaCluster> {
   const nodes = options.nodes ?? 1
-  const jars = await installKafka()
+  const jars = options.version === undefined ? await installKafka() : await installOldKafka(options.version)
   mkdirSync(options.dir, { recursive: true })
   for (let node = 0; node < nodes; node++) writeFileSync(propertiesFile(options.dir, node), properties(options, node))
   if (!existsSync(join(options.dir, "node-0", "meta.properties"))) await format(options, jars)
   const running: Running[] = []
   try {
     for (let node = 0; node < nodes; node++) running.push(await launch(options, jars, node))
-    for (let node = 0; node < nodes; node++) await ready(options.dir, node, running)
+    for (let node = 0; node < nodes; node++) await ready(options, node, running)
   } catch (error) {
     await Promise.all(running.map(stop))
     throw error
@@ -115,7 +118,7 @@ export async function startKafka(options: KafkaOptions): Promise<KafkaCluster> {
     startAgain: async (node) => {
       await running[node]?.exited
       running[node] = await launch(options, jars, node)
-      await ready(options.dir, node, running)
+      await ready(options, node, running)
     },
     stop: async () => {
       await Promise.all(running.map(stop))
@@ -135,9 +138,11 @@ async function launch(options: KafkaOptions, jars: string, node: number): Promis
   return start("java", args, { logFile: logFile(options.dir, node), ...(host && { network: host.network }) })
 }
 
-async function ready(dir: string, node: number, running: readonly Running[]): Promise<void> {
-  const log = logFile(dir, node)
-  await until(`node ${node} of Apache Kafka starts (see ${log})`, startDeadlineMs, () => {
+async function ready(options: KafkaOptions, node: number, running: readonly Running[]): Promise<void> {
+  const log = logFile(options.dir, node)
+  await until(`node ${node} of Apache Kafka starts (see ${log})`, startDeadlineMs, async () => {
+    // The jars of an old version include no logger. Such a broker opens its port as the last step of its startup.
+    if (options.version !== undefined && (await listens(options.port + node))) return true
     if (readFileSync(log, "utf8").includes("Kafka Server started")) return true
     if (running[node]?.isRunning() === true) return false
     throw new Error(`node ${node} of Apache Kafka ended:\n${readFileSync(log, "utf8").slice(-2_000)}`)

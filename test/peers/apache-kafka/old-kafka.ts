@@ -85,7 +85,7 @@ function write(file: string, settings: Readonly<Record<string, string | number |
   writeFileSync(file, lines.join(""))
 }
 
-function listens(port: number): Promise<boolean> {
+export function listens(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: "127.0.0.1", port })
     socket.once("connect", () => {

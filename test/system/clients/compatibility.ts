@@ -38,6 +38,16 @@ export const differential: SystemTest = {
   }
 }
 
+export const oldVersionsReplay: SystemTest = {
+  name: "differential replay: old request versions, answered as by Apache Kafka 3.9",
+  needs: ["kafka", "meridian"],
+  deadlineMs: 400_000,
+  run: async (context) => {
+    const { unused } = await compare(context, "old")
+    assert.deepEqual(unused, [], "allowed differences that are no longer met")
+  }
+}
+
 export const generatedReplay: SystemTest = {
   name: "differential replay: generated sequences of requests, answered as by Apache Kafka",
   needs: ["kafka", "meridian"],
@@ -48,7 +58,7 @@ export const generatedReplay: SystemTest = {
 }
 
 async function compare({ dir, say, onEnd }: Context, input: ReplayOptions["input"]): Promise<Replayed> {
-  const pair = await replayPair(dir)
+  const pair = await replayPair(dir, input === "old" ? "Kafka 3.9" : "Kafka 4")
   onEnd(pair.stop)
   const replayed = await replay({ ...pair, input, concurrency: 64, say })
   const { failures, notServed, requests, sequences, perMinute } = replayed

@@ -29,6 +29,7 @@ import {
 } from "#core/protocol/schema.ts"
 import { decodedForm, messagesOf, randomMessage } from "../../unit/protocol/random-message.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
+import { oldestInKafka4 } from "../../compat/old-versions.ts"
 import { seededRandom } from "../../support/seeded-random.ts"
 
 interface UpstreamField {
@@ -162,11 +163,14 @@ const compareApi = (ours: Api, messages: Messages): Array<string> => {
   const theirs = tableOf(ours.key, messages)
   const differences: Array<string> = []
   const compare = compareInto(differences)
-  for (const property of ["name", "versionMin", "versionMax", "versionLatest"] as const) {
+  // The goldens of Kafka 3.9 cover the older versions.
+  const versions = { min: oldestInKafka4(ours), max: ours.versionLatest }
+  compare(`${ours.name} versionMin`, versions.min, theirs.versionMin)
+  for (const property of ["name", "versionMax", "versionLatest"] as const) {
     compare(`${ours.name} ${property}`, ours[property], theirs[property])
   }
   for (const [direction, message] of messagesOf(ours)) {
-    compareMessage(`${ours.name}.${direction}`, message, theirs[direction], compare)
+    compareMessage(`${ours.name}.${direction}`, { ...message, versions }, theirs[direction], compare)
   }
   return differences
 }
@@ -202,7 +206,7 @@ const compareFields = (path: string, ours: Fields, theirs: Fields, within: Versi
   const reachable = Object.entries(theirs).filter(([, field]) => cut(field.versions, within) !== undefined)
   compare(
     `${path}: fields`,
-    Object.keys(ours),
+    Object.keys(ours).filter((name) => cut(ours[name]!.versions, within) !== undefined),
     reachable.map(([name]) => name)
   )
   for (const [name, field] of reachable) {

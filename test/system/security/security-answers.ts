@@ -6,7 +6,7 @@ import { Credentials, PASSWORD } from "../../compat/security/credentials.ts"
 import { playMatrix } from "../../compat/security/matrix.ts"
 import { MATRIX_SETTINGS, mismatches, readRecording } from "../../compat/security/recording.ts"
 import { addressOf, createUser } from "../../compat/security/secured-broker.ts"
-import { startSecuredKafka } from "../../compat/security/secured-kafka.ts"
+import { playMatrixOnKafka, startSecuredKafka } from "../../compat/security/secured-kafka.ts"
 import { startSecuredPlayground } from "../../compat/security/secured-playground.ts"
 import { ToolShell } from "../../peers/apache-kafka/tool-shell.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
@@ -17,8 +17,9 @@ export const securityMatrix: SystemTest = {
   needs: ["kafka", "meridian"],
   deadlineMs: 600_000,
   run: async (context) => {
-    const { kafka, agents } = await startBoth(context)
-    const [theirs, ours] = await Promise.all([playMatrix(kafka), playMatrix(agents[1]!)])
+    const credentials = new Credentials(context.dir)
+    const agents = await startMeridian(context, credentials)
+    const [theirs, ours] = await Promise.all([playMatrixOnKafka(credentials, context.dir), playMatrix(agents[1]!)])
     context.say(`${theirs.size} answers compared; ${allowed.length} kinds of differences are allowed`)
     assert.deepEqual(mismatches(theirs, ours, allowed), [])
     const outdated = mismatches(theirs, readRecording(), [])
@@ -113,7 +114,10 @@ export const securityTools: SystemTest = {
   deadlineMs: 600_000,
   run: async (context) => {
     const { dir, say, onEnd } = context
-    const { credentials, kafka, agents } = await startBoth(context)
+    const credentials = new Credentials(dir)
+    const kafka = await startSecuredKafka(credentials, { dir: join(dir, "kafka"), properties: MATRIX_SETTINGS })
+    onEnd(kafka.stop)
+    const agents = await startMeridian(context, credentials)
     for (const broker of [kafka, agents[0]!]) await createUser(broker, "admin")
     for (const user of ["admin", "alice"]) credentials.clientProperties(user, { user, password: PASSWORD })
     credentials.clientProperties("mistaken", { user: "alice", password: "wrong" })
@@ -131,13 +135,10 @@ export const securityTools: SystemTest = {
   }
 }
 
-async function startBoth({ dir, onEnd }: Context) {
-  const credentials = new Credentials(dir)
-  const kafka = await startSecuredKafka(credentials, { dir: join(dir, "kafka"), properties: MATRIX_SETTINGS })
-  onEnd(kafka.stop)
+async function startMeridian({ dir, onEnd }: Context, credentials: Credentials) {
   const { agents, stop } = await startSecuredPlayground(credentials, join(dir, "meridian"), {
     settings: MATRIX_SETTINGS
   })
   onEnd(stop)
-  return { credentials, kafka, agents }
+  return agents
 }

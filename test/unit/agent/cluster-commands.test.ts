@@ -50,6 +50,7 @@ const ask = Effect.fnUntraced(function* (command: string, args: string, findHand
     metrics,
     clock,
     findHandler,
+    clients: { noteOpening: () => {} },
     drill: { intercept: (_api, handle) => handle },
     archive: { forChanges: Effect.void },
     lastOutageMs: () => -Infinity

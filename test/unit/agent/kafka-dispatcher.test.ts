@@ -6,6 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import { type ResponseFrame, type ConnectionInfo, type Hangup, type RequestHandles } from "#core/server/request.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
+import { ClientTable } from "#core/agent/client-table.ts"
 import { advertisedVersions, makeKafkaDispatcher, servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
@@ -19,7 +20,7 @@ import { ConnectionHistory } from "#core/server/connection-history.ts"
 import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { readGoldens } from "../protocol/golden-messages.ts"
 
-const CONNECTION: ConnectionInfo = { peer: "test", listener: "test" }
+const CONNECTION: ConnectionInfo = { peer: "test:1", listener: "test", principal: "User:test", tls: undefined }
 const HANDLES = { history: new ConnectionHistory({ seq: 0, atMs: 0 }) } as RequestHandles
 const ACL_APIS: ReadonlySet<Api> = new Set([DescribeAcls, CreateAcls, DeleteAcls])
 
@@ -27,7 +28,7 @@ const makeWorld = Effect.gen(function* () {
   const metrics = yield* Metrics
   const clock = yield* Clock.Clock
   const dispatcher = makeKafkaDispatcher({
-    clients: { rowOf: () => undefined },
+    clients: new ClientTable(() => "home"),
     drill: { intercept: (_api, handle) => handle },
     archive: { forChanges: Effect.void },
     metrics,

@@ -6,7 +6,7 @@ import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { makeCluster } from "#core/client/cluster.ts"
 import { listGroups, fetchGroupOffsets } from "#core/client/admin/groups.ts"
-import { OldDescribeConfigs, topicConfigs } from "#core/client/admin/topic-configs.ts"
+import { topicConfigs } from "#core/client/admin/topic-configs.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
@@ -56,7 +56,7 @@ describe.each([
   it.effect("tells which settings were made for a topic", () =>
     Effect.gen(function* () {
       const isOld = age === "of Kafka 0.11"
-      const server = new ScriptedServer(isOld ? [OldDescribeConfigs] : [])
+      const server = new ScriptedServer()
       const cluster = yield* begin(server, apiKeys)
       const asked = yield* Effect.forkScoped(topicConfigs(cluster, ["orders", "secret"], 5_000), {
         startImmediately: true
@@ -74,7 +74,7 @@ describe.each([
           { ...own, isDefault: false },
           { ...other, isDefault: true }
         ]
-        server.answer(OldDescribeConfigs, { results: [{ ...results[0], configs }, results[1]] })
+        server.answer(DescribeConfigs, { results: [{ ...results[0], configs }, results[1]] })
       } else {
         const configs = [
           { ...own, configSource: 1 },

@@ -83,7 +83,7 @@ export const makeFetchAgent = (partitions: number, slots = 10) => {
     },
     refusals: new RefusalLog({ monotonicTimeNanosUnsafe: () => 0n } as Clock.Clock),
     traffic: new TopicTraffic(1, () => true),
-    clients: { rowOf: () => undefined },
+    clients: { rowOf: () => undefined, noteOpening: () => {} },
     drill: { intercept: (_api, handle) => handle },
     metrics: { counters: {}, record: { fetchLatencyMs: () => {}, produceLatencyMs: () => {} } },
     clock: { monotonicTimeNanosUnsafe: () => 0n },

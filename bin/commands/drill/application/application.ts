@@ -12,6 +12,7 @@ import { durationText } from "#core/model/text/formatting.ts"
 import { type Survey } from "#core/peer/peer-commands.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Send } from "#core/server/cluster-commands.ts"
+import { libraryText } from "#reports/clients/client-list.ts"
 import { ClientsCommand } from "#reports/clients/client-requests.ts"
 import { type CommandFailed, failed, invalid } from "../../../process/command-failed.ts"
 import { clientsText } from "../../clients/clients.ts"
@@ -151,7 +152,7 @@ export const verdictText = ({ verdict, pauseMs, advice, clients }: Verdict): str
       [
         each.clientId || "(no client id)",
         each.host,
-        each.library || "unknown",
+        libraryText(each),
         each.activity,
         each.result === "moved" ? `moved to ${each.movedTo}` : each.result,
         secondsText(each.pauseMs),

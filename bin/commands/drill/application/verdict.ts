@@ -5,14 +5,15 @@
  */
 import { type DrillPart } from "#core/agent/drill/application-drill.ts"
 import { type Activity, type Observation } from "#core/agent/drill/observations.ts"
+import { type Library } from "#core/model/client-libraries.ts"
 import { type Survey } from "#core/peer/peer-commands.ts"
+import { libraryText } from "#reports/clients/client-list.ts"
 import { FAILOVER_SETTINGS } from "#reports/clients/failover-settings.ts"
 import { drillLimits } from "../limits.ts"
 
-export interface ClientOutcome {
+export interface ClientOutcome extends Library {
   readonly clientId: string
   readonly host: string
-  readonly library: string
   readonly activity: Activity
   /** A `stalled` activity has moved, and then stopped. An activity that was `not observed` may have had nothing to send. */
   readonly result: "moved" | "stalled" | "did not move" | "not observed"
@@ -92,10 +93,12 @@ const outcomesOf = (rows: ReadonlyArray<Observation>, elapsedMs: number): Readon
   )
   if (used.size > 1) used.delete("connect")
   const waits = rows.flatMap(({ waitedMs }) => waitedMs ?? [])
+  const { library = "", isLibraryGuessed = false } = rows.find((row) => row.library !== "") ?? {}
   const client = {
     clientId: rows[0]!.clientId,
     host: rows[0]!.host,
-    library: rows.find(({ library }) => library !== "")?.library ?? "",
+    library,
+    isLibraryGuessed,
     waitedMs: waits.length === 0 ? null : Math.max(...waits),
     hasReachedOtherRegion: rows.some(({ firstServedAtMs }) => firstServedAtMs !== undefined)
   }
@@ -132,11 +135,12 @@ const resultOf = (
   return { result: isSteady && silentMs >= EXPECTED_MS ? "stalled" : "moved", movedTo: first.region, pauseMs }
 }
 
-const adviceFor = ({ result, pauseMs, library, hasReachedOtherRegion }: ClientOutcome): ReadonlyArray<string> => {
+const adviceFor = (outcome: ClientOutcome): ReadonlyArray<string> => {
+  const { result, pauseMs, library, hasReachedOtherRegion } = outcome
   if (result === "not observed") return ["repeat the drill with a longer --for, or while the application is busy"]
   if (result === "moved" && pauseMs! <= EXPECTED_MS) return []
   const settings = FAILOVER_SETTINGS.get(library) ?? "a request timeout of 3 s and a connection timeout of 1 s"
-  const timeouts = `${library || "unknown library"}: set ${settings} (docs/clients.md, "Set timeouts for failover")`
+  const timeouts = `${library === "" ? "unknown library" : libraryText(outcome)}: set ${settings} (docs/clients.md, "Set timeouts for failover")`
   return hasReachedOtherRegion ? [timeouts] : [timeouts, BOOTSTRAP_ADVICE]
 }
 

@@ -1,12 +1,15 @@
 /** The applications that use the cluster, and what their owners should change [pure]. */
 import { plural } from "#core/model/text/formatting.ts"
 import {
+  bugText,
   type ClientGroup,
   type ClientList,
   findingsText,
   inlineWritersOf,
   libraryText,
   needsAttention,
+  REFUSAL_ADVICE,
+  refusalsText,
   UNKNOWN_ZONE_ADVICE
 } from "#reports/clients/client-list.ts"
 import { type Column, NONE, READ, WRITTEN } from "../../cell.ts"
@@ -61,13 +64,14 @@ const inlineLines = (rows: ReadonlyArray<ClientStatus>): ReadonlyArray<string> =
     .map(({ row, rateText }) => `${nameOf(row)}: ${rateText}${row.limit === null ? "" : `. Fix: ${row.limit.advice}`}`)
 
 const summaryLines = (rows: ReadonlyArray<ClientStatus>): ReadonlyArray<string> => {
-  const limited = rows.filter(({ limit }) => limit !== null).length
-  const defective = rows.filter(({ defects }) => defects.length > 0).length
-  const misplaced = rows.filter(({ hasUnknownZone }) => hasUnknownZone === true).length
+  const count = (finding: string, hasFinding: (row: ClientStatus) => boolean): ReadonlyArray<string> =>
+    rows.some(hasFinding) ? [`${plural(rows.filter(hasFinding).length, "application")} ${finding}`] : []
   const findings = [
-    ...(limited > 0 ? [`${plural(limited, "application")} limited by own settings`] : []),
-    ...(defective > 0 ? [`${plural(defective, "application")} with known bugs`] : []),
-    ...(misplaced > 0 ? [`${plural(misplaced, "application")} with an unknown zone`] : [])
+    ...count("with refused requests", ({ refusals = [] }) => refusals.length > 0),
+    ...count("limited by own settings", ({ limit }) => limit !== null),
+    ...count("with known bugs", (row) => row.defects.length > 0 && row.isLibraryGuessed !== true),
+    ...count("with possible bugs", (row) => row.defects.length > 0 && row.isLibraryGuessed === true),
+    ...count("with an unknown zone", ({ hasUnknownZone }) => hasUnknownZone === true)
   ]
   return findings.length === 0 ? [] : [`${findings.join(", ")} (see \`meridian clients --needs-attention\`)`]
 }
@@ -98,9 +102,10 @@ const detailsOf = (row: ClientStatus, { defects }: ClientList<ClientStatus>): Re
   const defectNotes = (label: string, ids: ReadonlyArray<string>): ReadonlyArray<Block> =>
     defects.flatMap(({ id, problem, advice }) => (ids.includes(id) ? note(label, `${problem}. ${advice}.`) : []))
   const notes = [
+    ...(row.refusals?.length ? [note("refused", `${refusalsText(row)}.`), note("fix", `${REFUSAL_ADVICE}.`)] : []),
     ...(row.limit === null ? [] : [note("limit", `${row.limit.why}.`), note("fix", `${row.limit.advice}.`)]),
     ...(row.hasUnknownZone === true ? [note("unknown zone", `${UNKNOWN_ZONE_ADVICE}.`)] : []),
-    ...defectNotes("known bug", row.defects),
+    ...defectNotes(bugText(row), row.defects),
     ...defectNotes("avoided bug", row.avoidedDefects)
   ]
   return notes.length > 0 ? notes : [note(undefined, "The agents have seen no limit, and know no bug of this client.")]

@@ -14,6 +14,7 @@ import { ListPartitionReassignments } from "#core/protocol/api/46-list-partition
 import { DescribeClientQuotas } from "#core/protocol/api/48-describe-client-quotas.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
+import { oldestInKafka4 } from "../../old-versions.ts"
 import { type Random } from "./random.ts"
 import { type Step, group, step, topic, topicId } from "../step.ts"
 
@@ -128,7 +129,7 @@ function create(random: Random): Step {
   const configs = random.chance(0.3) ? [entry(random, TOPIC)] : []
   const topics = [{ name, numPartitions, replicationFactor: random.mostly(1, [-1, 0]), assignments: [], configs }]
   // Only version 7 returns the topic's id.
-  const version = random.chance(0.7) ? 7 : random.between(CreateTopics.versionMin, CreateTopics.versionMax)
+  const version = random.chance(0.7) ? 7 : random.between(oldestInKafka4(CreateTopics), CreateTopics.versionMax)
   return { api: CreateTopics, version, body: { topics, timeoutMs, validateOnly: random.chance(0.1) } }
 }
 

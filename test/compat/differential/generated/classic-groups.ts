@@ -14,6 +14,7 @@ import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
+import { oldestInKafka4 } from "../../old-versions.ts"
 import { type Random } from "./random.ts"
 import { type Step, generation, group, member, shared, sharedId, step } from "../step.ts"
 
@@ -125,7 +126,7 @@ const fetchOffsets: Move = (random) => {
     partitionIndexes: random.any([0, 1, 7])
   })
   const topics = random.mostly<unknown>([of("r1")], [null, [], [of("r1"), of("r2")], [of("absent")]], 0.5)
-  const version = random.between(topics === null ? 2 : OffsetFetch.versionMin, OffsetFetch.versionMax)
+  const version = random.between(topics === null ? 2 : oldestInKafka4(OffsetFetch), OffsetFetch.versionMax)
   const other = { groupId: group("never"), memberId: null, memberEpoch: -1, topics }
   const groups = [{ groupId: group(), memberId: null, memberEpoch: -1, topics }]
   const body = { groupId: group(), topics, groups: random.chance(0.1) ? [...groups, other] : groups }

@@ -13,6 +13,7 @@ import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { UpdateFeatures } from "#core/protocol/api/57-update-features.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
 import { UnregisterBroker } from "#core/protocol/api/64-unregister-broker.ts"
+import { oldVersionsOf } from "../../old-versions.ts"
 import { type Body, type Reference, type Steps, ask, broker, topic, versionsOf } from "../step.ts"
 import { make, timeoutMs } from "./set-up.ts"
 
@@ -175,6 +176,8 @@ const reassignments = (version: number): Steps => {
     "to where it is": to([broker()])
   })
 }
+
+export const oldAcls = (): Steps => oldVersionsOf(DescribeAcls).flatMap(acls)
 
 const acls = (version: number): Steps => {
   const filter = {

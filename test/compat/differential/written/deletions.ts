@@ -8,6 +8,7 @@ import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-ep
 import { DescribeLogDirs } from "#core/protocol/api/35-describe-log-dirs.ts"
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { oldVersionsOf } from "../../old-versions.ts"
 import { type Body, type Steps, ask, each, topic, versionsOf } from "../step.ts"
 import { make, produce, timeoutMs } from "./set-up.ts"
 
@@ -32,6 +33,12 @@ export const deletions = (nowMs: number): Steps => [
   produce("x1", 0, batchOf(nowMs, batches)),
   ...starts(nowMs, "a record behind the end"),
   ...pages()
+]
+
+export const oldLogDirs = (nowMs: number): Steps => [
+  make("x1", 3),
+  produce("x1", 0, batchOf(nowMs, 0)),
+  ...oldVersionsOf(DescribeLogDirs).flatMap(sizes)
 ]
 
 const batchOf = (nowMs: number, batch: number): Buffer =>

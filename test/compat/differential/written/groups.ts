@@ -12,6 +12,7 @@ import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
+import { oldVersionsOf } from "../../old-versions.ts"
 import {
   type Body,
   type Steps,
@@ -42,6 +43,11 @@ export const groups = (): Steps => [
   ...joined("kept"),
   ...deletedOffsets(),
   ...versionsOf(DeleteGroups).flatMap(deleting)
+]
+
+export const oldGroups = (): Steps => [
+  ...oldVersionsOf(OffsetCommit).flatMap(committing),
+  ...oldVersionsOf(OffsetFetch).flatMap(fetching)
 ]
 
 const absent = { groupId: group("absent") }
@@ -194,7 +200,8 @@ const committing = (version: number): Steps => {
         "of nobody to no group": { ...nobody, groupId: "" },
         "of partitions that are absent": { ...nobody, topics: some },
         "of long metadata": { ...nobody, topics: [of("r1", ...long)] },
-        "with a retention": version >= 2 && version <= 4 && { ...nobody, retentionTimeMs: 86_400_000 }
+        "with a retention": version >= 2 && version <= 4 && { ...nobody, retentionTimeMs: 86_400_000 },
+        "with a timestamp": version === 1 && { ...nobody, topics: [of("r1", { ...at(2, 8), commitTimestamp: 4e12 })] }
       }
     ),
     ...fetchAll(`after commits by v${version}`, name, `free-${version}`)

@@ -2,6 +2,7 @@
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { oldVersionsOf } from "../../old-versions.ts"
 import { type Body, type Steps, ask, each, topic, versionsOf } from "../step.ts"
 import { make, produce } from "./set-up.ts"
 
@@ -9,14 +10,40 @@ const codecs = [0, 1, 2, 3, 4]
 const special = [-1, -2, -3, -4, -5, -6, -7, -100]
 
 export const offsets = (nowMs: number): Steps => [
+  ...filled(nowMs),
+  ...versionsOf(ListOffsets).flatMap((version) => listing(nowMs, version)),
+  ...versionsOf(OffsetForLeaderEpoch).flatMap(epochs)
+]
+
+export const oldOffsets = (nowMs: number): Steps => [
+  ...filled(nowMs),
+  ...oldVersionsOf(ListOffsets).flatMap((version) => listing(nowMs, version)),
+  ...["o-codecs", "o-empty"].flatMap(boundaries),
+  ...oldVersionsOf(OffsetForLeaderEpoch).flatMap(epochs)
+]
+
+const boundaries = (name: string): Steps =>
+  [-1, -2].flatMap((timestamp) =>
+    ask(
+      ListOffsets,
+      0,
+      each([0, 2, 100], (maxNumOffsets) => [
+        `up to ${maxNumOffsets} offsets of ${name} at ${timestamp}`,
+        {
+          replicaId: -1,
+          topics: [{ name: topic(name), partitions: [{ partitionIndex: 0, timestamp, maxNumOffsets }] }]
+        }
+      ])
+    )
+  )
+
+const filled = (nowMs: number): Steps => [
   make("o-codecs"),
   ...codecs.map((codec) => produce("o-codecs", 0, batchOf(nowMs, codec))),
   // Only one batch is written, because two batches might or might not get the same append time.
   make("o-append", 1, { "message.timestamp.type": "LogAppendTime" }),
   produce("o-append", 0, batchOf(nowMs, 1)),
-  make("o-empty"),
-  ...versionsOf(ListOffsets).flatMap((version) => listing(nowMs, version)),
-  ...versionsOf(OffsetForLeaderEpoch).flatMap(epochs)
+  make("o-empty")
 ]
 
 /** The record timestamps of a batch, about `10 - batch` hours before the run. They are unordered, and two are equal. */

@@ -1,20 +1,20 @@
 /** The written sequences. They cover every API in every version that Meridian serves, with valid and invalid input. */
 import { type Sequence } from "../step.ts"
-import { admin } from "./admin.ts"
+import { admin, oldAcls } from "./admin.ts"
 import { cluster } from "./cluster.ts"
 import { configs } from "./configs.ts"
-import { deletions } from "./deletions.ts"
+import { deletions, oldLogDirs } from "./deletions.ts"
 import { fetches } from "./fetch.ts"
-import { groups } from "./groups.ts"
+import { groups, oldGroups } from "./groups.ts"
 import { internalTopics } from "./internal.ts"
-import { offsets } from "./offsets.ts"
+import { offsets, oldOffsets } from "./offsets.ts"
 import { produces } from "./produce.ts"
 import { sessions } from "./sessions.ts"
 import { shareDeliveries } from "./share-deliveries.ts"
 import { shareGroups } from "./share-groups.ts"
-import { topics } from "./topics.ts"
+import { oldTopics, topics } from "./topics.ts"
 import { transactionOffsets, transactionalCommits } from "./transaction-offsets.ts"
-import { transactionReads } from "./transaction-reads.ts"
+import { oldMarkers, transactionReads } from "./transaction-reads.ts"
 import { transactionStates } from "./transaction-states.ts"
 import { transactionWrites, transactionalProduces } from "./transaction-writes.ts"
 
@@ -39,6 +39,13 @@ const all = {
 /** Timestamps are relative to the start of the run, so both clusters get the same bytes. */
 export const written = (nowMs: number): ReadonlyArray<Sequence> =>
   Object.entries(all).map(([name, steps]) => ({ name, steps: steps(nowMs) }))
+
+/** These sequences cover the versions that Kafka 4.0 has removed. */
+export const writtenForOldVersions = (nowMs: number): ReadonlyArray<Sequence> =>
+  Object.entries({ oldTopics, oldOffsets, oldGroups, oldLogDirs, oldAcls, oldMarkers }).map(([name, steps]) => ({
+    name,
+    steps: steps(nowMs)
+  }))
 
 /** These sequences read and change only their own topics, groups and transactions, so they can run at the same time. */
 export const writtenConcurrent = (nowMs: number): ReadonlyArray<Sequence> => [

@@ -5,6 +5,8 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
+import { type ResponseOf } from "#core/protocol/schema.ts"
+import { oldVersionsOf } from "../../old-versions.ts"
 import { UNKNOWN_ID } from "../player.ts"
 import { type Body, type Reference, type Steps, ask, broker, each, topic, topicId, versionsOf } from "../step.ts"
 import { configsOf, make, timeoutMs } from "./set-up.ts"
@@ -16,9 +18,39 @@ export const topics = (): Steps => [
   ...versionsOf(DeleteTopics).flatMap(deletion),
   ...deletionById(),
   ...versionsOf(CreatePartitions).flatMap(growth),
-  make("configured", 1, { "retention.ms": "60000", "cleanup.policy": "compact", "max.message.bytes": "4096" }),
-  make("plain"),
+  ...described(),
   ...versionsOf(DescribeConfigs).flatMap(configs)
+]
+
+export const oldTopics = (): Steps => [
+  make("exists"),
+  make("with.dot"),
+  ...oldVersionsOf(CreateTopics).flatMap((version) => creation(version, false)),
+  ...creation(1, true),
+  ...oldVersionsOf(DeleteTopics).flatMap(deletion),
+  ...described(),
+  ...oldVersionsOf(DescribeConfigs)
+    .flatMap(configs)
+    .map((step) => ({ ...step, part: withoutRemovedConfigs }))
+]
+
+const REMOVED_IN_KAFKA_4 = [
+  "message.downconversion.enable",
+  "message.format.version",
+  "message.timestamp.difference.max.ms"
+]
+
+const withoutRemovedConfigs = ({ results, ...rest }: ResponseOf<typeof DescribeConfigs>) => ({
+  ...rest,
+  results: results.map((result) => ({
+    ...result,
+    configs: result.configs.filter(({ name }) => !REMOVED_IN_KAFKA_4.includes(name))
+  }))
+})
+
+const described = (): Steps => [
+  make("configured", 1, { "retention.ms": "60000", "cleanup.policy": "compact", "max.message.bytes": "4096" }),
+  make("plain")
 ]
 
 const creation = (version: number, validateOnly: boolean): Steps => {

@@ -6,6 +6,7 @@ import { WriteTxnMarkers } from "#core/protocol/api/27-write-txn-markers.ts"
 import { DescribeTransactions } from "#core/protocol/api/65-describe-transactions.ts"
 import { ListTransactions } from "#core/protocol/api/66-list-transactions.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { oldVersionsOf } from "../../old-versions.ts"
 import { UNKNOWN_PRODUCER_ID } from "../producers.ts"
 import { type Sequence, type Steps, ask, askOf, producerId, topic, transactionalId, versionsOf } from "../step.ts"
 import {
@@ -32,6 +33,8 @@ export const transactionReads = (nowMs: number): ReadonlyArray<Sequence> => [
   { name: "ListTransactions", steps: listing() },
   { name: "WriteTxnMarkers", steps: versionsOf(WriteTxnMarkers).flatMap(aborting) }
 ]
+
+export const oldMarkers = (): Steps => oldVersionsOf(WriteTxnMarkers).flatMap(aborting)
 
 /**
  * The partition has interleaved transactions of the producers a and b, and a record p without a producer:
