@@ -52,6 +52,11 @@ const inBoth: ReadonlyArray<Allowed> = [
 
 const inWritten: ReadonlyArray<Allowed> = [
   {
+    where: /^ApiVersions v\d plain\/apiKeys\/\d+\/minVersion$/,
+    when: (their, our) => Number(their) > 0 && our === 0,
+    reason: "Meridian also serves the old versions of Kafka 3.9"
+  },
+  {
     where: /^ApiVersions v(\d plain\/apiKeys\/\d+\/maxVersion$|5 )/,
     reason: "version 5 is of Kafka 4.4: clients say in it which cluster they mean"
   },
