@@ -9,13 +9,11 @@
  * sends the encoded form first, and the plain form if the provider rejects the encoded one. It then continues to use
  * the form that worked.
  */
-import { type ClientRequestArgs, request as plainRequest } from "node:http"
-import https from "node:https"
 import { getCACertificates } from "node:tls"
 import { Effect } from "effect"
 import { parseJson } from "#core/model/json.ts"
 import { type BearerToken } from "#core/ports/login-source.ts"
-import { TunnelAgent } from "#backends/proxy-tunnels.ts"
+import { errorCodeOf, makeAgent, requestText, type TextResponse } from "#backends/http-request.ts"
 import { loginLimits } from "./limits.ts"
 import { LoginSourceFailed } from "./login-source-failed.ts"
 
@@ -47,7 +45,7 @@ interface FetchedToken {
 export const makeOidcTokenSource = (client: OidcClient): Effect.Effect<BearerToken, LoginSourceFailed> => {
   let last: Promise<FetchedToken> | undefined
   let credentials = encodeCredentials(client)
-  const request = async (): Promise<TokenResponse> => {
+  const request = async (): Promise<TextResponse> => {
     const [preferred, other] = credentials
     const first = await post(client, preferred)
     if (other === undefined || !CLIENT_REJECTED.has(first.status)) return first
@@ -80,11 +78,6 @@ export const makeOidcTokenSource = (client: OidcClient): Effect.Effect<BearerTok
 /** RFC 6749 (5.2) allows 400 and 401 for a client that cannot be authenticated, and some providers use 403. */
 const CLIENT_REJECTED: ReadonlySet<number> = new Set([400, 401, 403])
 
-interface TokenResponse {
-  readonly status: number
-  readonly text: string
-}
-
 /** Returns the encodings of `ID:SECRET` to try, in order. */
 const encodeCredentials = ({ clientId, clientSecret, isUrlEncoded }: OidcClient): readonly [string, string?] => {
   const encode = (part: string): string => new URLSearchParams({ part }).toString().slice("part=".length)
@@ -93,7 +86,7 @@ const encodeCredentials = ({ clientId, clientSecret, isUrlEncoded }: OidcClient)
   return isUrlEncoded === true || encoded === plain ? [encoded] : [encoded, plain]
 }
 
-const fetchToken = async (client: OidcClient, request: () => Promise<TokenResponse>): Promise<FetchedToken> => {
+const fetchToken = async (client: OidcClient, request: () => Promise<TextResponse>): Promise<FetchedToken> => {
   const requestedAtMs = performance.now()
   const { status, text } = await request()
   const { host } = new URL(client.tokenUrl)
@@ -112,42 +105,24 @@ const fetchToken = async (client: OidcClient, request: () => Promise<TokenRespon
 const parseFields = (text: string): Readonly<Record<string, unknown>> =>
   Object(parseJson(text)) as Record<string, unknown>
 
-const post = ({ tokenUrl, scope, audience, ca }: OidcClient, credentials: string): Promise<TokenResponse> => {
+const post = ({ tokenUrl, scope, audience, ca }: OidcClient, credentials: string): Promise<TextResponse> => {
   const url = new URL(tokenUrl)
   const body = new URLSearchParams({ grant_type: "client_credentials" })
   if (scope !== undefined) body.set("scope", scope)
   if (audience !== undefined) body.set("audience", audience)
-  const options: ClientRequestArgs & { readonly ca?: string } = {
+  return requestText(url, {
     method: "POST",
     headers: {
       authorization: `Basic ${Buffer.from(credentials).toString("base64")}`,
       "content-type": "application/x-www-form-urlencoded",
       accept: "application/json"
     },
+    body: body.toString(),
+    bytesMax: loginLimits.tokenBytesMax,
     signal: AbortSignal.timeout(loginLimits.tokenRequestMs),
-    // The global agents have a proxy if NODE_USE_ENV_PROXY is set.
-    agent: url.protocol === "http:" ? undefined : new TunnelAgent({ proxyEnv: https.globalAgent.options.proxyEnv }),
+    agent: makeAgent(url),
     ...(ca === undefined ? {} : { ca })
-  }
-  return new Promise((resolve, reject) => {
-    const failed = (cause: NodeJS.ErrnoException): void =>
-      reject(
-        new LoginSourceFailed({
-          message: `the identity provider ${url.host} did not respond: ${cause.code ?? cause.name}`
-        })
-      )
-    const pending = (url.protocol === "http:" ? plainRequest : https.request)(url, options, (response) => {
-      const chunks: Array<Buffer> = []
-      let bytes = 0
-      response.on("data", (chunk: Buffer) => {
-        bytes += chunk.length
-        if (bytes > loginLimits.tokenBytesMax) pending.destroy(new Error("too long"))
-        else chunks.push(chunk)
-      })
-      response.on("error", failed)
-      response.on("end", () => resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() }))
-    })
-    pending.on("error", failed)
-    pending.end(body.toString())
+  }).catch((cause: unknown) => {
+    throw new LoginSourceFailed({ message: `the identity provider ${url.host} did not respond: ${errorCodeOf(cause)}` })
   })
 }

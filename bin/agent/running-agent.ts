@@ -28,7 +28,6 @@ import * as Membership from "#regions/membership.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type MirrorsWouldStop } from "#replication/mirror/upgrade-check.ts"
-import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
 import { openBuckets } from "../stores/buckets.ts"
 import {
@@ -51,7 +50,7 @@ import { type HttpState } from "./http-state.ts"
 import { instrument, type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { logLifecycle } from "./lifecycle-log.ts"
 import { type LogWriter } from "./log-writer.ts"
-import { sourceSecurity } from "./source-security.ts"
+import { mirrorAdapters } from "./source-security.ts"
 import { observeAgent } from "./metrics.ts"
 import { advertisedHost, explainListenError, httpHostNames, peerListenHost } from "./ports.ts"
 import { observeCost } from "#reports/cost/metrics.ts"
@@ -166,7 +165,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
   })
   const adapters = Layer.mergeAll(
     Layer.succeed(MetadataStore, metadata.store),
-    Layer.succeed(SourceSecurity, sourceSecurity),
+    mirrorAdapters,
     Layer.succeed(StopTimeLeftMs, options.end.leftMs),
     emulation.connector(direct.store)
   )

@@ -5,7 +5,7 @@
  * Each call reads the files again, so a mirror picks up rotated secrets. Tokens and cloud keys are requested for each
  * authentication.
  */
-import { Effect } from "effect"
+import { Effect, Layer } from "effect"
 import { awsKeys } from "#backends/logins/aws-keys.ts"
 import { LoginSourceFailed } from "#backends/logins/login-source-failed.ts"
 import { makeOidcTokenSource, withSystemCas } from "#backends/logins/oidc-token.ts"
@@ -13,8 +13,10 @@ import { type ClientSecurity, type SaslLogin } from "#core/client/security.ts"
 import { definedFields } from "#core/model/json.ts"
 import { type BearerToken, type LoginSource } from "#core/ports/login-source.ts"
 import { type MirrorSecurity, textFieldsOf } from "#replication/mirror/document/mirror-security.ts"
-import { type ResolveSecurity } from "#replication/mirror/source/mirror-source.ts"
+import { RegistryHttp } from "#replication/mirror/schemas/registry-client.ts"
+import { type ResolveSecurity, SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { resolveText } from "../stores/resolve-text.ts"
+import { connectRegistry } from "./registry-http.ts"
 
 type Texts = { readonly [Field in keyof MirrorSecurity]?: string }
 
@@ -34,6 +36,11 @@ export const sourceSecurity: ResolveSecurity = (security) =>
       ...(mechanism === undefined ? {} : { sasl: loginOf(mechanism, texts, security) })
     } satisfies ClientSecurity
   })
+
+export const mirrorAdapters = Layer.merge(
+  Layer.succeed(SourceSecurity, sourceSecurity),
+  Layer.succeed(RegistryHttp, connectRegistry)
+)
 
 const loginOf = (
   mechanism: NonNullable<MirrorSecurity["mechanism"]>,

@@ -76,6 +76,7 @@ import { changeConfigsWhile, isMirrorTopic, isStillPaused } from "./precondition
 import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
 import { isInProgress, promote } from "./promotion/promotion.ts"
+import { afterSchemaPass, schemasProblem } from "./schemas/command-checks.ts"
 import { findAccessProblem, settingProblemsOf } from "./source/source-access.ts"
 import { brokersOfOneCluster, confirmSource } from "./source/source-identity.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topic-patterns.ts"
@@ -154,7 +155,8 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
   const problem =
     documentPlacementProblem(cluster, document) ??
     renamedPinProblem(log.state, document) ??
-    retiredNamesProblem(log.state, document.name)
+    retiredNamesProblem(log.state, document.name) ??
+    schemasProblem(cluster, document)
   if (problem !== undefined) return yield* invalid(problem)
   yield* requireSettings(cluster, document)
   // A failure to open a client for the source is reported as `invalid`, so that the command does not try another agent.
@@ -245,9 +247,10 @@ const promoteTopics: Act<"promote"> = Effect.fnUntraced(function* (cluster, args
   if (args.isWithoutSource) return yield* promote({ ...cluster, document }, options)
   const paused = `mirror ${document.name} is paused: resume it, so that the last records are copied`
   if (isPaused && !options.isDryRun) return yield* invalid(paused)
-  const promotion = yield* Effect.mapError(promote(yield* cluster.open(document, "promote"), options), (error) =>
+  const promoting = Effect.mapError(promote(yield* cluster.open(document, "promote"), options), (error) =>
     unavailable(`${failureText(error)} (try again; if the source is lost, add --without-source)`)
   )
+  const promotion = yield* isPaused ? promoting : afterSchemaPass({ ...cluster, document }, options, promoting)
   if (isPaused) return { ...promotion, refusals: [paused, ...promotion.refusals] }
   return yield* refuseIfStalled(cluster, { mirror: document.name, isDryRun: options.isDryRun }, promotion)
 })

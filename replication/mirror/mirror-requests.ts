@@ -69,11 +69,13 @@ const confirmOwner = {
 /** The topics whose reverse feed ends with the mirror. */
 const EndedFeeds = Schema.Struct({ endedFeeds: Texts })
 
-/** A valid document is logged without the source's credentials. An invalid one may have a secret in any field. */
+/** A valid document is logged without its credentials. An invalid one may have a secret in any field. */
 const withDocument = (args: CommandArguments): AuditFields => {
   const document = checkedMirrorDocument(args["document"])
   if (!isMirrorDocument(document)) return simpleArguments(args)
-  return { ...simpleArguments(args), document: { ...document, source: { bootstrap: document.source.bootstrap } } }
+  const { source, schemas } = document
+  const registries = schemas && { schemas: { ...schemas, source: schemas.source.url, target: schemas.target.url } }
+  return { ...simpleArguments(args), document: { ...document, source: { bootstrap: source.bootstrap }, ...registries } }
 }
 
 export const MirrorCommand = declareCommand("mirror", {
@@ -124,6 +126,7 @@ export const MirrorCommand = declareCommand("mirror", {
       ...topics,
       /** `now` in the first request, and then the baseline of the previous response. */
       since: Schema.optional(Schema.Union([Schema.Literal("now"), Baseline])),
+      schemasSince: Schema.optional(Schema.Union([Schema.Literal("now"), Schema.Natural])),
       isWithoutSource: off,
       allowsActiveClients: off,
       allowsTransactional: off,

@@ -6,16 +6,19 @@ import { cached, copyArtifact } from "./apache-kafka/installation.ts"
 import { run, type Running, start } from "./child-process.ts"
 
 export const APICURIO_VERSION = "3.3.3"
+const API = "/apis/ccompat/v7"
 const installDeadlineMs = 300_000
 const requestDeadlineMs = 120_000
 
 export interface Apicurio {
   readonly process: Running
   readonly logFile: string
+  /** The URL of the Confluent-compatible API. */
+  readonly url: string
   /** Whether the instance has replayed its journal. Throws if the process has exited. */
   readonly isReady: () => Promise<boolean>
-  /** Sends a GET, or a POST if there is a body. Throws unless the request succeeds. */
-  readonly request: <Result>(path: string, body?: object) => Promise<Result>
+  /** By default, sends a GET, or a POST if there is a body. Throws unless the request succeeds. */
+  readonly request: <Result>(path: string, body?: object, method?: string) => Promise<Result>
 }
 
 /** Starts an instance in `dir`. `properties` is the text of its configuration file. */
@@ -52,18 +55,25 @@ async function startInstance(jar: string, dir: string, properties: string): Prom
   return {
     process,
     logFile,
+    url: `http://127.0.0.1:${port}${API}`,
     isReady: async () => {
       if (!process.isRunning()) throw new Error(`Apicurio has exited: see ${logFile}`)
       return (await requestJson(healthPort, "/health/ready").catch(() => undefined)) !== undefined
     },
-    request: async (path, body) => await requestJson(port, `/apis/ccompat/v7${path}`, body)
+    request: async (path, body, method) => await requestJson(port, API + path, body, method)
   }
 }
 
-async function requestJson<Result>(port: number, path: string, body?: object): Promise<Result> {
+async function requestJson<Result>(
+  port: number,
+  path: string,
+  body?: object,
+  method = body ? "POST" : "GET"
+): Promise<Result> {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, {
     signal: AbortSignal.timeout(requestDeadlineMs),
-    ...(body && { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) })
+    method,
+    ...(body && { headers: { "content-type": "application/json" }, body: JSON.stringify(body) })
   })
   const text = await response.text()
   if (!response.ok) throw new Error(`${path} returned ${response.status}: ${text}`)

@@ -33,6 +33,7 @@ import { relayLimits } from "#replication/quorum/relay/limits.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
 import { forwardLimits } from "#replication/mirror/forward/limits.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { schemaLimits } from "#replication/mirror/schemas/limits.ts"
 import { quorumLimits } from "#replication/quorum/limits.ts"
 import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { rewriteLimits } from "#replication/rewrite/limits.ts"
@@ -72,6 +73,7 @@ const ALL = [
   gcLimits,
   forwardLimits,
   mirrorLimits,
+  schemaLimits,
   quorumLimits,
   recoveryLimits,
   repairLimits,

@@ -57,6 +57,7 @@ import { drillReport } from "./regions/drill-report.ts"
 import { drill, drillOnRunningCluster } from "./regions/drill.ts"
 import { nearestRegion } from "./regions/nearest-region.ts"
 import { placements } from "./regions/placements.ts"
+import { copiedSchemas } from "./schema-registry/copied-schemas.ts"
 import { registryMigration } from "./schema-registry/migration.ts"
 import { registryInRegions } from "./schema-registry/regions.ts"
 import { commandConfig } from "./security/command-config.ts"
@@ -165,6 +166,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   briefExactlyOnce,
   ...exactlyOnceThroughFaults,
   registryMigration,
+  copiedSchemas,
   registryInRegions,
   sparkSnapshot,
   users,

@@ -21,7 +21,7 @@ import {
 import { plural } from "#core/model/text/formatting.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
-import { type Detail, shortened } from "./text.ts"
+import { type Detail, shortened, schemaLines } from "./text.ts"
 import { throughputParagraphs } from "./throughput-text.ts"
 
 type Topics = ReadonlyArray<TopicPlan>
@@ -36,6 +36,7 @@ export const planText = (plan: MirrorPlan, detail: Detail): string => {
   }
   return linesText(
     [planSummaryText(plan), ...(sync === undefined ? [] : [`initial sync: ${syncText(sync)}`])],
+    schemaLines(plan.schemas),
     tableLines(topics, detail),
     section(
       "producers that write to the source directly",

@@ -41,26 +41,32 @@ export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: Pro
   }
   // With `--without-source`, the mirror's last status is the only information about the source.
   const status = flags.withoutSource ? yield* send("status", { name }) : undefined
-  const first = yield* send("promote", { ...request, since: "now" })
   const showProgress = progressPrinter()
-  let response = first
+  let response = yield* send("promote", { ...request, since: "now", schemasSince: "now" })
+  let firstSnapshot = response.watch?.snapshot
   while (isInProgress(response, dryRun)) {
     yield* showProgress(progressText(response))
     const leftMs = response.watch?.isByAgent === true ? 0 : (response.watch?.leftMs ?? 0)
     yield* Effect.sleep(Math.max(leftMs, programLimits.mirrorPromoteCheckMs))
-    response = yield* send("promote", { ...request, since: response.watch?.since ?? "now" })
+    response = yield* send("promote", {
+      ...request,
+      since: response.watch?.since ?? "now",
+      schemasSince: response.schemas?.seq ?? "now"
+    })
+    firstSnapshot ??= response.watch?.snapshot
   }
-  const detail: PromotionDetail = { verbose, status, isDryRun: dryRun, firstSnapshot: first.watch?.snapshot }
+  const detail: PromotionDetail = { verbose, status, isDryRun: dryRun, firstSnapshot }
   const text = promotionText(response, detail) || `mirror ${name} has no topics\n`
   const continues = `mirror ${name} continues to report late writes and to copy new topics that match, until you delete it\n`
   const end = dryRun || request.topics.length > 0 ? dryRunNote(dryRun) : continues
   const problem = refusalText("promotion", response.refusals, dryRun)
   // The baseline of the quiet period is of no use to a script.
-  const { watch: _, ...result } = response
+  const { watch: _, schemas: _schemas, ...result } = response
   return yield* report({ ...result, isDryRun: dryRun }, () => (problem === undefined ? text + end : text), problem)
 })
 
-const progressText = ({ watch, pending }: Promotion): string => {
+const progressText = ({ watch, pending, schemas }: Promotion): string => {
+  if (schemas?.isWaiting === true) return "waiting for the schemas"
   if (watch !== undefined && watch.leftMs > 0) return `watching the source for ${Math.ceil(watch.leftMs / 1_000)} s`
   const behind = pending.reduce((sum, topic) => sum + (topic.behind ?? 0), 0)
   return behind === 0 ? "waiting for the last committed offsets" : `waiting for ${plural(behind, "record")}`

@@ -7,6 +7,7 @@ import { type MirrorSummary } from "#replication/mirror/mirror-requests.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type GroupSync } from "#replication/mirror/status/mirror-report.ts"
 import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
+import { type SchemaStatus } from "#replication/mirror/plan/plan-document.ts"
 import { subjectOf } from "#replication/mirror/document/placement-changes.ts"
 import { type PlacementChange, type SourcePreview } from "#replication/mirror/document/preview.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
@@ -107,4 +108,12 @@ export const summaryText = ({ name, isPaused, topics, promoted }: MirrorSummary)
 export const groupsText = (groups: ReadonlyArray<GroupSync>): string => {
   const counts = [...Map.groupBy(groups, ({ state }) => state)].map(([state, { length }]) => `${length} ${state}`)
   return `groups: ${counts.length === 0 ? "none" : counts.join(", ")}`
+}
+
+export const schemaLines = (status: SchemaStatus | undefined): Lines => {
+  if (status === undefined) return []
+  const { state, lastPass: last } = status
+  const copied =
+    last && `; ${plural(last.versions, "version")} of ${plural(last.subjects, "subject")} as of ${last.time}`
+  return [`schemas: ${state === "ended" ? "copied until the promotion" : state}${copied ?? ""}`]
 }

@@ -12,6 +12,7 @@ import { problemsOfIssue } from "#regions/topology/issues.ts"
 import { isName, nameRule } from "#regions/topology/schema.ts"
 import { parseYaml } from "#regions/topology/yaml-text.ts"
 import { mirrorLimits } from "../limits.ts"
+import { SchemasSection, sectionProblems } from "../schemas/schemas-section.ts"
 import { Security, securityProblems } from "./mirror-security.ts"
 import { unmatchedPatterns } from "./topic-patterns.ts"
 
@@ -70,6 +71,7 @@ const Document = Schema.Struct({
   ),
   /** Patterns of the entities whose quotas are mirrored, such as `user=ann*`. By default, no quotas are mirrored. */
   quotas: Schema.optionalKey(Selection),
+  schemas: Schema.optionalKey(SchemasSection),
   limits: Schema.optionalKey(
     Schema.Struct({
       bytesPerSecond: Schema.optionalKey(
@@ -79,7 +81,7 @@ const Document = Schema.Struct({
   )
 }).annotate({
   expected:
-    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, quotas, limits }"
+    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, schemas, quotas, limits }"
 })
 
 export type MirrorDocument = typeof Document.Type
@@ -135,6 +137,7 @@ const problemsOf = (document: MirrorDocument): ReadonlyArray<Problem> => {
     const problem = validateTopicConfig(setting, value)
     if (problem !== undefined) problems.push({ path: `settings.${setting}`, message: problem })
   }
+  if (document.schemas !== undefined) problems.push(...sectionProblems(document.schemas))
   const { mirrorBytesPerSecondMin } = mirrorLimits
   const rate = bounds?.bytesPerSecond ?? mirrorBytesPerSecondMin
   if (!Number.isSafeInteger(rate) || rate < mirrorBytesPerSecondMin) {

@@ -51,7 +51,9 @@ export type MirrorSecurity = typeof Security.Type
 type Field = keyof MirrorSecurity
 
 /** Returns the fields that are strings and may therefore contain references such as `${env:NAME}`. */
-export const textFieldsOf = (security: MirrorSecurity): ReadonlyArray<readonly [field: string, written: string]> =>
+export const textFieldsOf = (
+  security: Partial<MirrorSecurity>
+): ReadonlyArray<readonly [field: string, written: string]> =>
   Object.entries(security).filter((entry): entry is [string, string] => typeof entry[1] === "string")
 
 const SECRETS = ["password", "token", "clientSecret", "key", "passphrase"] as const satisfies ReadonlyArray<Field>
@@ -76,6 +78,24 @@ const MECHANISMS: Readonly<
   AWS_MSK_IAM: { needs: [[]], may: ["region", "role"] }
 }
 
+/** Checks that secrets are references, and that certificates are references or PEM text. */
+export const valueProblems = (values: Partial<MirrorSecurity>, path: string): ReadonlyArray<Problem> => {
+  const isLiteral = (field: Field): boolean => typeof values[field] === "string" && !hasReferences(values[field])
+  return [
+    ...SECRETS.filter(isLiteral).map((field) => ({
+      path: `${path}.${field}`,
+      message:
+        'contains the secret itself, which every reader of the document could see: write "${env:MIRROR_NAME}" or "${file:/run/secrets/mirror-name}", and put the value there'
+    })),
+    ...(["ca", "certificate"] as const)
+      .filter((field) => isLiteral(field) && !values[field]!.includes("-----BEGIN "))
+      .map((field) => ({
+        path: `${path}.${field}`,
+        message: `is not PEM text: paste the PEM text, or refer to a file on the agents as "\${file:/run/secrets/mirror-${field}.pem}"`
+      }))
+  ]
+}
+
 export const securityProblems = (security: MirrorSecurity): ReadonlyArray<Problem> => {
   const { protocol, mechanism } = security
   const given = (field: Field): boolean => security[field] !== undefined
@@ -83,22 +103,7 @@ export const securityProblems = (security: MirrorSecurity): ReadonlyArray<Proble
   const add = (field: Field, message: string): void => {
     problems.push({ path: `source.security.${field}`, message })
   }
-  for (const field of SECRETS) {
-    if (security[field] === undefined || hasReferences(security[field])) continue
-    add(
-      field,
-      'contains the secret itself, which every reader of the document could see: write "${env:MIRROR_NAME}" or "${file:/run/secrets/mirror-name}", and put the value there'
-    )
-  }
-  for (const field of ["ca", "certificate"] as const) {
-    const value = security[field]
-    if (value === undefined || hasReferences(value) || value.includes("-----BEGIN ")) continue
-    add(
-      field,
-      `is not PEM text: paste the PEM text, or refer to a file on the agents as "\${file:/run/secrets/mirror-${field}.pem}"`
-    )
-  }
-  problems.push(...extensionProblems(security.extensions ?? {}))
+  problems.push(...valueProblems(security, "source.security"), ...extensionProblems(security.extensions ?? {}))
   const isSasl = protocol.startsWith("SASL")
   if (isSasl && mechanism === undefined) add("mechanism", "is missing: add `mechanism: SCRAM-SHA-512`")
   if (!isSasl && mechanism !== undefined) {

@@ -99,6 +99,7 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
       )
     ),
     ...(sync && { sync }),
+    ...(facts.status.schemas && { schemas: facts.status.schemas }),
     problems: [...mirrorProblemsOf(facts, mirrored), ...awaited],
     ...(warnings.length > 0 && { warnings }),
     topics: shortenedTo(plans, options.topicsMax)
@@ -192,6 +193,8 @@ const planMirrored = (facts: Facts, status: TopicStatus): TopicPlan => {
     status.lag !== undefined && partitions.every(({ direct, backlog }) => direct !== undefined && backlog === 0)
   const producers = areProducersKnown ? withoutSwitched(partitions, status.sourceTopic, facts.isSwitched) : undefined
   const problems = facts.problemsByTopic.get(topic.name)?.map((line) => line.replace(TOPIC_PREFIX, "")) ?? []
+  if (facts.status.schemas && facts.status.schemas.state !== "synced")
+    problems.push("the schemas are not known to be copied")
   const plan = planTopic(facts, {
     topic,
     sourceTopic: status.sourceTopic,

@@ -14,6 +14,7 @@ export interface MirrorPlan {
   readonly stages: Readonly<Partial<Record<Stage, number>>>
   /** The initial sync of all topics together. It is absent if no topic is in the stage `syncing`. */
   readonly sync?: SyncProgress
+  readonly schemas?: SchemaStatus
   /** The problems that do not belong to one of the listed topics. */
   readonly problems: ReadonlyArray<string>
   /** What does not block a step, but should be read first. It is absent if there is nothing. */
@@ -54,6 +55,12 @@ export interface SyncProgress {
   readonly isTotalLowerBound?: true
   /** Null if the mirror is not catching up, or if the total is unknown. */
   readonly secondsLeft: number | null
+}
+
+/** `ended` means that the last pass has followed the promotion. Only `synced` has `lastPass`, with the time of its start. */
+export interface SchemaStatus {
+  readonly state: "synced" | "failed" | "unknown" | "ended"
+  readonly lastPass?: { readonly subjects: number; readonly versions: number; readonly time: string }
 }
 
 export interface TopicPlan {

@@ -59,6 +59,8 @@ export interface Promotion extends Pick<Drained, "groups" | "watch" | "recentWri
   readonly earliestStartTopics?: ReadonlyArray<string>
   /** In a dry run with `reverse`, whether the source will get each topic's new records at the same offsets. */
   readonly forecasts?: ReadonlyArray<OffsetForecast>
+  /** The pass of the schemas that the promotion needs (schemas/command-checks.ts). */
+  readonly schemas?: { readonly seq: number; readonly isWaiting: boolean }
   /** In the last response of a dry run, whether each producer will keep up. It never causes a refusal. */
   readonly throughput?: ThroughputForecast
 }
@@ -151,6 +153,8 @@ const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) 
 }
 
 const WITHOUT_SOURCE = {
+  schemas:
+    "the schemas were not checked: a record whose schema is not copied yet cannot be read until the source registry returns",
   forward:
     "forwarded writes that the source has acknowledged and the mirror has not copied are lost, although their producers got an acknowledgement from this cluster: if the source returns, `meridian mirror carry-over` recovers them, unless the source has recreated the topic",
   reverse:
@@ -174,6 +178,7 @@ const undrained = ({ log, document }: Mirror, topics: ReadonlyArray<TopicState>)
         .map(({ name }) => `topic ${name}: ${LACKS_ABANDONED}`)
     )
     .concat(uncheckedTransactionWarnings(topics))
+    .concat(topics.length > 0 && document.schemas !== undefined ? [WITHOUT_SOURCE.schemas] : [])
     .concat(topics.length > 0 && document.forward === true ? [WITHOUT_SOURCE.forward] : [])
     .concat(topics.length > 0 && document.reverse === true ? [WITHOUT_SOURCE.reverse] : []),
   groups: []
@@ -243,7 +248,9 @@ const chosenOf = ({ log, document }: Mirror, { topics }: PromotionOptions): Read
  * are still catching up.
  */
 export const isInProgress = (promotion: Promotion, isDryRun: boolean): boolean =>
-  isWatching(promotion, isDryRun) || (!isDryRun && promotion.pending.length > 0 && promotion.refusals.length === 0)
+  promotion.schemas?.isWaiting === true ||
+  isWatching(promotion, isDryRun) ||
+  (!isDryRun && promotion.pending.length > 0 && promotion.refusals.length === 0)
 
 /**
  * Aborts the transactions that are still open in a mirror topic when it is promoted. No producer will ever end them, so

@@ -14,11 +14,14 @@ import { MIRROR_SETTINGS } from "#core/config/background-settings.ts"
 import { listItems } from "#core/config/config-definition.ts"
 import { hasReferences, referencesIn } from "#regions/topology/references.ts"
 import { addressTexts, type MirrorDocument } from "../document/mirror-document.ts"
-import { textFieldsOf } from "../document/mirror-security.ts"
+import { type MirrorSecurity, textFieldsOf } from "../document/mirror-security.ts"
 import { matches } from "../document/topic-patterns.ts"
+import { type RegistryAccess } from "../schemas/schemas-section.ts"
 
 /** The name under which the setting allows the agents' own AWS credentials. */
 const AWS_IDENTITY = "env:AWS_MSK_IAM"
+/** The name under which the setting allows a schema registry that needs no secret. */
+const OPEN_REGISTRY = "env:SCHEMA_REGISTRY"
 
 /** The values of these fields appear in error messages or host names, where the document's author could read them. */
 const SHOWN_FIELDS: ReadonlySet<string> = new Set(["serverName", "region", "role", "scope", "audience"])
@@ -29,12 +32,34 @@ export const forbiddenSecret = (
   allowed: string
 ): string | undefined => {
   if (security === undefined) return undefined
-  const used = textFieldsOf(security).flatMap(([field, written]) =>
-    referencesIn(written).map(({ kind, name }) => ({ field, reference: `${kind}:${name}` }))
-  )
+  const used = referencesOf(security)
   if (security.mechanism === "AWS_MSK_IAM") used.push({ field: "mechanism", reference: AWS_IDENTITY })
   const { tokenUrl } = security
   const addresses = [...addressTexts(bootstrap), ...(tokenUrl === undefined ? [] : [providerOf(tokenUrl)])]
+  return forbiddenUse(used, addresses, allowed)
+}
+
+/** A registry without references needs an entry too, so that a document cannot direct HTTP requests at other services. */
+export const forbiddenRegistry = ({ url, ...access }: RegistryAccess, allowed: string): string | undefined => {
+  const used = referencesOf(access)
+  return forbiddenUse(used.length > 0 ? used : [{ field: "url", reference: OPEN_REGISTRY }], [providerOf(url)], allowed)
+}
+
+interface Use {
+  readonly field: string
+  readonly reference: string
+}
+
+const referencesOf = (values: Partial<MirrorSecurity>): Array<Use> =>
+  textFieldsOf(values).flatMap(([field, written]) =>
+    referencesIn(written).map(({ kind, name }) => ({ field, reference: `${kind}:${name}` }))
+  )
+
+const forbiddenUse = (
+  used: ReadonlyArray<Use>,
+  addresses: ReadonlyArray<string>,
+  allowed: string
+): string | undefined => {
   for (const { field, reference } of used) {
     if (SHOWN_FIELDS.has(field)) return `${field}: cannot be a reference: write the value itself`
     const path = /^file:(.*)/s.exec(reference)?.[1]
@@ -45,6 +70,7 @@ export const forbiddenSecret = (
     const other = addresses.find((address) => !granted.includes(address))
     if (other === undefined) continue
     const fix = `add ${reference}@${addresses.join("+")} to the agents' setting ${MIRROR_SETTINGS.mirrorSecrets.name}`
+    if (reference === OPEN_REGISTRY) return `${field}: mirrors may not contact ${other}: if that is a registry, ${fix}`
     return `${field}: mirrors may not send ${reference} to ${other}: if that is its source, ${fix}`
   }
   return undefined

@@ -105,6 +105,14 @@ const ShareReader = Schema.Struct({
 })
 export type ShareReader = typeof ShareReader.Type
 
+/** The last finished pass of the schemas. `seq` and `atMs` are those of its start. */
+const SchemaPass = Schema.Struct({
+  seq: Count,
+  atMs: Count,
+  problem: Schema.optional(Schema.String),
+  copied: Schema.optional(Schema.Struct({ subjects: Count, versions: Count }))
+})
+
 /** What the controller has observed at the source, and when (plan/observations.ts). A failed check has no entry. */
 const Observed = Schema.Struct({
   /** The ordinary topics whose names the mirror needs for topics of the source. */
@@ -114,6 +122,7 @@ const Observed = Schema.Struct({
   wayBack: Schema.optional(
     Schema.Struct({ atMs: Count, topics: Schema.Array(Schema.Struct({ topic: Schema.String, refusals: Texts })) })
   ),
+  schemas: Schema.optional(SchemaPass),
   lateWrites: Schema.optional(Schema.Struct({ atMs: Count })),
   /** The topics whose abandoned records the source lacks too, and those that a restart can replace, as of this number of abandonments. */
   abandoned: Schema.optional(Schema.Struct({ abandonments: Count, goneTopicIds: Texts, replaceableTopicIds: Texts }))

@@ -12,6 +12,8 @@ import { isTransactional, placeText, sourceNameOf } from "../mirrored-topic.ts"
 import { type Mirror, missedOf, sourceClusterIdOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { type MissedRange, type MissedSums } from "../copy/missed-offsets.ts"
 import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
+import { type SchemaStatus } from "../plan/plan-document.ts"
+import { schemaStatusOf } from "../schemas/schema-task.ts"
 import { secondsLeftOf, sumOfLags } from "./partition-lag.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { buildFeedStatus, type FedTopicStatus } from "../reverse/feed-status.ts"
@@ -65,6 +67,7 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly abandonedCopies?: ReadonlyArray<AbandonedCopy>
   /** The number of ACLs that the mirror has created, or undefined if it does not mirror ACLs. */
   readonly acls: number | undefined
+  readonly schemas?: SchemaStatus
   /** Offsets that the source had deleted before they were copied, and those of stale writes. */
   readonly missed: {
     readonly ranges: ReadonlyArray<Omit<MissedRange, "topicId"> & { readonly topic: string }>
@@ -114,6 +117,7 @@ export const buildStatus = (
     ...(nameConflicts && { nameConflicts }),
     ...(abandonedCopies.length > 0 && { abandonedCopies }),
     acls: acls === undefined ? undefined : aclsOfMirror(state, name).length,
+    ...(document.schemas && { schemas: schemaStatusOf(state, { document, isPaused }, control) }),
     groups: control?.groups ?? [],
     ...(control?.fedGroups && { fedGroups: control.fedGroups }),
     lateWrites: control?.lateWrites ?? [],

@@ -10,6 +10,7 @@ type Lines = ReadonlyArray<string>
 export const problemsOf = (status: MirrorStatus): Lines => [
   ...unknownLagLines(status),
   ...status.troubles,
+  ...(status.schemas?.state === "unknown" ? ["it is unknown whether the schemas are copied"] : []),
   ...status.topics.flatMap((topic) => partitionProblems(topic, status.troubles)),
   ...feedLines(status),
   ...groupProblemsOf(status),

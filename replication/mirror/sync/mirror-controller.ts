@@ -37,6 +37,7 @@ import { shortenNames } from "../ownership/local-topics.ts"
 import { GroupActivity, observeWayBack } from "../plan/observations.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { release } from "../promotion/promotion.ts"
+import { makeSchemaTask } from "../schemas/schema-task.ts"
 import { deleteObsoleteNotes } from "../shares/group-note.ts"
 import { syncShareGroups } from "../shares/share-sync.ts"
 import { type SourceTopic, findSourceTopics } from "../source/source-cluster.ts"
@@ -72,7 +73,7 @@ interface Controller extends OpenMirror {
 
 interface Task {
   readonly name: string
-  readonly everyMs: number
+  readonly everyMs: number | ((roundMs: number) => number)
   /** Selects the effects that start the next round at once. */
   readonly isUrgent?: (effect: LogEffect) => boolean
   readonly round: (controller: Controller) => Effect.Effect<Findings, Failure>
@@ -102,6 +103,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
     { name: "watching stale writes", everyMs: mirrorSourceCheckMs, round: watchStaleWrites },
     { name: "watching abandoned records", everyMs: mirrorSourceCheckMs, round: watchAbandoned },
+    ...(mirror.document.schemas ? [makeSchemaTask(mirror, mirror.document.schemas)] : []),
     ...(mirror.document.reverse === true
       ? [
           { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },

@@ -21,7 +21,7 @@ import { withPools } from "../outside/connection-pools.ts"
 import { type SimDatabase } from "../outside/database.ts"
 import { RandomFaults } from "../outside/random-faults.ts"
 import { type BucketPlan, topologyOf } from "./bucket-plan.ts"
-import { runAgent, type RunningAgent, type ScrubPace } from "./agent.ts"
+import { type AgentParts, runAgent, type RunningAgent, type ScrubPace } from "./agent.ts"
 import { type WorkerFault, workersOf } from "./workers.ts"
 
 /** The supervisor's pause before it restarts an agent. */
@@ -31,6 +31,7 @@ export interface AgentHostOptions extends Place {
   readonly world: World
   readonly network: SimNetwork
   readonly database: SimDatabase
+  readonly registries?: AgentParts["registries"]
   readonly hasPools?: boolean | undefined
   /** All buckets of the simulation, including those that the agent's topology does not list. */
   readonly buckets: ReadonlyArray<SimBucket>
@@ -127,6 +128,7 @@ export class AgentHost implements Place {
               store: bucket.storeOf(process)
             })),
           topology: topologyOf(this.plan),
+          registries: this.#options.registries,
           settings,
           roles: this.roles,
           primaryRegion: () => this.#options.database.primaryRegion,

@@ -24,6 +24,7 @@ import { MoveStatus } from "#replication/copies/tiering/tiering.ts"
 import { RepairStatus } from "#replication/copies/repair/repairer.ts"
 import * as Composition from "../../../bin/agent/composition.ts"
 import { Mirrors } from "#replication/mirror/mirrors.ts"
+import { type ConnectRegistry, RegistryHttp } from "#replication/mirror/schemas/registry-client.ts"
 import { SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { AgentStatus } from "#reports/status/agent-status.ts"
 import { ControlPlane } from "../../../bin/agent/control-plane.ts"
@@ -41,6 +42,7 @@ export interface AgentParts {
   readonly process: Process
   readonly network: Layer.Layer<Network | Connector>
   readonly workers: Workers
+  readonly registries?: ConnectRegistry | undefined
   readonly store: MetadataStore["Service"]
   readonly primaryRegion: () => string | undefined
   readonly isOnCockroachDb?: boolean
@@ -172,6 +174,7 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
         Layer.succeed(SourceSecurity, ({ protocol }) =>
           protocol === "SSL" ? Effect.fail("protocol: TLS is not simulated") : Effect.succeed({ protocol: "PLAINTEXT" })
         ),
+        parts.registries === undefined ? Layer.empty : Layer.succeed(RegistryHttp, parts.registries),
         gauges.layer,
         parts.network
       )

@@ -17,7 +17,7 @@ import { SimNetwork } from "../network/network.ts"
 import { SimBucket } from "../outside/bucket.ts"
 import { SimDatabase } from "../outside/database.ts"
 import { type ScrubPace } from "./agent.ts"
-import { AgentHost } from "./agent-host.ts"
+import { type AgentHostOptions, AgentHost } from "./agent-host.ts"
 import { type BucketPlan, localSetIn, topologyOf } from "./bucket-plan.ts"
 import { hostName, REGIONS } from "./regions.ts"
 
@@ -40,6 +40,8 @@ export interface ClusterPlan {
   readonly database?: SimDatabase["kind"] | undefined
   /** Whether agents have their real number of database connections. By default, the number is unlimited. */
   readonly hasPools?: boolean | undefined
+  /** The schema registries that the agents can reach. */
+  readonly registries?: AgentHostOptions["registries"]
   readonly isLedAway: boolean
   readonly clockOf: (host: string) => ClockError
   /** See AgentHostOptions. */
@@ -96,6 +98,7 @@ export class Cluster {
           mustEnd: () => this.hasLostRows,
           isExpected: plan.isExpected,
           hasPools: plan.hasPools,
+          registries: plan.registries,
           mustLeadAway: plan.isLedAway
         })
       })

@@ -1,0 +1,90 @@
+/**
+ * The task with which a mirror's controller repeats the copy of the schemas (copy-pass.ts), and the state that it reports.
+ *
+ * A forwarded producer can register a schema at the source until its topic is promoted, so a last pass follows the
+ * promotion of the mirror's last topic. A note in the log then records that the copy has ended. The copy resumes if the
+ * mirror has topics again, as after a rollback.
+ */
+import { Effect } from "effect"
+import { MIRROR_PREFIX } from "#core/log/features/ownership/reserved-names.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
+import { MirrorError, requireDone } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { type Mirror as StoredMirror, topicsOfMirror } from "../mirrors-in-log.ts"
+import { type SchemaStatus } from "../plan/plan-document.ts"
+import { changeConfigsWhile, isRunning } from "../precondition.ts"
+import { promotedOf } from "../promotion/promoted-topics.ts"
+import { type ControlReport } from "../status/mirror-report.ts"
+import { adaptToApicurio } from "./apicurio.ts"
+import { copySchemas } from "./copy-pass.ts"
+import { schemaLimits } from "./limits.ts"
+import { openClient } from "./registry-client.ts"
+import { makeRegistry } from "./registry.ts"
+import { type SchemasSection, type Side } from "./schemas-section.ts"
+
+type Mirror = Omit<OpenMirror, "source">
+
+/** The note has either the key `ended`, or `request` with a random id that changes for each request of a pass. */
+const noteResource = (name: string): ConfigResource => ({ type: "broker", name: `${MIRROR_PREFIX}${name}/schemas` })
+
+const writeNote = ({ log, document }: Mirror, note: Record<string, string>): Effect.Effect<void, MirrorError> =>
+  changeConfigsWhile(log, isRunning(document), noteResource(document.name), () => new Map(Object.entries(note))).pipe(
+    Effect.flatMap(requireDone)
+  )
+
+/** Makes the task start a pass as soon as it is idle. Returns a seq that no earlier pass has seen at its start. */
+export const requestPass = (mirror: Mirror): Effect.Effect<number, MirrorError> =>
+  Effect.map(writeNote(mirror, { request: mirror.entropy.uuid() }), () => mirror.log.state.seq)
+
+const isPromoted = (state: LogState, name: string): boolean =>
+  topicsOfMirror(state, name).length === 0 && promotedOf(state, name).size > 0
+
+const hasEnded = (state: LogState, name: string): boolean =>
+  state.configsOf(noteResource(name)).has("ended") && isPromoted(state, name)
+
+export const schemaStatusOf = (state: LogState, mirror: StoredMirror, control?: ControlReport): SchemaStatus => {
+  if (hasEnded(state, mirror.document.name)) return { state: "ended" }
+  const last = mirror.isPaused ? undefined : control?.observed?.schemas
+  if (last?.copied === undefined) return { state: last === undefined ? "unknown" : "failed" }
+  return { state: "synced", lastPass: { ...last.copied, time: isoTime(last.atMs) } }
+}
+
+export const makeSchemaTask = (mirror: Mirror, section: SchemasSection) => {
+  const { log, document, access } = mirror
+  const { schemaPauseFactor, schemaPauseMsMin, schemaPauseMsMax, schemaPassMsMax } = schemaLimits
+  const note = noteResource(document.name)
+  const open = (side: Side) =>
+    Effect.map(openClient(side, section[side], access.mirrorSecrets), (client) =>
+      adaptToApicurio(makeRegistry(client), client)
+    )
+  const copy = Effect.gen(function* () {
+    const wasPromoted = isPromoted(log.state, document.name)
+    if (log.state.configsOf(note).has("ended")) yield* writeNote(mirror, {})
+    const [source, target] = [yield* open("source"), yield* open("target")]
+    const copied = yield* copySchemas({ source, target, exclude: section.exclude ?? [], isPromoted: wasPromoted })
+    if (wasPromoted && isPromoted(log.state, document.name)) yield* writeNote(mirror, { ended: "true" })
+    return copied
+  })
+  const orElse = () => new MirrorError({ message: `a pass has not finished within ${schemaPassMsMax} ms` })
+  return {
+    name: "copying schemas",
+    everyMs: (passMs: number) => Math.min(schemaPauseMsMax, Math.max(schemaPauseMsMin, passMs * schemaPauseFactor)),
+    isUrgent: (effect: LogEffect) => effect.kind === "configured" && effect.resource.name === note.name,
+    round: Effect.fnUntraced(function* () {
+      if (hasEnded(log.state, document.name)) return {}
+      const start = { seq: log.state.seq, atMs: Math.round(log.databaseMs()) }
+      const result = yield* Effect.result(
+        Effect.timeoutOrElse(Effect.scoped(copy), { duration: schemaPassMsMax, orElse })
+      )
+      if (result._tag === "Failure") {
+        const problem = `the schemas are not copied: ${result.failure.message}`
+        return { problems: [problem], observed: { schemas: { ...start, problem } } }
+      }
+      const { warnings, ...copied } = result.success
+      return { warnings: warnings.map((each) => `schemas: ${each}`), observed: { schemas: { ...start, copied } } }
+    })
+  }
+}
