@@ -27,6 +27,8 @@ export type ClientTrait =
   | "dropsRemovedBrokers"
   /** The client ignores a leader whose epoch is lower than one it has seen, until Metadata has no epoch. */
   | "keepsHighestEpoch"
+  /** After a cluster without topic ids, the producer sends the id 0, and ignores the error until its batch expires. */
+  | "sendsZeroTopicId"
   /** The consumer fetches and commits as usual after OffsetFetch has returned a higher epoch than the log has. */
   | "toleratesForeignEpoch"
   /**
@@ -138,7 +140,11 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
     traits: ["waitsForDeadCoordinator", "sendsOneBatchPerRequest"]
   },
   { library: "java", software: /^apache-kafka-java 2\.[45]\./, traits: ["keepsHighestEpoch", "waitsForEpochOfOffset"] },
-  { library: "java", software: /^apache-kafka-java /, traits: ["keepsHighestEpoch", "toleratesForeignEpoch"] },
+  {
+    library: "java",
+    software: /^apache-kafka-java /,
+    traits: ["keepsHighestEpoch", "toleratesForeignEpoch", "sendsZeroTopicId"]
+  },
   { library: "franz-go", software: /^kgo /, traits: [] },
   { library: "sarama", software: /^sarama /, traits: ["toleratesForeignEpoch"] },
   { library: "kafka-python", software: /^kafka-python /, traits: [] },

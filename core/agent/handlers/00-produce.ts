@@ -25,6 +25,7 @@ import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type Reply, type RequestContext } from "#core/server/reply.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
@@ -88,6 +89,8 @@ const write = Effect.fnUntraced(function* (
 
   // 1. Wait for a log barrier if the log state may be too old to refuse the request.
   const references = referencesOf(request, apiVersion)
+  const lacksId = references.some(({ name, topicId }) => name === null && topicId === UUID_ZERO)
+  if (lacksId && context.client.traits.has("sendsZeroTopicId")) return { hangup: "the producer has no topic id yet" }
   const isInDoubt =
     mayBeWronglyRefused(services, references, transactionalId, producerIds) ||
     (resource !== undefined && !access.allows("Write", resource))

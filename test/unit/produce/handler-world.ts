@@ -62,7 +62,7 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
   const history: { keepsOrderInMove?: boolean } = {}
   let order: ProduceOrder | undefined
   /** Starts a request with one batch for each partition, and returns its error codes or its reason to hang up. */
-  const send = (batches: ReadonlyArray<Buffer>, acks = -1) => {
+  const send = (batches: ReadonlyArray<Buffer>, acks = -1, changes: Partial<RequestContext> = {}) => {
     order = new ProduceOrder(order)
     const countWork = (ms: number) => (agent.threadMs += ms)
     const context = {
@@ -74,7 +74,8 @@ export const setUp = Effect.fnUntraced(function* (configs: Array<[string, string
       countWork,
       park: () => {},
       client: UNKNOWN_CLIENT,
-      takeBudget: () => () => {}
+      takeBudget: () => () => {},
+      ...changes
     }
     const partitionData = batches.map((records, index) => ({ index, records }))
     const request = { acks, transactionalId: null, topicData: [{ name: "events", topicId: UUID_ZERO, partitionData }] }

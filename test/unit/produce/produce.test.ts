@@ -6,6 +6,7 @@ import { TestClock } from "effect/testing"
 import { produceLimits } from "#core/produce/limits.ts"
 import { configLimits } from "#core/config/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
+import { clientOfSoftware } from "#core/model/client-libraries.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { codec, BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
@@ -116,3 +117,14 @@ describe("an agent that is fenced", () => {
     })
   )
 })
+
+it.effect("closes the connection of a Java producer that comes from a cluster without topic ids", () =>
+  Effect.gen(function* () {
+    const world = yield* setUp()
+    const batch = buildBatch({ records: [{ key: null, value: null }] })
+    const client = clientOfSoftware("apache-kafka-java", "4.3.1")
+    const send = (apiVersion: number) => Effect.flatMap(world.send([batch], -1, { client, apiVersion }), world.finish)
+    assert.deepEqual(yield* send(9), [errorCodes.NONE])
+    assert.property(yield* send(13), "hangup")
+  })
+)
