@@ -4,7 +4,8 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { changedError, type Cluster, type ClusterError, type View } from "../cluster.ts"
+import { type Api, type ResponseOf } from "#core/protocol/schema.ts"
+import { type BrokerRequest, changedError, type Cluster, type ClusterError } from "../cluster.ts"
 import { checkErrorCode, refusalOf, retrying, unavailable } from "../leaders.ts"
 import { listOffsetsAt, type PartitionPlace, type When } from "./list-offsets.ts"
 
@@ -30,20 +31,15 @@ export const createTopic = (
   const configs = Object.entries(topic.configs ?? {}).map(([name, value]) => ({ name, value }))
   const { name, partitions: numPartitions, replicas: replicationFactor = -1 } = topic
   const topics = [{ name, numPartitions, replicationFactor, assignments: [], configs }]
-  return retrying(
-    cluster,
-    { operation, timeoutMs },
-    Effect.fnUntraced(function* (view) {
-      const controller = yield* findController(view, operation)
-      const [result] = (yield* cluster.request(controller, { api: CreateTopics, body: { topics, timeoutMs } })).topics
-      const code = result?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
-      if (code === errorCodes.TOPIC_ALREADY_EXISTS) return "existed" as const
-      const refusal = refusalOf(code, operation)
-      if (refusal === undefined) return "created" as const
-      const message = result?.errorMessage ?? ""
-      return yield* message === "" ? refusal : changedError(refusal, { cause: `${String(refusal.cause)}: ${message}` })
-    })
-  )
+  const request = { api: CreateTopics, body: { topics, timeoutMs } }
+  return atController(cluster, { operation, timeoutMs }, request, ({ topics: [result] }) => {
+    const code = result?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+    if (code === errorCodes.TOPIC_ALREADY_EXISTS) return Effect.succeed("existed" as const)
+    const refusal = refusalOf(code, operation)
+    if (refusal === undefined) return Effect.succeed("created" as const)
+    const message = result?.errorMessage ?? ""
+    return message === "" ? refusal : changedError(refusal, { cause: `${String(refusal.cause)}: ${message}` })
+  })
 }
 
 /**
@@ -73,31 +69,21 @@ export const requestPartitions = (
 ): Effect.Effect<ReadonlyArray<{ readonly name: string; readonly errorCode: number }>, ClusterError> => {
   const operation = "CreatePartitions"
   const body = { topics: counts.map((topic) => ({ ...topic, assignments: null })), timeoutMs, validateOnly }
-  return retrying(
-    cluster,
-    { operation, timeoutMs },
-    Effect.fnUntraced(function* (view) {
-      const controller = yield* findController(view, operation)
-      const { results } = yield* cluster.request(controller, { api: CreatePartitions, body, items: counts.length })
-      const isMoved = results.some(({ errorCode }) => errorCode === errorCodes.NOT_CONTROLLER)
-      return isMoved ? yield* unavailable(operation, "the controller has changed") : results
-    })
-  )
+  const request = { api: CreatePartitions, body, items: counts.length }
+  return atController(cluster, { operation, timeoutMs }, request, ({ results }) => {
+    const isMoved = results.some(({ errorCode }) => errorCode === errorCodes.NOT_CONTROLLER)
+    return isMoved ? unavailable(operation, "the controller has changed") : Effect.succeed(results)
+  })
 }
 
 /** Deletes a topic. A missing topic counts as success. */
 export const deleteTopic = (cluster: Cluster, name: string, timeoutMs: number): Effect.Effect<void, ClusterError> => {
   const operation = `DeleteTopics ${name}`
   const call = { api: DeleteTopics, versionMax: DELETE_BY_NAME, body: { topicNames: [name], timeoutMs } }
-  return retrying(
-    cluster,
-    { operation, timeoutMs },
-    Effect.fnUntraced(function* (view) {
-      const { responses } = yield* cluster.request(yield* findController(view, operation), call)
-      const code = responses[0]?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
-      if (code !== errorCodes.UNKNOWN_TOPIC_OR_PARTITION) yield* checkErrorCode(code, operation)
-    })
-  )
+  return atController(cluster, { operation, timeoutMs }, call, ({ responses }) => {
+    const code = responses[0]?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+    return code === errorCodes.UNKNOWN_TOPIC_OR_PARTITION ? Effect.void : checkErrorCode(code, operation)
+  })
 }
 
 /** Returns the partition's earliest or latest offset. */
@@ -109,5 +95,15 @@ export const offsetAt = (
 ): Effect.Effect<number, ClusterError> =>
   Effect.map(listOffsetsAt(cluster, [at], when, timeoutMs), ([found]) => found!.offset)
 
-const findController = ({ controller }: View, operation: string): Effect.Effect<View["from"], ClusterError> =>
-  controller === undefined ? unavailable(operation, "there is no controller") : Effect.succeed(controller)
+/** Sends a request to the controller, and repeats it while it or `check` fails with a retriable error. */
+const atController = <A extends Api, Result>(
+  cluster: Cluster,
+  options: { readonly operation: string; readonly timeoutMs: number },
+  request: BrokerRequest<A>,
+  check: (response: ResponseOf<A>) => Effect.Effect<Result, ClusterError>
+): Effect.Effect<Result, ClusterError> =>
+  retrying(cluster, options, ({ controller }) =>
+    controller === undefined
+      ? unavailable(options.operation, "there is no controller")
+      : Effect.flatMap(cluster.request(controller, request), check)
+  )

@@ -256,7 +256,7 @@ export class ActingCoordinator {
     const confirmed = (errorCode: number) =>
       Effect.sync(() => this.carryOut(this.groups.confirmed(id, errorCode, this.nowMs)))
     const changed = Effect.matchEffect(this.log.submit({ kind: "change-group", epoch, groupId, records, ends }), {
-      onSuccess: ({ result }) => confirmed(errorOfGroupChange(result)),
+      onSuccess: ({ result }) => confirmed(CHANGE_ERRORS[result]),
       onFailure: (error: CommitLogError) => confirmed(errorOfGroupCommand(error))
     })
     // Without this handler, a defect would make the group wait for its entry forever.
@@ -340,13 +340,8 @@ const topicEffects: ReadonlySet<string> = new Set([
   "partitions-created"
 ])
 
-const errorOfGroupChange = (result: "changed" | "deposed" | "full"): number => {
-  switch (result) {
-    case "changed":
-      return errorCodes.NONE
-    case "deposed":
-      return errorCodes.NOT_COORDINATOR
-    case "full":
-      return errorCodes.COORDINATOR_NOT_AVAILABLE
-  }
+const CHANGE_ERRORS: Readonly<Record<"changed" | "deposed" | "full", number>> = {
+  changed: errorCodes.NONE,
+  deposed: errorCodes.NOT_COORDINATOR,
+  full: errorCodes.COORDINATOR_NOT_AVAILABLE
 }

@@ -45,7 +45,7 @@ export const commitOffsets = (
     check: () => problemOfClaim(coordinator, claim),
     submit: (part) =>
       Effect.map(log.submit({ kind: "commit-offsets", epoch, groupId, offsets: part, copy }), ({ result, unknown }) => {
-        const codes = part.map(() => errorOfCommit(result))
+        const codes = part.map(() => COMMIT_ERRORS[result])
         for (const at of unknown) codes[at] = errorCodes.UNKNOWN_TOPIC_OR_PARTITION
         if (result === "committed") counters.offsetsCommitted += part.length - unknown.length
         return codes
@@ -150,16 +150,11 @@ const problemOf = ({ offset, metadata }: OffsetToCommit, metadataLengthMax: numb
   return offset >= Number.MAX_SAFE_INTEGER ? errorCodes.INVALID_COMMIT_OFFSET_SIZE : errorCodes.NONE
 }
 
-const errorOfCommit = (result: CommitOffsetsResult["result"]): number => {
-  switch (result) {
-    case "committed":
-      return errorCodes.NONE
-    case "deposed":
-      return errorCodes.NOT_COORDINATOR
-    case "full":
-      // Clients do not retry this error. A retry would not help until other offsets are removed.
-      return errorCodes.INVALID_COMMIT_OFFSET_SIZE
-  }
+const COMMIT_ERRORS: Readonly<Record<CommitOffsetsResult["result"], number>> = {
+  committed: errorCodes.NONE,
+  deposed: errorCodes.NOT_COORDINATOR,
+  // Clients do not retry this error. A retry would not help until other offsets are removed.
+  full: errorCodes.INVALID_COMMIT_OFFSET_SIZE
 }
 
 /** Removes offsets that were committed or staged before this call. Returns an error code. */
