@@ -3,7 +3,7 @@
  *
  * A consumer remembers that epoch, and asks its next leader where the epoch ends. If that leader is in a mirror's source,
  * its epoch 0 ended at its first election, so the consumer would go back there. Offsets of a topic that is in both
- * clusters therefore have no epoch, for the clients that get none in Metadata either. Other clients keep `LOG_EPOCH`,
+ * clusters therefore have no epoch, for the clients that can do without one in Metadata. Other clients keep `LOG_EPOCH`,
  * because some of them rank a position without an epoch below their last commit.
  */
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
@@ -13,8 +13,10 @@ import { type Client } from "#core/model/client-libraries.ts"
 import { LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
 import { AT_LEADER_EPOCH, walkBatches } from "#core/records/batch-header.ts"
 
-export const omitsOffsetEpochs = (state: LogState, { traits }: Client, topic: TopicState): boolean =>
-  (traits.has("keepsHighestEpoch") || traits.has("deadlocksInValidation")) && isInBothClusters(state, topic)
+/** A client without a version may be Java 2.3, the first that validates its position. */
+export const omitsOffsetEpochs = (state: LogState, { traits, version }: Client, topic: TopicState): boolean =>
+  (version === "" || traits.has("keepsHighestEpoch") || traits.has("deadlocksInValidation")) &&
+  isInBothClusters(state, topic)
 
 /** Returns a copy of whole batches without their epoch. The originals are shared with other consumers. */
 export const withoutEpochs = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<Buffer> => {

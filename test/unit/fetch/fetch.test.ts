@@ -195,7 +195,7 @@ it.effect("a Java consumer gets the batches of a mirror topic without an epoch t
       Effect.map(ask(made, { version: 12, maxWaitMs: 0, minBytes: 1, maxBytes: 50_000 }, client), ({ records }) =>
         splitBatches(Buffer.concat(records as Array<Buffer>)).map((batch) => leaderEpoch(batch, 0))
       )
-    assert.deepEqual(yield* epochsOf(mirrored, java), [-1])
+    for (const client of [java, UNKNOWN_CLIENT]) assert.deepEqual(yield* epochsOf(mirrored, client), [-1])
     assert.deepEqual(yield* epochsOf(mirrored, clientOfSoftware("kgo", "1.22.6")), [0])
     assert.deepEqual(yield* epochsOf(makeTopic(), java), [0])
   })
