@@ -63,9 +63,8 @@ export interface PlannedTopic {
 }
 
 export interface Survey {
-  /** The source's topics that concern the mirror, and a limited number of others. `count` includes the rest. */
+  /** The source's topics that concern the mirror, and a limited number of others. */
   readonly all: ReadonlyArray<SourceTopic>
-  readonly count: number
   /**
    * The topics that match the document, and those that already have a mirror topic. An existing mirror topic keeps its
    * name and is still mirrored, even if the document changes.
@@ -82,7 +81,7 @@ const listTopics = ({ document: { name, topics }, source, log: { state } }: Open
   const known = new Set([...mirrorTopicsBySource(state, name).keys(), ...promotedOf(state, name).keys()])
   if (!isRoutine || topics.include?.every(isTopicName) !== true) return listSourceTopics(source, topics, known)
   const named = findSourceTopics(source, [...topics.include, ...known])
-  return Effect.map(named, (found) => ({ topics: [...found.values()], count: found.size }))
+  return Effect.map(named, (found) => ({ topics: [...found.values()] }))
 }
 
 export const surveyTopics = Effect.fnUntraced(function* (
@@ -91,7 +90,7 @@ export const surveyTopics = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Survey, ClusterError | MirrorError> {
   const { document, source, checkPlacement } = mirror
   const { state } = mirror.log
-  const { topics: all, count } = yield* listTopics(mirror, isRoutine)
+  const { topics: all } = yield* listTopics(mirror, isRoutine)
   // A cluster must not mirror itself. Each mirror topic would appear at the source, and be renamed and copied again.
   if (source.view()?.clusterId === uuidToBase64(state.clusterId ?? UUID_ZERO)) {
     return yield* new MirrorError({ message: OWN_CLUSTER })
@@ -145,7 +144,6 @@ export const surveyTopics = Effect.fnUntraced(function* (
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
   return {
     all,
-    count,
     planned,
     orphans,
     skipped: described === undefined && !isOptional ? [NO_SETTINGS] : skippedSettings(planned)
