@@ -22,7 +22,7 @@ import { keepLoggedIn, logIn, type LoginConnection } from "./login.ts"
 import { type ClientSecurity, loginOf, usesTls } from "./security.ts"
 import { type PipelineLimits, RequestPipeline, type Slot } from "./request-pipeline.ts"
 
-const CLIENT_SOFTWARE = { clientSoftwareName: "meridian", clientSoftwareVersion: "1" }
+export const CLIENT_SOFTWARE = { clientSoftwareName: "meridian", clientSoftwareVersion: "1" }
 
 export interface ConnectOptions {
   readonly host: string

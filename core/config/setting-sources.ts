@@ -139,22 +139,23 @@ export const kafkaConfigHint = (name: string, value: unknown): string | undefine
   if ((ofBrokers ?? ofTopic)?.isWithoutEffect === true) return "has no effect in Meridian: remove it"
   if (ofBrokers !== undefined) return ofAllTopics(name, value)
   if (ofTopic !== undefined) {
-    const one = `for one topic \`${alter("topics --entity-name TOPIC", name, value)}\``
+    const one = `for one topic \`${alterCommand("topics --entity-name TOPIC", name, value)}\``
     return ofTopic.brokerName === undefined
       ? `is a topic config: ${one}`
-      : `is a topic config: ${one}, for all topics \`${alter(ALL_BROKERS, ofTopic.brokerName, value)}\``
+      : `is a topic config: ${one}, for all topics \`${alterCommand(ON_ALL_BROKERS, ofTopic.brokerName, value)}\``
   }
   return groupConfigByName.has(name)
-    ? `is a group config: \`${alter("groups --entity-name GROUP", name, value)}\``
+    ? `is a group config: \`${alterCommand("groups --entity-name GROUP", name, value)}\``
     : undefined
 }
 
-const ALL_BROKERS = "brokers --entity-default"
+export const ON_ALL_BROKERS = "brokers --entity-default"
 
 const ofAllTopics = (name: string, value: unknown): string =>
-  `is a dynamic config, which you set for all agents at run time: \`${alter(ALL_BROKERS, name, value)}\``
+  `is a dynamic config, which you set for all agents at run time: \`${alterCommand(ON_ALL_BROKERS, name, value)}\``
 
-const alter = (entity: string, name: string, value: unknown): string =>
+/** `entity` is the type of the resource, and the flags that select it. */
+export const alterCommand = (entity: string, name: string, value: unknown): string =>
   `kafka-configs.sh --bootstrap-server HOST:9092 --entity-type ${entity} --alter --add-config '${name}=${shown(value)}'`
 
 /** Formats a value for kafka-configs.sh, which needs brackets around a list. */
@@ -168,7 +169,10 @@ const MINUTE_MS = 60_000
 const UNITS = { minutes: MINUTE_MS, hours: 60 * MINUTE_MS } as const
 
 /** Converts one of Kafka's older names, such as `log.retention.hours`, to the equivalent config in milliseconds. */
-const olderName = (name: string, value: unknown): { readonly name: string; readonly value: unknown } | undefined => {
+export const olderName = (
+  name: string,
+  value: unknown
+): { readonly name: string; readonly value: unknown } | undefined => {
   const unit = name.endsWith(".hours") ? "hours" : name.endsWith(".minutes") ? "minutes" : undefined
   if (unit === undefined) return undefined
   const config = TOPIC_CONFIGS.find(({ brokerName }) => brokerName === `${name.slice(0, -unit.length)}ms`)
@@ -177,7 +181,7 @@ const olderName = (name: string, value: unknown): { readonly name: string; reado
     ? undefined
     : {
         name: config.brokerName!,
-        value: Number.isFinite(time) && time > 0 ? time * UNITS[unit] : time < 0 ? -1 : "VALUE"
+        value: Number.isFinite(time) && time >= 0 ? time * UNITS[unit] : time < 0 ? -1 : "VALUE"
       }
 }
 

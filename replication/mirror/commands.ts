@@ -15,6 +15,7 @@ import {
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
 import {
   fedBackTopicsOf,
@@ -30,6 +31,7 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 import { foreignReadProblem, isForeignTopic } from "#core/model/topic-placement.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./status/collected-reports.ts"
+import { ACCEPT_FORMAT } from "./differences/difference.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
 import { findSwitched } from "./forward/switched-producers.ts"
 import { readKeys } from "./verify/deleted-keys.ts"
@@ -152,6 +154,8 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
   ) {
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
   }
+  if (document.accept !== undefined && !hasFeature(log.state, ACCEPT_FORMAT))
+    return yield* invalid(missingFeatureText(ACCEPT_FORMAT, "`accept`"))
   const problem =
     documentPlacementProblem(cluster, document) ??
     renamedPinProblem(log.state, document) ??
@@ -278,14 +282,13 @@ const endingFeeds = (dryRun: DryRun): Act<"end-feed"> =>
     const { document } = yield* findMirror(cluster, args)
     const { name } = document
     const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
-    const last = args.allowsAbandoned === undefined ? undefined : yield* status(cluster, args)
-    const refusals = last === undefined || args.allowsAbandoned ? [] : endFeedRefusals(document, last, patterns)
+    const last = yield* status(cluster, args)
+    const refusals = args.allowsAbandoned ? [] : endFeedRefusals(document, last, patterns)
     if (refusals.length > 0) return yield* invalid(refusals.join("\n"))
     const fed = fedBackTopicsOf(cluster.log.state, name).map(({ topic }) => topic)
     const chosen = fed.filter((topic) => isSelected(patterns, topic.name))
     yield* endFeeds(cluster.log, chosen, dryRun)
     const names = chosen.map((topic) => topic.name).toSorted()
-    if (last === undefined) return names
     const isAffected = (topic: string): boolean => last.promoted.includes(topic) && isSelected(patterns, topic)
     return { topics: names, warnings: abandonedCopyLines(last, isAffected) }
   })

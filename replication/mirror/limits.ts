@@ -214,6 +214,13 @@ export const mirrorLimits = {
   mirrorPageTopicsMax: 500,
   mirrorPageClientsMax: 10,
   mirrorPageCacheMs: 3_000,
+  /** The controller compares the clusters again after this time, or when its topics or this cluster's configs change. */
+  mirrorCompareMs: 30_000,
+  /** A difference that concerns more topics does not list them, and blocks the promotion of every topic. */
+  mirrorDifferenceTopicsMax: 1_000,
+  /** The number of differences that a controller reports, and the bytes of a config's value in each. */
+  mirrorDifferencesMax: 500,
+  mirrorDifferenceValueBytes: 256,
   /** The maximum number of problems that are reported for each mirror. */
   mirrorProblemsShown: 100,
   /**

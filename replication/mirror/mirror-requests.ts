@@ -51,12 +51,9 @@ const surveys = { permission: "Alter", timeoutMs: mirrorLimits.mirrorSurveyMs } 
 
 const endFeed = {
   ...surveys,
-  arguments: Schema.Struct({ ...topics, allowsAbandoned: Schema.optional(Schema.Boolean) }),
-  /**
-   * The selected topics that were fed back until now. The result is only that list if the agent is older than
-   * `allowsAbandoned`, or if the program omits it.
-   */
-  result: Schema.Union([Texts, Schema.Struct({ topics: Texts, warnings: Texts })])
+  arguments: Schema.Struct({ ...topics, allowsAbandoned: on }),
+  /** `topics` are the selected topics that were fed back until now. */
+  result: Schema.Struct({ topics: Texts, warnings: Texts })
 }
 
 const confirmOwner = {

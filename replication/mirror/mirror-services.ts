@@ -30,6 +30,7 @@ export interface MirrorServices {
   readonly entropy: Entropy["Service"]
   readonly clock: Clock.Clock
   readonly checkPlacement: PlacementCheck
+  readonly settings: Settings
   readonly access: Pick<Settings, "aclMode" | "hasAclMode" | "allowsWithoutAcl" | "mirrorOpenAccess" | "mirrorSecrets">
 }
 

@@ -92,6 +92,7 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     entropy: yield* Entropy,
     clock: yield* Clock.Clock,
     checkPlacement,
+    settings,
     access: settings
   }
   const connector = yield* Connector

@@ -40,6 +40,7 @@ import { briefMigration, migrationWithFaults } from "./migration/migration.ts"
 import { shareGroupMigration } from "./migration/share-group.ts"
 import { throughputForecast } from "./migration/throughput-forecast.ts"
 import { mirrorsOfOld } from "./mirror/mirror-of-old.ts"
+import { sourceDifferences } from "./migration/differences.ts"
 import { mirrorOfKafka } from "./mirror/mirror.ts"
 import { secureSource } from "./mirror/source-client.ts"
 import { sourceOutage } from "./mirror/source-outage.ts"
@@ -108,6 +109,7 @@ export const ALL_TESTS: readonly SystemTest[] = [
   sourceOutage,
   mirrorOfKafka,
   ...mirrorsOfOld,
+  ...sourceDifferences,
   briefMigration,
   migrationWithFaults,
   shareGroupMigration,

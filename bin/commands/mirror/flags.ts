@@ -27,7 +27,11 @@ const apply = command("apply", {
   examples: ["meridian mirror apply mirror.yaml"],
   flags: {
     file: argument("file", "YAML file that describes the mirror"),
-    dryRun: dryRun("which topics and groups match"),
+    dryRun: dryRun("which topics and groups match, and how this cluster differs from the source"),
+    withoutCluster: toggle(
+      "without-cluster",
+      "In a dry run, compare the source with a new cluster, and contact no agent (default: if the default addresses have none)"
+    ),
     allowActiveClients: toggle("allow-active-clients", "Remove `forward` even if producers have recently used it"),
     allowUnpin: toggle("allow-unpin", "Apply a file that ends or changes a pin, so that records leave their region"),
     replaceSource: optional(text("replace-source"), "Id of another cluster that becomes the mirror's source"),

@@ -18,7 +18,8 @@ import { type Send as SendRequest } from "#core/server/cluster-commands.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/files.ts"
-import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { type ClusterFlags, connectCommand, NO_AGENT } from "../shared/cluster-client.ts"
+import { PLAYGROUND_SERVERS } from "../shared/common-flags.ts"
 import { linesText, listed, print, quietly, dryRunNote, report, reportOnOneLine } from "../shared/output.ts"
 import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
@@ -52,33 +53,45 @@ export const withCluster = <A>(
 interface ApplyFlags extends Detail {
   readonly file: string
   readonly dryRun: boolean
+  readonly withoutCluster: boolean
   readonly allowActiveClients: boolean
   readonly allowUnpin: boolean
   readonly replaceSource: string | undefined
 }
 
-export const apply = ({ file, dryRun, verbose, allowActiveClients, allowUnpin, ...flags }: ClusterFlags & ApplyFlags) =>
-  withCluster(flags, (send) =>
-    Effect.gen(function* () {
-      const refuse = (problems: ReadonlyArray<Problem>) =>
-        invalid(linesText(listed(file, problems.map(problemText))).trimEnd())
-      const document = parseMirrorDocument(yield* readTextFile(file, "the mirror's document"))
-      if (!isMirrorDocument(document)) return yield* refuse(document)
-      const { preview, applied, throughput } = yield* send("apply", {
-        document,
-        isDryRun: dryRun,
-        allowsActiveClients: allowActiveClients,
-        allowsUnpin: allowUnpin,
-        replacement: flags.replaceSource
-      })
-      const result = { preview, applied, throughput, isDryRun: dryRun }
-      const forecast =
-        dryRun && preview.problems.length === 0 ? linesText(...throughputParagraphs(throughput, { verbose })) : ""
-      const text = previewText(preview, { verbose }) + (forecast && `\n${forecast}`) + appliedText(result)
-      const reported = yield* report(result, () => text)
-      return preview.problems.length > 0 ? yield* refuse(preview.problems) : reported
-    })
-  )
+export const apply = Effect.fnUntraced(function* (flags: ClusterFlags & ApplyFlags) {
+  const { file, dryRun, verbose } = flags
+  const refuse = (problems: ReadonlyArray<Problem>) =>
+    invalid(linesText(listed(file, problems.map(problemText))).trimEnd())
+  if (flags.withoutCluster && !dryRun) return yield* invalid("--without-cluster needs --dry-run")
+  const send = yield* connectCommand(flags, MirrorCommand)
+  const document = parseMirrorDocument(yield* readTextFile(file, "the mirror's document"))
+  if (!isMirrorDocument(document)) return yield* refuse(document)
+  const request = {
+    document,
+    isDryRun: dryRun,
+    allowsActiveClients: flags.allowActiveClients,
+    allowsUnpin: flags.allowUnpin,
+    replacement: flags.replaceSource
+  }
+  // A cluster that the user has named must respond, or a script would take its outage for a successful check.
+  const isAbsent = ({ message }: CommandFailed): boolean =>
+    dryRun && flags.bootstrapServer === PLAYGROUND_SERVERS && message.startsWith(NO_AGENT)
+  const response = flags.withoutCluster
+    ? undefined
+    : yield* Effect.catchIf(send("apply", request), isAbsent, () => Effect.undefined)
+  if (response === undefined) {
+    const { assess } = yield* Effect.promise(() => import("./assess.ts"))
+    return yield* assess(document, flags, refuse)
+  }
+  const { preview, applied, throughput } = response
+  const result = { preview, applied, throughput, isDryRun: dryRun }
+  const forecast =
+    dryRun && preview.problems.length === 0 ? linesText(...throughputParagraphs(throughput, { verbose })) : ""
+  const text = previewText(preview, { verbose }) + (forecast && `\n${forecast}`) + appliedText(result)
+  const reported = yield* report(result, () => text)
+  return preview.problems.length > 0 ? yield* refuse(preview.problems) : reported
+}, quietly)
 
 const appliedText = ({ preview, applied }: MirrorResponses["apply"]): string => {
   if (applied === undefined) return dryRunNote(preview.problems.length === 0)
@@ -199,8 +212,7 @@ export const endFeeds = Effect.fnUntraced(function* (
   { allowAbandoned, dryRun = false }: EndFeedFlags
 ) {
   const request = { name, topics: patterns, allowsAbandoned: allowAbandoned }
-  const response = yield* send(dryRun ? "end-feed-preview" : "end-feed", request)
-  const { topics, warnings } = "topics" in response ? response : { topics: response, warnings: [] }
+  const { topics, warnings } = yield* send(dryRun ? "end-feed-preview" : "end-feed", request)
   const outcome = dryRun ? "would no longer be fed back, and could not" : "is no longer fed back, and cannot"
   const lines = topics.map((topic) => `topic ${topic} ${outcome} be rolled back`)
   const text = warningsText(warnings) + (linesText(lines) || "none of the selected topics is fed back\n")

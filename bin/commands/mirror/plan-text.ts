@@ -21,7 +21,7 @@ import {
 import { plural } from "#core/model/text/formatting.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
-import { type Detail, shortened, schemaLines } from "./text.ts"
+import { type Detail, differenceLines, schemaLines, shortened } from "./text.ts"
 import { throughputParagraphs } from "./throughput-text.ts"
 
 type Topics = ReadonlyArray<TopicPlan>
@@ -55,6 +55,7 @@ export const planText = (plan: MirrorPlan, detail: Detail): string => {
         shareGroups ? [`${topic}: ${listText(shareGroups, shareGroupText)}`] : []
       )
     ),
+    topics.every(({ stage }) => isOwnedHere(stage)) ? [] : differenceLines(plan.differences ?? undefined, detail),
     ...Array.from(Map.groupBy(topics, blockersHeading), ([heading, some]) =>
       section(heading, blockerLines(some, detail))
     ),

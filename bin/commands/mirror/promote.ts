@@ -15,7 +15,15 @@ import { changesBetween, type Snapshot } from "#replication/mirror/promotion/sou
 import { programLimits } from "../../limits.ts"
 import { dryRunNote, type Lines, linesText, listed, progressPrinter, report } from "../shared/output.ts"
 import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
-import { type Detail, forecastLines, groupsText, refusalText, shortened, TRANSACTIONAL } from "./text.ts"
+import {
+  type Detail,
+  differenceLines,
+  forecastLines,
+  groupsText,
+  refusalText,
+  shortened,
+  TRANSACTIONAL
+} from "./text.ts"
 import { throughputParagraphs } from "./throughput-text.ts"
 
 export interface PromoteFlags extends Selection, Detail {
@@ -97,6 +105,7 @@ export const promotionText = (promotion: Promotion, detail: PromotionDetail = { 
       ),
       ...(earliestStartTopics.length === 0 ? [] : [`${EARLIEST_START} ${namesText(earliestStartTopics)}`])
     ],
+    promotion.differences?.length ? differenceLines(promotion.differences, detail) : [],
     forecastLines(forecasts, detail),
     ...(detail.isDryRun === true && pending.length > 0 ? throughputParagraphs(promotion.throughput, detail) : []),
     listed("recent writers at the source", short(writerLines(promotion, detail))),

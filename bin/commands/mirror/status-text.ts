@@ -4,7 +4,7 @@ import { type MirrorStatus, type Progress, type TopicStatus } from "#replication
 import { problemsOf } from "#replication/mirror/status/problems.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
-import { groupsText, summaryText, TRANSACTIONAL, schemaLines } from "./text.ts"
+import { differenceLines, groupsText, schemaLines, summaryText, TRANSACTIONAL } from "./text.ts"
 import { type FedTopicStatus } from "#replication/mirror/reverse/feed-status.ts"
 
 export interface StatusDetail {
@@ -28,6 +28,7 @@ export const mirrorStatusText = (status: MirrorStatus, detail: StatusDetail): st
       : groupLines("group, fed back", { ...status, groups: status.fedGroups }, detail),
     acls === undefined ? [] : [`ACLs: ${acls} from the source`],
     schemaLines(status.schemas),
+    status.differences?.length ? differenceLines(status.differences, { verbose: false }) : [],
     listed("skipped", status.skipped),
     listed("warnings", [...(status.warnings ?? []), ...expiredLines(status)]),
     listed("problems", problemsOf(status))

@@ -4,6 +4,7 @@
  */
 import { plural } from "#core/model/text/formatting.ts"
 import { type MirrorSummary } from "#replication/mirror/mirror-requests.ts"
+import { type Difference } from "#replication/mirror/differences/difference-document.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type GroupSync } from "#replication/mirror/status/mirror-report.ts"
 import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
@@ -54,6 +55,7 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
     listed("not matched", unmatchedLines(others, detail)),
     placementLines(preview.placements ?? [], detail),
     forecastLines(preview.forecasts ?? [], detail),
+    differenceLines(preview.differences, detail),
     listed("skipped", skipped),
     listed("warnings", warnings),
     listed("problems", troubles),
@@ -62,6 +64,26 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
       ...(acls === undefined ? [] : [`ACLs: ${acls.here} here, from ${acls.all} at the source`])
     ]
   )
+}
+
+const HOW_TO_ACCEPT = "each blocks the promotion until it is fixed, or until `accept` in the mirror file has its name"
+const NO_FIX = "none, so check that no application depends on it"
+
+/** Prints nothing if the clusters were not compared. Only `--verbose` describes the accepted differences. */
+export const differenceLines = (differences: ReadonlyArray<Difference> | undefined, { verbose }: Detail): Lines => {
+  if (differences?.length === 0) return ["differences from the source: none"]
+  const { accepted = [], open = [] } = Object.groupBy(differences ?? [], (each) =>
+    each.isAccepted ? "accepted" : "open"
+  )
+  return listed("differences from the source", [
+    ...[...open, ...(verbose ? accepted : [])].flatMap(({ name, description, affected, fixes, isAccepted }) => [
+      `${name}${isAccepted ? " (accepted)" : ""}: ${description}`,
+      `    affects: ${affected}`,
+      ...(fixes.length === 0 ? [NO_FIX] : fixes).map((fix) => `    fix: ${fix}`)
+    ]),
+    ...(open.length === 0 ? [] : [HOW_TO_ACCEPT]),
+    ...(accepted.length === 0 || verbose ? [] : [`accepted: ${accepted.map(({ name }) => name).join(", ")}`])
+  ])
 }
 
 const unmatchedLines = (others: SourcePreview["others"], detail: Detail): Lines =>

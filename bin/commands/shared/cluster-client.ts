@@ -155,6 +155,8 @@ type Attempts = Map<Address, Failure>
 
 const RUNNING: Failure = { why: "has not responded", mayHaveRun: true }
 
+export const NO_AGENT = "no agent responds"
+
 const UNREACHABLE = "cannot be reached"
 
 const OLDER_AGENT = "the agent runs an older version, which does not know this request: upgrade the agents first"
@@ -164,7 +166,7 @@ const UNKNOWN_OUTCOME =
 
 /** Lists the failures, and adds a fix if the addresses may be wrong. Failures of TLS or SASL contain their own fix. */
 export const noResponseText = (addresses: ReadonlyArray<Address>, failures: ReadonlyArray<AgentFailure>): string => {
-  const text = `no agent responds: ${failuresText(failures)}`
+  const text = `${NO_AGENT}: ${failuresText(failures)}`
   if (failures.some(({ mayHaveRun }) => mayHaveRun)) return text
   if (addresses.map(addressText).join(",") === PLAYGROUND_SERVERS) {
     return `${text}. These are the default addresses: if your agents listen elsewhere, pass --bootstrap-server HOST:PORT`

@@ -11,6 +11,7 @@ import { topicNameProblem } from "#core/model/topic-name.ts"
 import { problemsOfIssue } from "#regions/topology/issues.ts"
 import { isName, nameRule } from "#regions/topology/schema.ts"
 import { parseYaml } from "#regions/topology/yaml-text.ts"
+import { isDifferenceName } from "../differences/difference.ts"
 import { mirrorLimits } from "../limits.ts"
 import { SchemasSection, sectionProblems } from "../schemas/schemas-section.ts"
 import { Security, securityProblems } from "./mirror-security.ts"
@@ -72,6 +73,10 @@ const Document = Schema.Struct({
   /** Patterns of the entities whose quotas are mirrored, such as `user=ann*`. By default, no quotas are mirrored. */
   quotas: Schema.optionalKey(Selection),
   schemas: Schema.optionalKey(SchemasSection),
+  /** The names of the differences from the source that do not block a promotion (differences/difference.ts). */
+  accept: Schema.optionalKey(
+    Schema.Array(Name).annotate({ expected: 'a list of differences such as ["broker/super.users"]' })
+  ),
   limits: Schema.optionalKey(
     Schema.Struct({
       bytesPerSecond: Schema.optionalKey(
@@ -81,7 +86,7 @@ const Document = Schema.Struct({
   )
 }).annotate({
   expected:
-    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, schemas, quotas, limits }"
+    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, schemas, quotas, accept, limits }"
 })
 
 export type MirrorDocument = typeof Document.Type
@@ -138,6 +143,10 @@ const problemsOf = (document: MirrorDocument): ReadonlyArray<Problem> => {
     if (problem !== undefined) problems.push({ path: `settings.${setting}`, message: problem })
   }
   if (document.schemas !== undefined) problems.push(...sectionProblems(document.schemas))
+  for (const [index, accepted] of (document.accept ?? []).entries()) {
+    const message = "is not the name of a difference: copy it from `meridian mirror plan`, without wildcards"
+    if (!isDifferenceName(accepted)) problems.push({ path: `accept[${index}]`, message })
+  }
   const { mirrorBytesPerSecondMin } = mirrorLimits
   const rate = bounds?.bytesPerSecond ?? mirrorBytesPerSecondMin
   if (!Number.isSafeInteger(rate) || rate < mirrorBytesPerSecondMin) {

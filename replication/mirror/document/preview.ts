@@ -10,6 +10,8 @@ import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type Problem } from "#core/config/problem.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { hasTransactions } from "../copy/copied-batches.ts"
+import { compareClusters } from "../differences/compare.ts"
+import { type Difference } from "../differences/difference-document.ts"
 import { mirrorLimits } from "../limits.ts"
 import {
   acceptsUnknownProducers,
@@ -60,6 +62,8 @@ export interface SourcePreview {
   /** The placements that the document changes. */
   readonly placements?: ReadonlyArray<PlacementChange>
   readonly acls: { readonly here: number; readonly all: number } | undefined
+  /** It is absent if the agent is older than the comparison. */
+  readonly differences?: ReadonlyArray<Difference>
   readonly skipped: ReadonlyArray<string>
   readonly troubles: ReadonlyArray<string>
   /** The reasons why the document cannot be applied. */
@@ -71,7 +75,7 @@ export const buildPreview = Effect.fnUntraced(function* (
   sourceWarnings: ReadonlyArray<string>
 ): Effect.fn.Return<SourcePreview, Failure> {
   const { topics, groups, acls, quotas } = mirror.document
-  const { all, planned, skipped } = yield* surveyTopics(mirror)
+  const { all, planned } = yield* surveyTopics(mirror)
   const copied = planned.filter(({ plan }) => plan.kind === "create" || plan.kind === "follow")
   const listed = yield* readSourceGroups(mirror, new Set(copied.map(({ source }) => source.name)))
   const sampled = yield* Effect.result(findTransactional(mirror, planned))
@@ -83,6 +87,7 @@ export const buildPreview = Effect.fnUntraced(function* (
   const entities = quotas && (yield* surveyQuotas(mirror)).map(({ entity }) => quotaEntityText(entity))
   const feed = yield* previewFeed(mirror, planned)
   const exposure = yield* findAccessProblem(mirror)
+  const localNames = new Map(copied.map(({ source, name }) => [source.name, name]))
   const groupIds = listed.all
   const names = all.map(({ name }) => name)
   const chosen = new Set(planned.map(({ source }) => source.name))
@@ -106,10 +111,11 @@ export const buildPreview = Effect.fnUntraced(function* (
       all: groupIds.length,
       copied: listed.groups.map(({ groupId }) => groupId)
     },
-    warnings: [...sourceWarnings, ...feed.warnings, ...listed.warnings].slice(0, mirrorLimits.mirrorProblemsShown),
+    warnings: [...sourceWarnings, ...feed.warnings].slice(0, mirrorLimits.mirrorProblemsShown),
     ...(mirror.document.reverse === true && { forecasts: forecastsOf(mirror, copied, transactional) }),
     acls: found && { here: found.wanted.length, all: found.all.length },
-    skipped: [...skipped, ...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
+    differences: yield* compareClusters({ ...mirror, state: mirror.log.state, topics: localNames }),
+    skipped: [...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
     troubles: sampled._tag === "Failure" ? [`not all topics can be read now: ${sampled.failure.message}`] : [],
     problems: [
       ...(exposure === undefined ? [] : [{ path: "source", message: exposure }]),
@@ -222,7 +228,7 @@ const unmatchedOptional = (path: string, patterns: Patterns | undefined, names: 
   ...unmatched(`${path}.exclude`, patterns?.exclude, names)
 ]
 
-const unmatched = (
+export const unmatched = (
   path: string,
   patterns: ReadonlyArray<string> | undefined,
   names: ReadonlyArray<string>

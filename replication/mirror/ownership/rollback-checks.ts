@@ -149,7 +149,7 @@ const checkConfigs = (
   described: ReadonlyArray<TopicConfig> | undefined
 ): Findings => {
   const defaults = log.state.configsOf(ALL_BROKERS)
-  const { settings } = followedSettings(document, described ?? [], defaults, configs)
+  const settings = followedSettings(document, described ?? [], defaults, configs)
   const atSource = new Map(described?.flatMap(({ name, value }) => (value === null ? [] : [[name, value]])))
   const inSource = described === undefined ? [] : lossyConfigs(configs, atSource, defaults)
   const inMirror = lossyConfigs(configs, settings, defaults)

@@ -26,6 +26,7 @@ import {
 } from "#replication/mirror/plan/plan-document.ts"
 import { commandOf } from "#replication/mirror/plan/plan-words.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
+import { concerning } from "../differences/difference.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type CollectedReports } from "../status/collected-reports.ts"
 import { type ActiveGroup, type DirectProducer, type ForwardedWriter } from "../status/mirror-report.ts"
@@ -40,6 +41,7 @@ import { type FedTopicStatus } from "../reverse/feed-status.ts"
 import { isIncluded, isSelected, namesBeforeRenaming } from "../document/topic-patterns.ts"
 import {
   conclude,
+  differenceFindings,
   type Finding,
   promotedFindings,
   promotionFindings,
@@ -102,6 +104,7 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
     ...(facts.status.schemas && { schemas: facts.status.schemas }),
     problems: [...mirrorProblemsOf(facts, mirrored), ...awaited],
     ...(warnings.length > 0 && { warnings }),
+    ...(options.showsPrincipals && { differences: differencesOf(facts, topics.filter(isChosen)) }),
     topics: shortenedTo(plans, options.topicsMax)
   }
 }
@@ -136,6 +139,9 @@ const gatherFacts = (mirror: Mirror, input: CollectedReports, options: PlanOptio
     problemsByTopic: Map.groupBy(status.troubles, (line) => TOPIC_PREFIX.exec(line)?.[1])
   }
 }
+
+const differencesOf = ({ status: { differences } }: Facts, topics: ReadonlyArray<TopicStatus>) =>
+  topics.length === 0 ? [] : differences ? concerning(differences, topics) : null
 
 /** The controller starts the problems of a topic with these words. */
 const TOPIC_PREFIX = /^topic (\S+): /
@@ -195,13 +201,14 @@ const planMirrored = (facts: Facts, status: TopicStatus): TopicPlan => {
   const problems = facts.problemsByTopic.get(topic.name)?.map((line) => line.replace(TOPIC_PREFIX, "")) ?? []
   if (facts.status.schemas && facts.status.schemas.state !== "synced")
     problems.push("the schemas are not known to be copied")
+  const ofDifferences = differenceFindings(differencesOf(facts, [status]))
   const plan = planTopic(facts, {
     topic,
     sourceTopic: status.sourceTopic,
     stage,
     sourceProducers: producers === undefined ? null : sourceProducersOf(producers),
     movedProducers: movedProducersOf(facts.writers.get(topic.name) ?? [], facts.options),
-    findingsOf: (situation) => promotionFindings(situation, { topic, status, problems })
+    findingsOf: (situation) => [...promotionFindings(situation, { topic, status, problems }), ...ofDifferences]
   })
   return stage === "syncing" ? { ...plan, sync: syncOf(facts, [status])! } : plan
 }

@@ -13,6 +13,8 @@ import {
   STEPS
 } from "#replication/mirror/plan/plan-document.ts"
 import { durationText, isoTime } from "#core/model/text/formatting.ts"
+import { type Difference } from "../differences/difference-document.ts"
+import { blockerOf } from "../differences/difference.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type AbandonedCopy } from "../ownership/abandoned-copies.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
@@ -67,6 +69,13 @@ export const promotionFindings = (
     ...(hasOpenTransactions(topic) ? blocking("stop-producers", ["a transaction is open at the source"]) : []),
     { step: situation.stage === "promoting" ? "finish-promotion" : "promote" }
   ]
+}
+
+/** The step is `inspect`, because the command of 0.4.0 cannot print a step that it does not know. */
+export const differenceFindings = (differences: ReadonlyArray<Difference> | null): ReadonlyArray<Finding> => {
+  if (differences === null) return blocking("wait", ["the clusters have not been compared yet"])
+  const blocker = blockerOf(differences)
+  return blocker === undefined ? [] : blocking("inspect", [blocker])
 }
 
 const lagFindings = ({ stage, atMs }: Situation, { lag, lastContactAtMs }: TopicStatus): ReadonlyArray<Finding> => {

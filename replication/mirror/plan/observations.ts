@@ -2,12 +2,18 @@
  * What a mirror's controller observes at the source for the plan. The controller reports the results, so neither
  * `meridian mirror plan` nor the status page sends a request to the source.
  */
+import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { truncate } from "#core/model/text/user-text.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { compareMirror } from "../differences/compare.ts"
+import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type Observed } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
+import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { checkFedTopics } from "../ownership/rollback-checks.ts"
 import { changesBetween, type Snapshot, takeSnapshot } from "../promotion/source-activity.ts"
 import { type SourceGroups } from "../source/source-groups.ts"
@@ -48,3 +54,19 @@ export const observeWayBack = Effect.fnUntraced(function* (mirror: OpenMirror): 
   const topics = (yield* checkFedTopics(mirror, fed)).map(({ topic, refusals }) => ({ topic, refusals }))
   return { wayBack: { atMs: Math.round(mirror.log.databaseMs()), topics } }
 })
+
+/** Returns an effect that compares the clusters. It reuses a recent result, because it queries every broker and group. */
+export const makeDifferenceObserver = (mirror: OpenMirror): Effect.Effect<Observed, Failure> => {
+  const { log, document } = mirror
+  let last: { readonly inputs: unknown; readonly untilMs: number; readonly observed: Observed } | undefined
+  return Effect.gen(function* () {
+    const topics = topicsOfMirror(log.state, document.name)
+    if (topics.length === 0) return {}
+    const inputs = [log.state.configsOf(ALL_BROKERS), topics.map(({ topicId }) => topicId)]
+    const atMs = yield* monotonicMs
+    if (last && atMs < last.untilMs && isDeepStrictEqual(inputs, last.inputs)) return last.observed
+    const differences = (yield* compareMirror(mirror, topics)).slice(0, mirrorLimits.mirrorDifferencesMax)
+    last = { inputs, untilMs: atMs + mirrorLimits.mirrorCompareMs, observed: { differences } }
+    return last.observed
+  })
+}

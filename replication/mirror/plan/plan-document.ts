@@ -4,6 +4,7 @@
  * that a value is unknown, and times are in UTC.
  */
 import { type Shortened } from "#core/model/collections/shortened.ts"
+import type { Difference } from "../differences/difference-document.ts"
 import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
 export interface MirrorPlan {
@@ -19,6 +20,11 @@ export interface MirrorPlan {
   readonly problems: ReadonlyArray<string>
   /** What does not block a step, but should be read first. It is absent if there is nothing. */
   readonly warnings?: ReadonlyArray<string>
+  /**
+   * The differences from the source that concern the listed topics, or null if the clusters are not compared yet. The
+   * cluster status omits this field, because it has the names of users and the source's configs.
+   */
+  readonly differences?: ReadonlyArray<Difference> | null
   /** The topics that need attention come first. */
   readonly topics: Shortened<TopicPlan>
   /** The cluster status omits this field. */

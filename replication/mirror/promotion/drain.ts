@@ -12,6 +12,9 @@ import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isSwitching } from "#core/log/features/ownership/topic-ownership.ts"
 import { abandonedCopyText, findRecoverable, LACKS_ABANDONED } from "../ownership/abandoned-copies.ts"
+import { compareMirror } from "../differences/compare.ts"
+import { type Difference } from "../differences/difference-document.ts"
+import { blockerOf } from "../differences/difference.ts"
 import { mirrorLimits } from "../limits.ts"
 import { syncAcls } from "../sync/mirror-acls.ts"
 import { syncQuotas } from "../sync/mirror-quotas.ts"
@@ -79,6 +82,8 @@ export interface Drained {
   readonly refusals: ReadonlyArray<string>
   readonly warnings: ReadonlyArray<string>
   readonly groups: ReadonlyArray<GroupSync>
+  /** The differences from the source that concern the topics. It is absent if the source was not contacted. */
+  readonly differences?: ReadonlyArray<Difference>
   readonly watch?: Watch
   /**
    * The source topics that were written recently. They are reported at the end of a dry run, and when active clients
@@ -114,6 +119,9 @@ export const drain = Effect.fnUntraced(function* (
   // A transaction that is open in a lagging topic may have ended at the source.
   const open = requireStable ? comparable.filter((topic) => behind.get(topic) === 0 && hasOpenTransactions(topic)) : []
   const ofTopics = open.map(openTransactionText)
+  const differences = comparable.length === 0 ? [] : yield* compareMirror(mirror, comparable)
+  const blocker = blockerOf(differences)
+  if (blocker !== undefined) ofTopics.push(blocker)
   const readGroups = readSourceGroups(mirror, new Set(comparable.map(sourceNameOf)), { requireStable })
   const source = yield* readGroups
   const shares = yield* syncShareGroups(mirror, comparable, { listed: source.shareGroups, isDryRun: true })
@@ -131,6 +139,7 @@ export const drain = Effect.fnUntraced(function* (
       ...shares.warnings
     ],
     groups: [],
+    differences,
     ...(watch && { watch })
   }
   const isWatching = (watch?.leftMs ?? 0) > 0

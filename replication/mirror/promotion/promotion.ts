@@ -43,7 +43,7 @@ export interface PromotionOptions extends Omit<DrainOptions, "since"> {
   readonly since: DrainOptions["since"] | undefined
 }
 
-export interface Promotion extends Pick<Drained, "groups" | "watch" | "recentWrites" | "warnings"> {
+export interface Promotion extends Pick<Drained, "groups" | "differences" | "watch" | "recentWrites" | "warnings"> {
   /** The topics that are not promoted yet. */
   readonly pending: ReadonlyArray<{
     readonly topic: string

@@ -27,7 +27,7 @@ export const syncConfigs = (round: GroupRound, mayFeed: boolean): Effect.Effect<
     const warnings = yield* Effect.forEach(synced, (config) =>
       syncConfig(round, config, found.get(config.name), mayFeed)
     )
-    return [...warnings.flat(), ...notCarried.map(({ name, value, reason }) => notCopiedText(name, value, reason))]
+    return warnings.flat()
   }).pipe(
     Effect.catchIf(isRefusal, (refusal) =>
       Effect.succeed([`its configs are not synced: ${refusalText(refusal, "DescribeConfigs")}`])

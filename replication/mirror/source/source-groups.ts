@@ -43,8 +43,6 @@ export interface SourceGroups {
   readonly shareGroups: ReadonlyArray<ListedGroup>
   /** The groups that have offsets for the topics in an open transaction. It is empty without `requireStable`. */
   readonly pending: ReadonlyArray<string>
-  /** One warning for each group whose protocol this cluster does not support. */
-  readonly warnings: ReadonlyArray<string>
 }
 
 /** `topics` holds the topics' names at the source. */
@@ -72,7 +70,6 @@ export const readSourceGroups = Effect.fnUntraced(function* (
     if (offsets.length < inTopics.length) pending.push(group.groupId)
     return inTopics.length > 0 ? [{ ...group, offsets }] : []
   })
-  const warnings = groups.filter(({ type }) => type === "streams").map(streamsText)
   return {
     areListed: listed !== undefined,
     readAtSeq,
@@ -81,10 +78,6 @@ export const readSourceGroups = Effect.fnUntraced(function* (
     all: (listed ?? []).map(({ groupId }) => groupId),
     groups,
     shareGroups: selected.filter(({ type }) => type === "share"),
-    pending,
-    warnings
+    pending
   }
 })
-
-const streamsText = ({ groupId }: ListedGroup): string =>
-  `group ${groupId} is a streams group, which this cluster does not support: its offsets are copied, but the application needs group.protocol=classic here`

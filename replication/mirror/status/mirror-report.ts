@@ -5,6 +5,7 @@
  */
 import { Option, Schema } from "effect"
 import { type AgentReport } from "#regions/agent-report.ts"
+import { Difference } from "../differences/difference-document.ts"
 
 const Count = Schema.Finite
 const Texts = Schema.Array(Schema.String)
@@ -124,6 +125,7 @@ const Observed = Schema.Struct({
   ),
   schemas: Schema.optional(SchemaPass),
   lateWrites: Schema.optional(Schema.Struct({ atMs: Count })),
+  differences: Schema.optional(Schema.Array(Difference)),
   /** The topics whose abandoned records the source lacks too, and those that a restart can replace, as of this number of abandonments. */
   abandoned: Schema.optional(Schema.Struct({ abandonments: Count, goneTopicIds: Texts, replaceableTopicIds: Texts }))
 })

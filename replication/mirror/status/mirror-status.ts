@@ -5,6 +5,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { isSwitching, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { abandonedCopiesOf, type AbandonedCopy, abandonedCopyText } from "../ownership/abandoned-copies.ts"
 import { untrackedProducerWarnings } from "../forward/switched-producers.ts"
+import { type Difference } from "../differences/difference-document.ts"
 import { mirrorLimits } from "../limits.ts"
 import { aclsOfMirror } from "../sync/mirror-acls.ts"
 import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
@@ -65,6 +66,8 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly nameConflicts?: NameConflicts | undefined
   /** Present if topics lack abandoned records that the source may still have. */
   readonly abandonedCopies?: ReadonlyArray<AbandonedCopy>
+  /** Undefined until the controller has compared the clusters, and if no topic remains to be promoted. */
+  readonly differences?: ReadonlyArray<Difference> | undefined
   /** The number of ACLs that the mirror has created, or undefined if it does not mirror ACLs. */
   readonly acls: number | undefined
   readonly schemas?: SchemaStatus
@@ -121,6 +124,7 @@ export const buildStatus = (
     groups: control?.groups ?? [],
     ...(control?.fedGroups && { fedGroups: control.fedGroups }),
     lateWrites: control?.lateWrites ?? [],
+    differences: topics.length === 0 ? undefined : control?.observed?.differences,
     skipped: control?.skipped ?? [],
     warnings: [
       // No command of this mirror recovers these records, so a problem could never be cleared.

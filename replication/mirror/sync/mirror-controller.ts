@@ -34,7 +34,7 @@ import { mirrorConfigs, mirrorResource, topicsOfMirror } from "../mirrors-in-log
 import { changeConfigsWhile, isRunning } from "../precondition.ts"
 import { findAccessProblem } from "../source/source-access.ts"
 import { shortenNames } from "../ownership/local-topics.ts"
-import { GroupActivity, observeWayBack } from "../plan/observations.ts"
+import { GroupActivity, makeDifferenceObserver, observeWayBack } from "../plan/observations.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { release } from "../promotion/promotion.ts"
 import { makeSchemaTask } from "../schemas/schema-task.ts"
@@ -98,6 +98,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     ...(mirror.document.quotas
       ? [{ name: "following quotas", everyMs: mirrorSourceCheckMs, round: followQuotas }]
       : []),
+    { name: "comparing the clusters", everyMs: mirrorSourceCheckMs, round: observingDifferences(mirror) },
     { name: "checking access", everyMs: mirrorSourceCheckMs, round: pauseIfExposed },
     { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
     { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
@@ -188,7 +189,7 @@ const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
   controller.sourceTopics = survey.all
   const problems = (yield* syncTopics(controller, survey)).slice(0, mirrorLimits.mirrorProblemsShown)
   const observed = { nameConflicts: shortenNames(takenNamesOf(controller.log.state, survey)) }
-  return { observed, skipped: survey.skipped, problems: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
+  return { observed, problems: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
 })
 
 const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
@@ -246,7 +247,7 @@ const storeOffsetMaps: Task["round"] = (controller) =>
 
 const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
 
-const followQuotas: Task["round"] = (controller) => Effect.map(syncQuotas(controller), (skipped) => ({ skipped }))
+const followQuotas: Task["round"] = (controller) => Effect.as(syncQuotas(controller), {})
 
 /** `apply` has checked the access, but the source may have got an authorizer, or this cluster may have lost its own. */
 const pauseIfExposed: Task["round"] = Effect.fnUntraced(function* (controller) {
@@ -259,6 +260,11 @@ const pauseIfExposed: Task["round"] = Effect.fnUntraced(function* (controller) {
   )
   return { problems: [why] }
 })
+
+const observingDifferences = (mirror: OpenMirror): Task["round"] => {
+  const observe = makeDifferenceObserver(mirror)
+  return () => Effect.map(observe, (observed) => ({ observed }))
+}
 
 const watchStaleWrites: Task["round"] = (controller) => Effect.as(clearStaleNotes(controller), {})
 

@@ -98,7 +98,7 @@ export const syncGroups = Effect.fnUntraced(function* (
 })
 
 /**
- * Returns the warnings of `source`, and one warning for each selected group that has copied offsets in this cluster but
+ * Returns a warning for each selected group that has copied offsets in this cluster but
  * no longer exists at the source.
  */
 export const groupWarningsOf = (
@@ -116,7 +116,7 @@ export const groupWarningsOf = (
       ({ groupId }) =>
         `group ${groupId} is no longer listed by the source, and keeps its last offsets here: delete it here if it is obsolete`
     )
-  return [...source.warnings, ...deleted].slice(0, mirrorLimits.mirrorProblemsShown)
+  return deleted.slice(0, mirrorLimits.mirrorProblemsShown)
 }
 
 /**

@@ -34,7 +34,6 @@ import { isIncluded } from "../document/topic-patterns.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError, requireDone } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText } from "../mirrored-topic.ts"
 import { allOf, changeConfigsWhile, isRunning } from "../precondition.ts"
 import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { type NotCarried } from "./carried-configs.ts"
@@ -131,16 +130,13 @@ export const surveyQuotas = ({ source, log }: OpenMirror): Effect.Effect<Readonl
   })
 }
 
-/** Syncs the quotas and returns a description of those that were skipped. */
-export const syncQuotas = Effect.fnUntraced(function* (
-  mirror: OpenMirror
-): Effect.fn.Return<ReadonlyArray<string>, Failure> {
+export const syncQuotas = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<void, Failure> {
   const { document, log } = mirror
-  if (document.quotas === undefined || isFullyPromoted(log.state, document.name)) return []
+  if (document.quotas === undefined || isFullyPromoted(log.state, document.name)) return
   const all = yield* surveyQuotas(mirror)
   yield* log.ownBarrier
   const isAsSeen = allOf(isRunning(document), hasPromoted(document.name, promotedOf(log.state, document.name).size))
-  const { wanted, notCarried } = carriedQuotas(document, all, log.state)
+  const { wanted } = carriedQuotas(document, all, log.state)
   const store = ([name, configs]: readonly [string, Configs]): Effect.Effect<void, Failure> => {
     const resource = { type: "quota", name } as const
     if (isDeepStrictEqual(log.state.configsOf(resource), configs)) return Effect.void
@@ -153,11 +149,6 @@ export const syncQuotas = Effect.fnUntraced(function* (
   }
   for (const step of safeStepsOf(wanted))
     yield* Effect.forEach(step, store, { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true })
-  const selected = notCarried.filter(({ entity }) => isIncluded(document.quotas, quotaEntityText(entity)))
-  return Array.from(
-    Map.groupBy(selected, ({ name, reason }) => `${name}, because ${reason}`),
-    ([why, some]) => `the quota ${why}: ${namesText(some.map(({ entity }) => quotaEntityText(entity)))}`
-  )
 })
 
 /**

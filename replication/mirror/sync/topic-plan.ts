@@ -20,9 +20,11 @@ import { carriedTopicConfigs } from "./carried-configs.ts"
 import { requiredRestrictions } from "./source-restrictions.ts"
 import { type SourceTopic } from "../source/source-cluster.ts"
 
+type Configs = TopicState["configs"]
+
 export type TopicPlan =
-  | ({ readonly kind: "create" } & FollowedSettings)
-  | ({ readonly kind: "follow"; readonly topic: TopicState } & FollowedSettings)
+  | { readonly kind: "create"; readonly settings: Configs }
+  | { readonly kind: "follow"; readonly topic: TopicState; readonly settings: Configs }
   | { readonly kind: "promoted" }
   /** The topic cannot be mirrored. The value of `kind` is part of the released JSON format. */
   | { readonly kind: "refuse"; readonly why: string }
@@ -30,7 +32,7 @@ export type TopicPlan =
 export interface TopicFacts {
   readonly source: SourceTopic
   /** The configs for the mirror topic, or the reason why they are unknown. */
-  readonly settings: OrProblem<FollowedSettings>
+  readonly settings: OrProblem<Configs>
   /** The name of the mirror topic. */
   readonly name: string
   /** The local topic with that name, or with a name that collides with it by Kafka's rule for "." and "_". */
@@ -50,9 +52,9 @@ export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
   // A topic whose configs are unknown is not mirrored, because the configs must be in effect before the first record is
   // written.
   if (typeof settings === "string") return { kind: "refuse", why: settings }
-  const conflict = topicConfigsProblem(settings.settings)
+  const conflict = topicConfigsProblem(settings)
   if (conflict !== undefined) return { kind: "refuse", why: `${conflict}: change \`settings\` in the mirror file` }
-  return topic === undefined ? { kind: "create", ...settings } : { kind: "follow", topic, ...settings }
+  return topic === undefined ? { kind: "create", settings } : { kind: "follow", topic, settings }
 }
 
 const OTHER_NAME = "add it to topics.rename or topics.exclude"
@@ -85,12 +87,6 @@ const ordinaryTopicText = ({ name }: TopicState): string =>
 export const sameNameText = (name: string, other: string): string =>
   `${name} is already the mirror topic of ${other}: ${OTHER_NAME}`
 
-interface FollowedSettings {
-  readonly settings: ReadonlyMap<string, string>
-  /** The names of the topic's configs that this cluster does not support, or does not support with that value. */
-  readonly skipped: ReadonlyArray<string>
-}
-
 /**
  * Computes the configs of a mirror topic from those of its source (carried-configs.ts) and from the document.
  *
@@ -105,7 +101,7 @@ export const followedSettings = (
   configs: ReadonlyArray<TopicConfig>,
   defaults: ReadonlyMap<string, string>,
   existing?: ReadonlyMap<string, string>
-): FollowedSettings => {
+): Configs => {
   const restrictions = new Map([...requiredRestrictions(mirror, configs), ...restrictionsIn(existing ?? new Map())])
   const placement = (existing ?? withDefaultPlacement(new Map(), defaults)).get(PLACEMENT_CONFIG)
   const settings = new Map(pinnedSettings(mirror))
@@ -120,7 +116,6 @@ export const followedSettings = (
   if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) settings.set(PLACEMENT_CONFIG, placement)
   const carried = carriedTopicConfigs(configs, defaults)
   const isFollowed = (name: string): boolean => !settings.has(name) && isIncluded(mirror.followSettings, name)
-  const skipped = carried.notCarried.map(({ name }) => name).filter(isFollowed)
   for (const [name, value] of carried.configs) if (isFollowed(name)) settings.set(name, value)
-  return { settings, skipped }
+  return settings
 }

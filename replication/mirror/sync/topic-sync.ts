@@ -72,8 +72,6 @@ export interface Survey {
   readonly planned: ReadonlyArray<PlannedTopic>
   /** Mirror topics whose source topic no longer exists. */
   readonly orphans: ReadonlyArray<TopicState>
-  /** Describes what is not mirrored because one of the two clusters does not support it. */
-  readonly skipped: ReadonlyArray<string>
 }
 
 /** A routine survey does not make the source list all its topics if the document names each topic. */
@@ -142,12 +140,7 @@ export const surveyTopics = Effect.fnUntraced(function* (
   })
   const there = new Set(all.map(({ name }) => name))
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
-  return {
-    all,
-    planned,
-    orphans,
-    skipped: described === undefined && !isOptional ? [NO_SETTINGS] : skippedSettings(planned)
-  }
+  return { all, planned, orphans }
 })
 
 /** A new topic follows the opt-out of a deleted one as if the source had it. */
@@ -166,19 +159,8 @@ const rivalMirrorOf = (state: LogState, mirror: string, reservation: Reservation
 const OWN_CLUSTER =
   "source.bootstrap: these brokers belong to this cluster, and a cluster cannot mirror itself: enter the addresses of the other cluster"
 
-const NO_SETTINGS = "topic settings, because the source does not support DescribeConfigs: specify them under `settings`"
-
 const undescribedText = ({ message }: ClusterError): string =>
   `its settings are not known (${message}): grant the mirror's user the DescribeConfigs permission, or write \`followSettings: { include: [] }\`, which gives up a pin or an inline opt-out that the topic may have`
-
-const skippedSettings = (planned: ReadonlyArray<PlannedTopic>): ReadonlyArray<string> => {
-  const names = new Set(planned.flatMap(({ plan }) => ("skipped" in plan ? plan.skipped : [])))
-  return Array.from(Map.groupBy([...names].toSorted(), isClusterSpecific), ([isSpecific, some]) =>
-    isSpecific
-      ? `${some.join(", ")}, because such settings refer to the source's regions and database: specify them under \`settings\``
-      : `settings that this cluster does not accept: ${some.join(", ")}`
-  )
-}
 
 /** Creates and updates the mirror topics. Returns the topics that could not be brought in sync with the source. */
 export const syncTopics = Effect.fnUntraced(function* (
@@ -207,7 +189,7 @@ const syncPlacement = (mirror: OpenMirror, name: string): Effect.Effect<void, Fa
   const { document, log } = mirror
   const topic = log.state.topicByName(name)
   if (topic === undefined || mirrorNameOf(topic) !== document.name || isSealed(topic)) return Effect.void
-  const wanted = followedSettings(document, [], log.state.configsOf(ALL_BROKERS), topic.configs).settings
+  const wanted = followedSettings(document, [], log.state.configsOf(ALL_BROKERS), topic.configs)
   const kept = topic.configs.entries().filter(([key]) => !isClusterSpecific(key) && !isMirrorConfig(key))
   const settings = new Map([...kept, ...wanted.entries().filter(([key]) => isClusterSpecific(key))])
   return replaceSettings(mirror, topic, { settings, placement: topic.configs.get(PLACEMENT_CONFIG) })

@@ -70,10 +70,10 @@ it("mirrors another Meridian cluster, and is promoted, rolled back and promoted 
   assert.match(misspelt.stderr, /topics\.include: "pined" matches nothing/)
   const pinned = await mirror("apply", writeDocument(copy, source, { include: "pinned" }))
   assert.match(pinned.stdout + pinned.stderr, /the source pins it to us-west-2, which this cluster cannot follow/)
-  const more = "forward: true\nreverse: true\nsettings: { meridian.placement: quorum }"
+  const more = "forward: true\nreverse: true\nsettings: { meridian.placement: quorum }\naccept: [topic/meridian.inline]"
   const document = writeDocument(copy, source, { include: '"*"', more })
   const applied = await until("the mirror is applied", async () => (await mirror("apply", document)).stdout)
-  assert.include(applied, "meridian.inline, because such settings refer to the source's regions")
+  assert.include(applied, "differences from the source:\n  accepted: topic/meridian.inline\n")
   for (const topic of NAMES) await until(`${topic} exists`, async () => (await endsOf(copy, topic)).length > 0)
   await Promise.all([moved.connect(), forwarded.connect()])
   await send(forwarded, "forwarded")

@@ -89,6 +89,7 @@ it("moves applications, rolls back and finishes with the commands of the runbook
     async () => (await mirrorOf(copy)("apply", "--dry-run", file)).exitCode === 0
   )
 
+  assert.match(await run("Assess your Kafka"), /4 of \d topics matched[^]*differences from the source: none/)
   await run("1. Start the mirror")
   await untilPlan(/orders +forwarded +1 +0 +1 +0 /)
   await moved.send("forwarded")

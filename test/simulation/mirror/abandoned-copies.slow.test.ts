@@ -102,7 +102,7 @@ it("accepting the loss does not skip the records that are not copied yet", () =>
 it("an older program, which has no --allow-abandoned, gets a warning", () => {
   const m = abandon(setUpPinned().m)
   assert.match(m.ask("promote", AT_ONCE).warnings.join(), LACKS)
-  assert.deepEqual(m.ask("end-feed"), ["orders"])
+  assert.deepEqual(m.ask("end-feed").topics, ["orders"])
 })
 
 it("no restart is advised for a topic that no longer matches", () => {

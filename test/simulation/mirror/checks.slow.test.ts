@@ -323,12 +323,12 @@ describe("a group", () => {
   it("is named in all reports if it is a streams group", () => {
     const { m, orders } = withOrders(10)
     m.commit("counter", orders, 5).type = "streams"
-    const warnings = /warnings:\n +group counter is a streams group.*group\.protocol=classic/
+    const difference = /group\/protocol\.streams: .*\n +affects: group counter\n.*group\.protocol=classic/
     const preview = previewText(m.apply({}, { isDryRun: true }).preview)
-    assert.match(preview, warnings)
+    assert.match(preview, difference)
     assert.match(preview, /1 of 1 matched; with committed offsets in these topics: counter\n/)
-    m.untilStatus(warnings)
-    assertEnds(promote(m, { dryRun: true }), 0, warnings)
+    m.untilStatus(difference)
+    assertEnds(promote(m, { dryRun: true }), 1, difference)
   })
 })
 

@@ -26,10 +26,7 @@ describe("a mirror", () => {
     const topics = { include: ["*"], exclude: ["test-*"], rename: { "o*": "old.o*" } }
     const text = previewText(m.apply({ topics }, { isDryRun: true }).preview)
     assert.match(text, /orders +1 +will be copied as old\.orders\npayments +1 +will be copied; has transactional/)
-    assert.match(
-      text,
-      /__own: only a pattern.*\n +test-1: excluded by "test-\*"[^]*not accept: confluent\.tier\.enable/
-    )
+    assert.match(text, /__own: only a pattern.*\n +test-1: excluded by "test-\*"[^]*topic\/confluent\.tier\.enable/)
     assert.isEmpty(m.ask("list"))
 
     m.apply({ topics })
@@ -63,7 +60,9 @@ describe("a mirror", () => {
     )
     m.apply()
     m.untilCopied()
-    m.untilStatus(/(?=[^]*not support DescribeConfigs)(?=[^]*not support ListGroups)/)
+    m.untilStatus(/(?=[^]*topics are not compared)(?=[^]*not support ListGroups)/)
+    assert.isEmpty(m.ask("promote").promoted)
+    m.apply({ accept: ["brokers", "groups", "topics"].map((part) => `not-compared/${part}`) })
     assert.lengthOf(m.ask("promote").promoted, 1)
   })
 

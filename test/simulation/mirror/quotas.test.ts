@@ -25,7 +25,7 @@ it("copies the quotas of its source, and after a promotion only raises them", ()
   m.source.quotas = undefined
   assert.throws(() => m.apply({ quotas: {} }), /DescribeConfigs permission on the cluster/)
   setThere({ ann: 100, bob: 200, eve: 300, tom: 400 })
-  m.apply({ quotas: { include: ["*"], exclude: ["user=e*"] } })
+  m.apply({ quotas: { include: ["*"], exclude: ["user=e*"] }, accept: [`quota/${RATE}`] })
   expectHere({ ann: 100, bob: 200, tom: 400 })
   assert.lengthOf(
     trace.lines.filter((line) => /Info: audit\.alter_quotas.*Mirror:old/.test(line)),
@@ -37,7 +37,8 @@ it("copies the quotas of its source, and after a promotion only raises them", ()
   m.request(AlterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
   setThere({ ann: 90, bob: 200, sue: 500 })
   expectHere({ ann: 90, bob: 250, sue: 500 })
-  assert.match(m.statusText(), /other quotas in this cluster: user=bob/)
+  const [difference] = m.ask("promote", { isDryRun: true, since: "now" }).differences!
+  assert.match(`${difference!.description}: ${difference!.affected}`, /other quotas in this cluster: user=bob/)
 
   setThere({ ann: 90, sue: 500 })
   assert.lengthOf(m.ask("promote", { topics: ["orders"], allowsActiveClients: true }).promoted, 1)

@@ -253,7 +253,7 @@ describe("the reverse feed", () => {
     assert.match(m.apply().preview.problems[0]!.message, /must stay true while topics are fed back \(orders\)/)
     fed.write(1)
     m.until("the source has the records", () => fed.source.highWatermark === COPIED + 4)
-    assert.deepEqual(m.ask("end-feed", { topics: ["orders"] }), ["orders"])
+    assert.deepEqual(m.ask("end-feed", { topics: ["orders"] }).topics, ["orders"])
     m.pass(5_000)
     fed.write(1)
     m.pass(5_000)

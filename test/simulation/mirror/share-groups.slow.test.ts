@@ -238,7 +238,9 @@ describe("a mirror with a share group", () => {
     const { configs, errors } = setThere()
     const setHere = (value) => m.run(changeConfigs(m.agent, RESOURCE, () => new Map([[LIMIT, value]])))
     configs.set(LIMIT, "3").set(LOCK_MS, "900000")
-    assertEnds(promote(m), 0, /share.record.lock.duration.ms=900000 is not copied/)
+    assertEnds(promote(m), 1, /share.record.lock.duration.ms=900000 is not copied/)
+    m.apply({ reverse: true, accept: [`group/${LOCK_MS}`] })
+    assertEnds(promote(m), 0, /accepted: group\/share.record.lock.duration.ms/)
     assert.deepEqual([...m.state.configsOf(RESOURCE)], [[LIMIT, "3"]])
     setHere("7")
     m.pass(SYNCED_MS)
@@ -253,7 +255,7 @@ describe("a mirror with a share group", () => {
     m.untilStatus(/limit is 8 here and 9 at the source/)
   })
 
-  it("refuses a promotion or a rollback without the start offsets, and only warns of configs", () => {
+  it("refuses a promotion or a rollback without the start offsets, and a promotion without the configs", () => {
     const { m, setThere, work } = setUp()
     const { errors } = setThere()
     errors.set("DescribeShareGroupOffsets", errorCodes.UNKNOWN_SERVER_ERROR)
@@ -263,6 +265,8 @@ describe("a mirror with a share group", () => {
     errors.clear()
     for (const api of ["DescribeConfigs", "AlterShareGroupOffsets"])
       errors.set(api, errorCodes.GROUP_AUTHORIZATION_FAILED)
+    assertEnds(promote(m), 1, /not-compared\/groups: .*\n.*group workers\n.*DescribeConfigs on the groups/)
+    m.apply({ reverse: true, accept: ["not-compared/groups"] })
     assertEnds(promote(m), 0, /configs are not synced: .*user DescribeConfigs on the group/)
     assert.equal(work([4, 6]), 4)
     assertEnds(rollBack(m), 1, /start offsets are not fed: .*user Read on the group/)

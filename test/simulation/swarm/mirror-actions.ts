@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { MIRROR_CONFIG, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type MirrorResponses } from "#replication/mirror/mirror-requests.ts"
 import { isRollbackInProgress } from "#replication/mirror/ownership/rollback.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
 import { isInProgress, type Promotion } from "#replication/mirror/promotion/promotion.ts"
@@ -159,8 +160,8 @@ const carryOver: Action = Effect.fnUntraced(function* (user, topic) {
 })
 
 const endFeed: Action = Effect.fnUntraced(function* (user, topic) {
-  for (const ended of ((yield* sendMirror(user, "end-feed", { topics: [topic] })) ?? []) as ReadonlyArray<string>)
-    user.swarm.coverage.observe("end-feed", ended)
+  const response = (yield* sendMirror(user, "end-feed", { topics: [topic] })) as MirrorResponses["end-feed"] | undefined
+  for (const ended of response?.topics ?? []) user.swarm.coverage.observe("end-feed", ended)
 })
 
 const deleteMirror: Action = Effect.fnUntraced(function* (user) {

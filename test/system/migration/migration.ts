@@ -23,7 +23,7 @@ import { type Context, type SystemTest } from "../system-test.ts"
 import { type Applications, groupsOf, installApplications, ORDERS, PARTITIONS } from "./applications.ts"
 import { checkRecords, requireNoSequenceErrors, type Sides } from "./checks.ts"
 import { Operator } from "./operator.ts"
-import { allowMirrorToWrite, APPLICATIONS, MIRROR, type Source, startKafka2, startKafka4 } from "./source.ts"
+import { ACCEPTED, allowMirrorToWrite, APPLICATIONS, MIRROR, type Source, startKafka2, startKafka4 } from "./source.ts"
 
 const PROMOTION_PAUSE_MS_MAX = 5_000
 const TRANSACTIONS_REJECTED = /PolicyViolationException: transactional writes to orders .* moves at the promotion/
@@ -118,7 +118,7 @@ async function startOnKafka(migration: Migration): Promise<void> {
 async function startMirror({ source, cluster, operator }: Migration): Promise<void> {
   const login = { username: MIRROR.username, password: "${env:MIRROR_PASSWORD}" }
   const security = { protocol: "SASL_PLAINTEXT", mechanism: "PLAIN", ...login }
-  const fields = { source: { bootstrap: source.bootstrap, security }, forward: true, reverse: true }
+  const fields = { source: { bootstrap: source.bootstrap, security }, forward: true, reverse: true, accept: ACCEPTED }
   const dryRun = (): Promise<string> => applyMirror(cluster, source.bootstrap, fields, "--dry-run")
   await untilTransactionVersion2(cluster)
   await assert.rejects(dryRun(), /cannot write to the source: allow it Write on topics/)

@@ -42,6 +42,9 @@ const SECURITY = {
   "log.cleaner.dedupe.buffer.size": String(2 ** 22)
 }
 
+/** The differences that `SECURITY` causes. */
+export const ACCEPTED = ["broker/auto.create.topics.enable", "broker/super.users"]
+
 export interface Source {
   readonly bootstrap: string
   readonly admin: Admin
@@ -81,7 +84,9 @@ async function connect(bootstrap: string, context: Context): Promise<Source> {
     ),
     aclOf(MIRROR, Operation.READ, Resource.TOPIC),
     aclOf(MIRROR, Operation.DESCRIBE_CONFIGS, Resource.TOPIC),
-    aclOf(MIRROR, Operation.READ, Resource.GROUP)
+    aclOf(MIRROR, Operation.READ, Resource.GROUP),
+    aclOf(MIRROR, Operation.DESCRIBE_CONFIGS, Resource.GROUP),
+    { ...aclOf(MIRROR, Operation.DESCRIBE_CONFIGS, Resource.CLUSTER), resourceName: "kafka-cluster" }
   ]
   await admin.createAcls({ acl })
   return { bootstrap, admin }

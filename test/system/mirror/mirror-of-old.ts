@@ -78,6 +78,13 @@ const propertiesOf = (version: OldVersion) => ({
   "authorizer.class.name": `kafka.security.${version.startsWith("0.") ? "auth.SimpleAclAuthorizer" : "authorizer.AclAuthorizer"}`
 })
 
+/** The differences that those properties and the old formats cause. */
+const differencesOf = (version: OldVersion): ReadonlyArray<string> => [
+  ...["auto.create.topics.enable", "log.retention.ms", "super.users"].map((name) => `broker/${name}`),
+  "topic/message.format.version",
+  ...(version.startsWith("0.") ? ["not-compared/quotas"] : [])
+]
+
 const at = <A, E, R>(bootstrap: string, use: (cluster: Cluster) => Effect.Effect<A, E, R>): Promise<A> =>
   run(Effect.flatMap(clusterAt(bootstrap), use))
 
@@ -113,7 +120,7 @@ export const mirrorsOfOld = oldVersions.map((version): SystemTest => ({
     const [there, here] = [await adminOf(kafka.bootstrap, context), await adminOf(copy.bootstrapOfAll, context)]
     await there.createAcls({ acl: [ACL] })
 
-    await applyMirror(copy, kafka.bootstrap, { acls: {} })
+    await applyMirror(copy, kafka.bootstrap, { acls: {}, accept: differencesOf(version) })
     await untilStatus(
       copy,
       "all is copied",

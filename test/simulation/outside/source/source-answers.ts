@@ -69,8 +69,8 @@ export const answerOf = (
   return Effect.map(answer(broker, decodeRequestBody(api, header, frame), caller), (body) => ({ api, body }))
 }
 
-/** Kafka's `ConfigSource` codes for a topic's own configs and for defaults. */
-const CONFIG_SOURCES = { topic: 1, default: 5 } as const
+/** Kafka's `ConfigSource` codes for a topic's own configs, a broker's file, and defaults. */
+const CONFIG_SOURCES = { topic: 1, static: 4, default: 5 } as const
 const EARLIEST = -2
 
 const metadata = ({ source }: SourceBroker, { topics }: RequestOf<typeof Metadata>): ResponseInput<typeof Metadata> => {
@@ -116,12 +116,23 @@ const listOffsets = (
   }))
 })
 
+const describeBroker = ({ brokerConfigs }: SourceBroker["source"], resourceName: string) => ({
+  errorCode: brokerConfigs === undefined ? errorCodes.CLUSTER_AUTHORIZATION_FAILED : errorCodes.NONE,
+  errorMessage: null,
+  resourceType: RESOURCE_TYPES.broker,
+  resourceName,
+  configs: Object.entries(brokerConfigs?.[resourceName] ?? {}).map(([name, value]) => {
+    return { name, value, readOnly: true, configSource: CONFIG_SOURCES.static, isSensitive: false }
+  })
+})
+
 const describeConfigs = (
   { source }: SourceBroker,
   { resources }: RequestOf<typeof DescribeConfigs>
 ): ResponseInput<typeof DescribeConfigs> => ({
   results: resources.map(({ resourceType, resourceName }) => {
     if (resourceType === RESOURCE_TYPES.group) return describeGroupConfigs(source, resourceName)
+    if (resourceType === RESOURCE_TYPES.broker) return describeBroker(source, resourceName)
     const own = [...(source.topics.get(resourceName)?.configs ?? [])]
     const entry = (configSource: number, [name, value]: readonly [string, string]) => {
       return { name, value, readOnly: false, configSource, isSensitive: false }
@@ -253,6 +264,9 @@ const offsetsOf = ({ source, nodeId }: SourceBroker, groupId: string, requireSta
 const ALL: ReadonlyArray<Served> = [
   served(ApiVersions, ({ source }) => ({
     errorCode: errorCodes.NONE,
+    finalizedFeatures: Array.from(source.features, ([name, level]) => {
+      return { name, minVersionLevel: level, maxVersionLevel: level }
+    }),
     apiKeys: [
       ...advertise(SERVED.filter((api) => !source.lacking.has(api.name))).map((each) =>
         each.apiKey === Produce.key && !(source.hasTopicIds && source.producesById)

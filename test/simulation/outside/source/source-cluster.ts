@@ -84,6 +84,9 @@ export class SourceCluster {
   acls: ReadonlyArray<Acl> | undefined
   /** Undefined if the client may not describe them. */
   quotas: ReadonlyArray<[entity: Record<string, string | null>, values: Record<string, number>]> | undefined = []
+  /** The configs of each broker, by node id. Undefined if the client may not describe them. */
+  brokerConfigs: Record<string, Record<string, string>> | undefined = {}
+  readonly features = new Map([["metadata.version", 30]])
   readonly faults = new RandomFaults<SourceFault>()
   /** How often each path has been exercised. */
   readonly counters: Record<string, number> = {}

@@ -42,7 +42,7 @@ describe("the timestamp limits of a mirror topic", () => {
 
   it("override a stricter default of this cluster, but not the mirror file", () => {
     assert.include(carried(KAFKA_2, {}, { [`log.${BEFORE}`]: "1" })[0], { [BEFORE]: NO_LIMIT })
-    const { settings } = followedSettings({ settings: { [AFTER]: 5 } }, described(KAFKA_2), new Map())
+    const settings = followedSettings({ settings: { [AFTER]: 5 } }, described(KAFKA_2), new Map())
     assert.strictEqual(settings.get(AFTER), "5")
   })
 })

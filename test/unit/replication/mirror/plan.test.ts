@@ -167,8 +167,7 @@ describe("the configs of a mirror topic", () => {
     { name: "cleanup.policy", value: "compact", from: "cluster" },
     { name: "min.insync.replicas", value: "2", from: "cluster" }
   ]
-  const settingsOf = (mirror, defaults = []) =>
-    Object.fromEntries(followedSettings(mirror, configs, new Map(defaults)).settings)
+  const settingsOf = (mirror, defaults = []) => Object.fromEntries(followedSettings(mirror, configs, new Map(defaults)))
 
   it("include the source topic's own configs, and the source's defaults that differ from this cluster's", () => {
     assert.deepStrictEqual(settingsOf({}), { "segment.ms": "5", "cleanup.policy": "compact" })
@@ -179,27 +178,24 @@ describe("the configs of a mirror topic", () => {
     const PLACEMENT = "meridian.placement"
     const source = [{ name: PLACEMENT, value: "async", from: "topic" }]
     const defaults = new Map([["meridian.default.placement", "local:default"]])
-    const placementOf = (mirror, existing?) =>
-      followedSettings(mirror, source, defaults, existing).settings.get(PLACEMENT)
+    const placementOf = (mirror, existing?) => followedSettings(mirror, source, defaults, existing).get(PLACEMENT)
     assert.strictEqual(placementOf({}), "local:default")
     assert.strictEqual(placementOf({}, new Map([[PLACEMENT, "async"]])), "async")
     assert.isUndefined(placementOf({}, new Map()))
     assert.strictEqual(placementOf({ settings: { [PLACEMENT]: "quorum" } }, new Map([[PLACEMENT, "async"]])), "quorum")
-    assert.deepStrictEqual(followedSettings({}, source, new Map()), { settings: new Map(), skipped: [PLACEMENT] })
+    assert.deepStrictEqual(followedSettings({}, source, new Map()), new Map())
   })
 
   it("do not make a topic inline that was pinned to a region before its rollback", () => {
     const mirror = { settings: { "meridian.inline": "true" } }
     const inlineOf = (placement) =>
-      followedSettings(mirror, [], new Map(), new Map([["meridian.placement", placement]])).settings.get(
-        "meridian.inline"
-      )
+      followedSettings(mirror, [], new Map(), new Map([["meridian.placement", placement]])).get("meridian.inline")
     assert.deepStrictEqual([inlineOf("local:east"), inlineOf("async")], [undefined, "true"])
   })
 
   it("keep an opt-out from inline writes, unless the document turns them on", () => {
     const inlineOf = (settings, existing) =>
-      followedSettings({ settings }, [], new Map(), new Map(Object.entries(existing))).settings.get("meridian.inline")
+      followedSettings({ settings }, [], new Map(), new Map(Object.entries(existing))).get("meridian.inline")
     const [on, off] = [{ "meridian.inline": "true" }, { "meridian.inline": "false" }]
     assert.strictEqual(inlineOf({}, off), "false")
     assert.strictEqual(inlineOf(off, { "meridian.placement": "local:east" }), "false")
@@ -220,7 +216,7 @@ describe("a topic of the source", () => {
     [MIRROR_SOURCE_ID_CONFIG, source.topicId]
   ])
   const topic = { name: source.name, configs, partitions: Array(3) }
-  const facts = { source, topic, name: source.name, settings: { settings: new Map(), skipped: [] }, wasPromoted: false }
+  const facts = { source, topic, name: source.name, settings: new Map(), wasPromoted: false }
 
   it.each([
     [/^follow$/, {}],

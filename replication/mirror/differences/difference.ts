@@ -1,0 +1,67 @@
+/** Names the differences from a mirror's source, and decides which of them block a promotion [pure]. */
+import { memoized } from "#core/model/collections/memoized.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { mirrorLimits } from "../limits.ts"
+import { namesText } from "../mirrored-topic.ts"
+import { type Difference } from "./difference-document.ts"
+
+/** Mirror files contain the names, so they must not change. */
+const KINDS = ["broker", "topic", "group", "quota", "feature", "not-compared"] as const
+
+export const isDifferenceName = (name: string): boolean =>
+  KINDS.some((kind) => name.startsWith(`${kind}/`)) && !/\/\*?$|\.\*$/.test(name)
+
+/** An older agent would ignore a mirror whose document has the field `accept`. */
+export const ACCEPT_FORMAT = { level: 7 }
+
+/** One occurrence of a difference, such as a config of one topic. */
+export interface Occurrence {
+  readonly kind: (typeof KINDS)[number]
+  readonly subject: string
+  readonly description: string
+  readonly affected: string
+  readonly fix?: string | undefined
+  readonly topics?: ReadonlyArray<string> | undefined
+}
+
+/** Merges the occurrences by name. The differences that are not accepted come first. */
+export const differencesOf = (
+  occurrences: ReadonlyArray<Occurrence>,
+  accepted: ReadonlyArray<string> = []
+): ReadonlyArray<Difference> =>
+  Array.from(
+    Map.groupBy(occurrences, ({ kind, subject }) => `${kind}/${truncate(subject)}`),
+    ([name, some]): Difference => {
+      const distinct = (
+        of: (each: Occurrence) => string | ReadonlyArray<string> | undefined
+      ): ReadonlyArray<string> => [...new Set(some.flatMap((each) => of(each) ?? []))]
+      const topics = distinct((each) => each.topics)
+      const isOfSome = some.every((each) => each.topics) && topics.length <= mirrorLimits.mirrorDifferenceTopicsMax
+      const shown = (texts: ReadonlyArray<string>) => texts.slice(0, mirrorLimits.mirrorNamesShown)
+      return {
+        name,
+        description: shown(distinct((each) => each.description)).join("; "),
+        affected: namesText(distinct((each) => each.affected)),
+        fixes: shown(distinct((each) => each.fix)),
+        ...(isOfSome && { topics }),
+        isAccepted: accepted.includes(name)
+      }
+    }
+  ).toSorted((left, right) => Number(left.isAccepted) - Number(right.isAccepted) || (left.name < right.name ? -1 : 1))
+
+/** Returns the differences that concern one of the topics. */
+export const concerning = (differences: ReadonlyArray<Difference>, topics: ReadonlyArray<{ readonly topic: string }>) =>
+  differences.filter((each) => topics.some(({ topic }) => topicSetOf(each)?.has(topic) ?? true))
+
+/** A plan looks up every topic in every difference. */
+const topicSetOf = memoized(({ topics }: Difference) => topics && new Set(topics))
+
+/** Returns why the differences block a promotion, if they do. */
+export const blockerOf = (differences: ReadonlyArray<Difference>): string | undefined => {
+  const names = differences.flatMap(({ name, isAccepted }) => (isAccepted ? [] : [name]))
+  if (names.length === 0) return undefined
+  return `this cluster differs from the source: fix these differences, or add them to \`accept\` in the mirror file: ${namesText(names)}`
+}
+
+export const valueText = (value: string): string =>
+  value === "" ? "empty" : truncate(value, mirrorLimits.mirrorDifferenceValueBytes)

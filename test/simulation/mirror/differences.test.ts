@@ -1,0 +1,67 @@
+/**
+ * Goal: a difference from the source blocks the promotion of the topics that it concerns, until it is fixed or accepted.
+ * Method: the program's code on simulated agents and a simulated source.
+ */
+import { assert, it } from "vitest"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { planText } from "../../../bin/commands/mirror/plan-text.ts"
+import { ScriptedMirror } from "./scripted-mirror.ts"
+
+const TIMEOUT = "transaction.max.timeout.ms"
+
+const promote = (m: ScriptedMirror, topic: string, args: object = {}) =>
+  m.ask("promote", { topics: [topic], allowsActiveClients: true, ...args })
+const blocking = (m: ScriptedMirror, topic: string): ReadonlyArray<string> => {
+  const { refusals, promoted } = promote(m, topic)
+  assert.lengthOf(promoted, refusals.length === 0 ? 1 : 0)
+  return refusals.flatMap((refusal) => /`accept` in the mirror file: (.*)/.exec(refusal)![1]!.split(", "))
+}
+
+it("blocks a promotion until each difference is fixed or accepted by name", () => {
+  const m = new ScriptedMirror()
+  const [orders, clicks] = [m.topic("orders")[0]!, m.topic("clicks", 1, { "vendor.validation": "true" })[0]!]
+  m.topic("ignored", 1, { "vendor.other": "true" })
+  m.commit("counter", clicks, 0).type = "streams"
+  Object.assign(m.commit("billing", orders, 0), { type: "consumer" }).configs.set(
+    "consumer.session.timeout.ms",
+    "50000"
+  )
+  m.source.brokerConfigs = { 2: { [TIMEOUT]: "3600000" } }
+  m.source.features.set("vendor.version", 1)
+  m.source.quotas = [[{ user: "ann" }, { producer_byte_rate: 100 }]]
+  const topics = { include: ["orders", "clicks"] }
+  const ofCluster = [`broker/${TIMEOUT}`, "feature/vendor.version", "quota/producer_byte_rate"]
+  const [ofOrders, ofClicks] = [
+    ["group/consumer.session.timeout.ms"],
+    ["group/protocol.streams", "topic/vendor.validation"]
+  ]
+  const { differences } = m.apply({ topics }).preview
+  assert.sameMembers(
+    differences!.map(({ name }) => name),
+    [...ofCluster, ...ofOrders, ...ofClicks]
+  )
+  m.untilStatus(/differences from the source/)
+
+  const plan = m.ask("plan", { topics: ["orders"] })
+  assert.match(planText(plan, { verbose: false }), /Flink's sink\n +fix: kafka-configs.sh .*timeout.ms=3600000'\n/)
+  assert.match(plan.topics.shown[0]!.blockers.join(), /broker\/transaction.*group\/consumer/)
+  assert.notInclude(JSON.stringify(plan), "vendor.validation")
+  assert.sameMembers(blocking(m, "orders"), [...ofCluster, ...ofOrders])
+
+  m.run(changeConfigs(m.agent, ALL_BROKERS, (configs) => new Map(configs).set(TIMEOUT, "3600000")))
+  m.apply({ topics, quotas: {}, accept: ["feature/vendor.version", ...ofOrders] })
+  assert.isEmpty(blocking(m, "orders"))
+  assert.sameMembers(blocking(m, "clicks"), ofClicks)
+  assert.lengthOf(promote(m, "clicks", { isWithoutSource: true }).promoted, 1)
+})
+
+it("takes nothing for equal that the source denies", () => {
+  const m = new ScriptedMirror()
+  m.topic("orders")
+  assert.isEmpty(m.apply().preview.differences)
+  m.untilCopied()
+  Object.assign(m.source, { brokerConfigs: undefined, quotas: undefined })
+  assert.deepEqual(blocking(m, "orders"), ["not-compared/brokers", "not-compared/quotas"])
+  m.untilStatus(/brokers are not compared: .*CLUSTER_AUTHORIZATION_FAILED\n.*\n.*DescribeConfigs on the cluster/)
+})
