@@ -136,6 +136,8 @@ export const sendBoundaryRequests = (
         for (const ms of around(limit)) yield* ask(`a session of ${ms} ms`, `broker/${limit}`, joinGroup(cluster, ms))
       for (const bytes of around("offset.metadata.max.bytes"))
         yield* ask(`a commit of ${bytes} B`, "broker/offset.metadata.max.bytes", commit(cluster, topics[0]!, bytes))
+      // An offset whose metadata is too large for Meridian would block the promotion, even if the limit is accepted.
+      yield* commit(cluster, topics[0]!, 0)
 
       yield* createTopic(cluster, { name: "new-topic", partitions: -1 }, timeoutMs)
       for (const topic of [...topics, "new-topic"]) {
