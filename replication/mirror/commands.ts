@@ -15,7 +15,6 @@ import {
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
 import {
   fedBackTopicsOf,
@@ -31,7 +30,6 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 import { foreignReadProblem, isForeignTopic } from "#core/model/topic-placement.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./status/collected-reports.ts"
-import { ACCEPT_FORMAT } from "./differences/difference.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
 import { findSwitched } from "./forward/switched-producers.ts"
 import { readKeys } from "./verify/deleted-keys.ts"
@@ -154,8 +152,6 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
   ) {
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
   }
-  if (document.accept !== undefined && !hasFeature(log.state, ACCEPT_FORMAT))
-    return yield* invalid(missingFeatureText(ACCEPT_FORMAT, "`accept`"))
   const problem =
     documentPlacementProblem(cluster, document) ??
     renamedPinProblem(log.state, document) ??

@@ -23,6 +23,8 @@ export interface Mirror {
 type Configs = ReadonlyMap<string, string>
 
 const DOCUMENT = "document"
+/** The document's `accept` is stored apart, because an agent of 0.4.0 would ignore a mirror with that field. */
+const ACCEPT = "accept"
 const PAUSED = "paused"
 const FORWARDED = "forwarded"
 const CLUSTER_ID = "clusterId"
@@ -66,7 +68,8 @@ export const notesOf = (state: Pick<LogState, "configured">, name: string): Read
 export const mirrorIn = memoized((configs: Configs): Mirror | undefined => {
   const written = configs.get(DOCUMENT)
   if (written === undefined) return undefined
-  const document = checkedMirrorDocument(JSON.parse(written))
+  const accepted = configs.has(ACCEPT) && { accept: JSON.parse(configs.get(ACCEPT)!) as unknown }
+  const document = checkedMirrorDocument({ ...(JSON.parse(written) as object), ...accepted })
   // A later version may add fields. This agent ignores a mirror whose document has unknown fields, and leaves it to the
   // agents that understand it.
   return isMirrorDocument(document) ? { document, isPaused: configs.has(PAUSED) } : undefined
@@ -96,11 +99,12 @@ export const withClusterId = (configs: Configs, clusterId: string | undefined): 
 
 /** Returns the configs that replace `current`. */
 export const mirrorConfigs = (
-  document: MirrorDocument,
+  { accept, ...document }: MirrorDocument,
   pause: string | undefined,
   current: Configs = new Map()
 ): Configs => {
   const configs = new Map([[DOCUMENT, JSON.stringify(document)]])
+  if (accept !== undefined) configs.set(ACCEPT, JSON.stringify(accept))
   if (pause !== undefined) configs.set(PAUSED, pause)
   return withClusterId(mayHaveForwarded(current) ? withForwardMark(configs) : configs, clusterIdIn(current))
 }

@@ -11,9 +11,6 @@ const KINDS = ["broker", "topic", "group", "quota", "feature", "not-compared"] a
 export const isDifferenceName = (name: string): boolean =>
   KINDS.some((kind) => name.startsWith(`${kind}/`)) && !/\/\*?$|\.\*$/.test(name)
 
-/** An older agent would ignore a mirror whose document has the field `accept`. */
-export const ACCEPT_FORMAT = { level: 7 }
-
 /** One occurrence of a difference, such as a config of one topic. */
 export interface Occurrence {
   readonly kind: (typeof KINDS)[number]

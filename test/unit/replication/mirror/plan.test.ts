@@ -56,6 +56,13 @@ describe("a mirror's document", () => {
     assert.isUndefined(mirrorIn(new Map()))
   })
 
+  it("keeps the accepted differences out of the text that older agents parse", () => {
+    const document = parseMirrorDocument(`${DOCUMENT}accept: [broker/super.users]`)
+    const configs = mirrorConfigs(document, undefined)
+    assert.deepStrictEqual(mirrorIn(configs)?.document, document)
+    assert.deepStrictEqual(JSON.parse(configs.get("document")!), parseMirrorDocument(DOCUMENT))
+  })
+
   it("shows an example if the topics are written as a list", () => {
     const [problem] = parseMirrorDocument("{ name: old, source: { bootstrap: 'kafka-1:9092' }, topics: [a] }")
     assert.strictEqual(problem.path, "topics")
