@@ -264,7 +264,9 @@ const planPromoted = (
     findingsOf: (situation) => [
       ...promotedFindings(situation, isMirrorDone),
       // The migration is not complete while the source has a topic that the mirror cannot copy.
-      ...(isMirrorDone && facts.status.troubles.length > 0 ? [{ step: "inspect" } as const] : [])
+      ...(isMirrorDone && facts.status.troubles.length > 0 ? [{ step: "inspect" } as const] : []),
+      // Deleting the mirror would interrupt the last pass of the schemas.
+      ...(isMirrorDone && (facts.status.schemas?.state ?? "ended") !== "ended" ? [{ step: "wait" } as const] : [])
     ]
   })
 }

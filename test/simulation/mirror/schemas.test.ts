@@ -81,8 +81,12 @@ it("waits for a pass that began after the request, and stops copying after one m
   assert.include(promote().output, "orders is writable here")
   assert.deepStrictEqual(atPromotion, ["orders-key 1 2 second", "orders-value 1 1 first"])
 
+  const nextStep = () => m.ask("plan").topics.shown[0]!.step
+  m.until("the promoted topic is watched", () => nextStep() !== "inspect")
+  assert.deepStrictEqual([m.ask("status").schemas?.state, nextStep()], ["synced", "wait"])
   m.untilStatus(/schemas: copied until the promotion/)
   assert.deepStrictEqual(target.describe(), source.describe())
+  assert.strictEqual(nextStep(), "delete")
   const { length } = source.requests
   m.whilePaused(() => {})
   m.pass(1_000)
