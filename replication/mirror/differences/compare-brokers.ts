@@ -11,8 +11,10 @@ import { parseSetting } from "#core/config/setting.ts"
 import { ON_ALL_BROKERS, alterCommand, olderName } from "#core/config/setting-sources.ts"
 import { settingByName, type Settings } from "#core/config/settings.ts"
 import { TOPIC_CONFIGS, topicConfigByName, topicDefaultOf } from "#core/config/topic-config.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
 import { FEATURES } from "#core/server/api-versions.ts"
-import { carriedTopicConfigs } from "../sync/carried-configs.ts"
+import { namesText } from "../mirrored-topic.ts"
+import { carriedTopicConfigs, lossyConfigs } from "../sync/carried-configs.ts"
 import { type BrokerRule, FIXED_CONFIGS, HARMLESS_FEATURES, isInternalConfig, SHARED_CONFIGS } from "./broker-rules.ts"
 import { type Occurrence, valueText } from "./difference.ts"
 
@@ -20,6 +22,7 @@ export interface BrokersHere {
   readonly settings: Settings
   /** The cluster-wide dynamic broker configs. */
   readonly cluster: ReadonlyMap<string, string>
+  readonly topics?: ReadonlyArray<TopicState> | undefined
 }
 
 const UNKNOWN = "any client that depends on it"
@@ -96,7 +99,8 @@ const TOPIC_NAMES: ReadonlyMap<string, string> = new Map([
 ])
 
 /** A mirror topic gets these values as its own configs, but a topic that is created here later does not. */
-const compareTopicDefaults = (configs: ReadonlyArray<{ name: string; value: string }>, { cluster }: BrokersHere) => {
+const compareTopicDefaults = (configs: ReadonlyArray<{ name: string; value: string }>, here: BrokersHere) => {
+  const { cluster } = here
   // A time in `ms` overrides one in `minutes`, which overrides one in `hours`. That is also their alphabetical order.
   const sorted = configs.toSorted((left, right) => (left.name < right.name ? -1 : 1))
   const inMs = sorted.map((config) => olderName(config.name, config.value) ?? config)
@@ -107,7 +111,7 @@ const compareTopicDefaults = (configs: ReadonlyArray<{ name: string; value: stri
   const differs = (name: string, value: string, rest: string, isFixable: boolean): Occurrence => {
     const subject = topicConfigByName.get(name)?.brokerName ?? `log.${name}`
     const description = `the default of ${name} is ${valueText(value)} at the source, ${rest}`
-    const fix = isFixable ? alterCommand(ON_ALL_BROKERS, subject, value) : undefined
+    const fix = isFixable ? precautionOf(name, value, here) + alterCommand(ON_ALL_BROKERS, subject, value) : undefined
     return { kind: "broker", subject, description, affected: "topics that are created in this cluster", fix }
   }
   const { configs: carried, notCarried } = carriedTopicConfigs(inherited, cluster)
@@ -115,6 +119,14 @@ const compareTopicDefaults = (configs: ReadonlyArray<{ name: string; value: stri
     ...Array.from(carried, ([name, value]) => differs(name, value, `and ${topicDefaultOf(name, cluster)} here`, true)),
     ...notCarried.map(({ name, value, reason }) => differs(name, value!, `but ${reason}`, false))
   ]
+}
+
+/** A new default also applies to the existing topics that inherit it. */
+const precautionOf = (name: string, value: string, { topics = [], cluster }: BrokersHere): string => {
+  if (!/^(cleanup|retention)\./.test(name)) return ""
+  const losing = topics.filter(({ configs }) => lossyConfigs(configs, new Map([[name, value], ...configs]), cluster)[0])
+  const names = namesText(losing.map((topic) => topic.name))
+  return losing.length === 0 ? "" : `first set ${name} on ${names}, or records there are deleted; then `
 }
 
 /** `levels` has the features that the source has enabled. */

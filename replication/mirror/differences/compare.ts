@@ -1,8 +1,8 @@
 /**
  * Reads the configs, quotas and features of a mirror's source, and lists those that the mirror does not carry over.
  *
- * Invariant: nothing that the source hides is taken for equal. A request that it denies or does not support yields a
- * difference of the kind `not-compared`, and any other error fails the comparison.
+ * Invariant: nothing that the source hides is taken for equal. A request that it responds to with a permanent error
+ * yields a difference of the kind `not-compared`, and any other error fails the comparison.
  *
  * The comparison needs no agent, so the command can run it before a cluster exists.
  */
@@ -73,13 +73,16 @@ const notCompared = ({ permission, ...unread }: Unread, error?: ClusterError): O
   return { ...unread, kind: "not-compared", description: `the ${unread.subject} are not compared: ${why}`, fix }
 }
 
+/** Unlike `isRefusal`, this includes UNKNOWN_SERVER_ERROR, because a source may always respond with it. */
+const isRefused = ({ reason }: ClusterError): boolean => reason === "Refused"
+
 const orNotCompared = (unread: Unread, comparing: Occurrences): Occurrences =>
-  Effect.catchIf(comparing, isRefusal, (error) => Effect.succeed([notCompared(unread, error)]))
+  Effect.catchIf(comparing, isRefused, (error) => Effect.succeed([notCompared(unread, error)]))
 
 const ON_CLUSTER = { affected: "all clients", permission: "DescribeConfigs on the cluster" }
 
 const ofBrokers = (compared: Compared): Occurrences => {
-  const here = { settings: compared.settings, cluster: clusterConfigsOf(compared) }
+  const here = { settings: compared.settings, cluster: clusterConfigsOf(compared), topics: compared.state?.topics() }
   return orNotCompared(
     { subject: "brokers", ...ON_CLUSTER },
     Effect.map(describeBrokers(compared.source, mirrorLimits.mirrorQueryMs), (brokers) =>

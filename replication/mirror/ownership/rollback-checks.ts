@@ -6,7 +6,6 @@
 import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
@@ -19,6 +18,7 @@ import { pinnedSettings } from "../document/mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { feedStopText } from "../reverse/stop-text.ts"
+import { lossyConfigs } from "../sync/carried-configs.ts"
 import { followedSettings } from "../sync/topic-plan.ts"
 import { unfedTopicWarnings } from "./local-topics.ts"
 import { findSourceTopics, readSourceConfigs, type SourceTopic } from "../source/source-cluster.ts"
@@ -172,18 +172,6 @@ const checkConfigs = (
 
 const UNKNOWN_RETENTION =
   "its retention at the source is unknown, and records are deleted here when the source deletes them"
-
-/** Returns the names of the configs by which `after` keeps fewer records than `before`. */
-const lossyConfigs = (before: Configs, after: Configs, defaults: Configs): Lines => {
-  const [now, next] = [effectiveTopicConfig(before, defaults), effectiveTopicConfig(after, defaults)]
-  if ((next.isDeletedFrom && !now.isDeletedFrom) || (next.isCompacted && !now.isCompacted)) return ["cleanup.policy"]
-  const isLower = (field: "retentionMs" | "retentionBytes"): boolean =>
-    next.isDeletedFrom && next[field] >= 0 && (now[field] < 0 || next[field] < now[field])
-  return [
-    ...(isLower("retentionMs") ? ["retention.ms"] : []),
-    ...(isLower("retentionBytes") ? ["retention.bytes"] : [])
-  ]
-}
 
 /** Shortens a list of findings about groups. A group that is left out must not appear to be safe. */
 export const limitGroupLines = (lines: Lines): Lines => {

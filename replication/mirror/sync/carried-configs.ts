@@ -10,7 +10,12 @@ import { type GroupConfigValue } from "#core/client/admin/group-configs.ts"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { configProblem, shownValue } from "#core/config/config-definition.ts"
 import { exceededLimitOf, groupConfigByName, groupDefaultOf } from "#core/config/group-config.ts"
-import { topicConfigByName, topicDefaultOf, validateTopicConfig } from "#core/config/topic-config.ts"
+import {
+  effectiveTopicConfig,
+  topicConfigByName,
+  topicDefaultOf,
+  validateTopicConfig
+} from "#core/config/topic-config.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { restrictionsIn } from "#core/model/restrictions.ts"
 import { isClusterSpecific } from "#core/model/topic-placement.ts"
@@ -114,6 +119,18 @@ const MINIMUMS: ReadonlyMap<string, number> = new Map([
 const withValueInRange = (config: TopicConfig): TopicConfig => {
   const min = MINIMUMS.get(config.name)
   return min !== undefined && Number(config.value ?? min) < min ? { ...config, value: String(min) } : config
+}
+
+/** Returns the names of the configs by which `after` keeps fewer records than `before`. */
+export const lossyConfigs = (before: Configs, after: Configs, defaults: Configs): ReadonlyArray<string> => {
+  const [now, next] = [effectiveTopicConfig(before, defaults), effectiveTopicConfig(after, defaults)]
+  if ((next.isDeletedFrom && !now.isDeletedFrom) || (next.isCompacted && !now.isCompacted)) return ["cleanup.policy"]
+  const isLower = (field: "retentionMs" | "retentionBytes"): boolean =>
+    next.isDeletedFrom && next[field] >= 0 && (now[field] < 0 || next[field] < now[field])
+  return [
+    ...(isLower("retentionMs") ? ["retention.ms"] : []),
+    ...(isLower("retentionBytes") ? ["retention.bytes"] : [])
+  ]
 }
 
 /** A dry run without a cluster has neither `own` nor `cluster`. */

@@ -65,3 +65,29 @@ it("takes nothing for equal that the source denies", () => {
   assert.deepEqual(blocking(m, "orders"), ["not-compared/brokers", "not-compared/quotas"])
   m.untilStatus(/brokers are not compared: .*CLUSTER_AUTHORIZATION_FAILED\n.*\n.*DescribeConfigs on the cluster/)
 })
+
+it("can mirror and promote if the source fails to describe its brokers and quotas", () => {
+  const m = new ScriptedMirror()
+  m.topic("orders")
+  Object.assign(m.source, { brokerConfigs: undefined, quotas: undefined, refusal: "UNKNOWN_SERVER_ERROR" })
+  assert.isEmpty(m.apply().preview.differences!.flatMap(({ fixes }) => fixes))
+  m.untilCopied()
+  const accept = blocking(m, "orders")
+  assert.deepEqual(accept, ["not-compared/brokers", "not-compared/quotas"])
+  m.apply({ accept })
+  assert.isEmpty(blocking(m, "orders"))
+})
+
+it("warns before a fix that would shorten the retention of this cluster's topics", () => {
+  const m = new ScriptedMirror()
+  m.topic("orders", 1, { "retention.ms": "3600000" })
+  const fixFor = (hours: number) => {
+    m.source.brokerConfigs = { 1: { "log.retention.hours": String(hours) } }
+    return m.apply().preview.differences![0]!.fixes[0]!
+  }
+  assert.match(fixFor(1), /^kafka-configs/)
+  m.topic("clicks")
+  m.until("both topics exist", () => m.state.topicByName("clicks") !== undefined)
+  assert.match(fixFor(1), /^first set retention.ms on clicks, or records there are deleted; then kafka-configs/)
+  assert.match(fixFor(1_000), /^kafka-configs/)
+})

@@ -116,8 +116,8 @@ const listOffsets = (
   }))
 })
 
-const describeBroker = ({ brokerConfigs }: SourceBroker["source"], resourceName: string) => ({
-  errorCode: brokerConfigs === undefined ? errorCodes.CLUSTER_AUTHORIZATION_FAILED : errorCodes.NONE,
+const describeBroker = ({ brokerConfigs, refusal }: SourceBroker["source"], resourceName: string) => ({
+  errorCode: brokerConfigs === undefined ? errorCodes[refusal] : errorCodes.NONE,
   errorMessage: null,
   resourceType: RESOURCE_TYPES.broker,
   resourceName,
@@ -232,8 +232,8 @@ const describeAcls = ({ source: { acls } }: SourceBroker): ResponseInput<typeof 
   resources: (acls ?? []).map(encodeAcl).map((acl) => ({ ...acl, acls: [acl] }))
 })
 
-const describeQuotas = ({ source: { quotas } }: SourceBroker): ResponseInput<typeof DescribeClientQuotas> => ({
-  errorCode: quotas === undefined ? errorCodes.CLUSTER_AUTHORIZATION_FAILED : errorCodes.NONE,
+const describeQuotas = ({ source: { quotas, refusal } }: SourceBroker): ResponseInput<typeof DescribeClientQuotas> => ({
+  errorCode: quotas === undefined ? errorCodes[refusal] : errorCodes.NONE,
   errorMessage: null,
   entries: (quotas ?? []).map(([entity, values]) => ({
     entity: Object.entries(entity).map(([entityType, entityName]) => ({ entityType, entityName })),

@@ -86,6 +86,8 @@ export class SourceCluster {
   quotas: ReadonlyArray<[entity: Record<string, string | null>, values: Record<string, number>]> | undefined = []
   /** The configs of each broker, by node id. Undefined if the client may not describe them. */
   brokerConfigs: Record<string, Record<string, string>> | undefined = {}
+  /** The error for the quotas and the brokers' configs if they are undefined. */
+  refusal: "CLUSTER_AUTHORIZATION_FAILED" | "UNKNOWN_SERVER_ERROR" = "CLUSTER_AUTHORIZATION_FAILED"
   readonly features = new Map([["metadata.version", 30]])
   readonly faults = new RandomFaults<SourceFault>()
   /** How often each path has been exercised. */
