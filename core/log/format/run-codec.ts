@@ -40,7 +40,7 @@ interface NumberedSegment {
 
 export class RunWriter {
   private readonly writer: EntryWriter
-  /** The written segments by seq and id. Only the transaction markers of one entry have both in common. */
+  /** The written segments by id, and inline ones also by seq. Only the transaction markers of one entry share a key. */
   private readonly segments = new Map<string, Array<NumberedSegment>>()
   private segmentCount = 0
   private readonly names = new Map<string, number>()
@@ -75,7 +75,7 @@ export class RunWriter {
 
   private segment(segment: SegmentRef): void {
     const { writer } = this
-    const key = `${segment.seq} ${segment.segmentId}`
+    const key = segment.inlineBytes === undefined ? segment.segmentId : `${segment.seq} ${segment.segmentId}`
     const similar = this.segments.get(key) ?? []
     const known = similar.find((written) => isSameSegment(written.segment, segment))
     writer.varint(known?.number ?? this.segmentCount)

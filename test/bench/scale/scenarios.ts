@@ -215,8 +215,8 @@ const CONTINUOUS_MERGING: Scenario = {
   ...CONTINUOUS,
   name: "merging-12k",
   periods: { ...DEFAULT_PERIODS, mergeDelay: 10 },
-  seconds: 120,
-  settleSeconds: 60,
+  seconds: 200,
+  settleSeconds: 90,
   judged: USUAL.judged
 }
 
