@@ -24,11 +24,6 @@ const inBoth: ReadonlyArray<Allowed> = [
     reason: "an epoch above 0 comes from another cluster, and would stall some of the clients that report no name"
   },
   {
-    where: /^Metadata v[78]\b.*\/leaderEpoch$/,
-    when: (their, our) => their === 0 && our === -1,
-    reason: "every other response has no epoch, so that Java 2.1 to 2.3 forgets the epoch of a mirror's source"
-  },
-  {
     where: /^OffsetForLeaderEpoch v\d( o-\w+, epoch [1-9]\d*| of a partition twice)?\/.*\/(leaderEpoch|endOffset)$/,
     when: (their, our) => Number(their) === -1 && Number(our) >= 0,
     reason: "Kafka resets a consumer whose position has another cluster's epoch. Meridian lets it keep the position"
@@ -290,6 +285,11 @@ const inShareGroups: ReadonlyArray<Allowed> = [
 ]
 
 const inGenerated: ReadonlyArray<Allowed> = [
+  {
+    where: /^Metadata v[78]\b.*\/leaderEpoch$/,
+    when: (their, our) => their === 0 && our === -1,
+    reason: "every other response has no epoch, so that Java 2.1 to 2.3 forgets the epoch of a mirror's source"
+  },
   {
     where: /^IncrementalAlterConfigs v\d\/.*\/errorCode (-1|40) 42$/,
     reason:

@@ -69,7 +69,7 @@ function committing(version: number): Steps {
       "without topics": { topics: [] },
       "with unknown partitions": producer.commitOffsets(name, 7, T0, ["t", 3], ["t", -1], ["absent", 0]).body,
       "with too much metadata": offsets(
-        offset(1, { committedLeaderEpoch: 3 }),
+        offset(1, { committedOffset: 0, committedLeaderEpoch: 3 }),
         offset(2, { committedMetadata: "x".repeat(4_097) })
       ),
       "with a partition twice": offsets(offset(0), offset(0, { committedOffset: 9 }))
