@@ -28,7 +28,7 @@ import { recoveryLimits } from "./limits.ts"
 import { createMissingPartitions } from "./recovered-topics.ts"
 import { type Refusal, refusedKeyOf } from "./refused-keys.ts"
 import { type SalvageError, type SalvageParts } from "./salvage-parts.ts"
-import { SALVAGED } from "./salvage-times.ts"
+import { NEXT_PRODUCER_ID, SALVAGED } from "./salvage-times.ts"
 import { makeDurable, openSegments, type ReadSegment } from "./segment-loader.ts"
 import { noteSkipped } from "./skipped-ranges.ts"
 import { committableRange, isUnknown, type StoredSegment } from "./unknown-segments.ts"
@@ -70,7 +70,8 @@ export const salvage = Effect.fnUntraced(function* (parts: SalvageParts): Salvag
   }
   yield* submit(parts, entry)
   const searchedMs = String(Math.min(nowMs, Math.floor(yield* Clock.currentTimeMillis)))
-  yield* recovery.submit(buildConfigure(SALVAGED, salvaged, new Map([...earlier, [String(parts.loss), searchedMs]])))
+  const note = new Map(earlier).set(String(parts.loss), searchedMs).set(NEXT_PRODUCER_ID, String(state.nextProducerId))
+  yield* recovery.submit(buildConfigure(SALVAGED, salvaged, note))
 })
 
 /** Returns undefined for a segment that is skipped. */

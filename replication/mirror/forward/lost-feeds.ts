@@ -5,8 +5,9 @@
  * there. If the promotion is lost, the mirror copies that part of the source, and no term marks the write as stale. The
  * feed's producer id does, because it contains the term and the offset of the promotion.
  *
- * Invariant: a batch is omitted only if it is older than the rebuild, follows the promotion of its own term, and the
- * source has each of its records in a fed batch too.
+ * Invariant: a batch is omitted only if it and its producer are older than the rebuild, it follows the promotion of its
+ * own term, and the source has each of its records in a fed batch too. The timestamp alone does not prove the age,
+ * because an application can replay records with their old timestamps.
  */
 import { Effect } from "effect"
 import { shiftOf, termOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -14,12 +15,18 @@ import { type PartitionState } from "#core/log/state/topic-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { lastSalvageMsOf } from "../../recovery/salvage-times.ts"
+import { lastSalvageOf } from "../../recovery/salvage-times.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { withPinCheck } from "../pinned-reads.ts"
-import { feedStartOf, feedTermOf, forwardedTermOf, isFedBatch } from "../source/source-producer-ids.ts"
+import {
+  feedStartOf,
+  feedTermOf,
+  forwardedTermOf,
+  isFedBatch,
+  untranslatedIdOf
+} from "../source/source-producer-ids.ts"
 import { type OffsetRange } from "../verify/compare-batches.ts"
 import { readSourceOffset, readSourcePartition } from "../verify/verify.ts"
 import { findEarliestOffset } from "./originals.ts"
@@ -42,12 +49,13 @@ export class LostFeeds {
       mirror: OpenMirror,
       batches: Buffer
     ): Effect.fn.Return<ReadonlyArray<OffsetRange>, Failure> {
-      const [log, rebuiltMs] = [mirror.log.state, lastSalvageMsOf(mirror.log.state)]
-      if (rebuiltMs === -Infinity) return []
+      const [log, rebuild] = [mirror.log.state, lastSalvageOf(mirror.log.state)]
+      if (rebuild === undefined) return []
       const termOfBatch = (batch: Buffer): number | undefined => forwardedTermOf(log, batchHeader.producerId(batch, 0))
       const older = batchHeader
         .splitBatches(batches)
-        .filter((batch) => batchHeader.maxTimestamp(batch, 0) <= rebuiltMs && termOfBatch(batch) !== undefined)
+        .filter((batch) => batchHeader.maxTimestamp(batch, 0) <= rebuild.ms && termOfBatch(batch) !== undefined)
+        .filter((batch) => untranslatedIdOf(log, batchHeader.producerId(batch, 0)) < rebuild.nextProducerId)
       if (older.length === 0) return []
       const fromOffset = yield* this.#findFeeds(mirror, older)
       const stale: Array<OffsetRange> = []

@@ -143,6 +143,21 @@ describe("a forwarded write that reached the source after a promotion which a re
       omitted
     )
   })
+
+  it("is not confused with a new producer's replay of a fed record", () => {
+    const { m, orders } = setUp()
+    const { producerId } = m.request(InitProducerId, 2, { transactionalId: null, transactionTimeoutMs: 0 })
+    const timestampMs = Math.floor(m.agent.log.databaseMs())
+    const note = new Map(Object.entries({ 1: String(timestampMs + 1), nextProducerId: String(producerId) }))
+    m.run(m.agent.log.submit(buildConfigure(SALVAGED, new Map(), note)))
+    const batch = { ...record("key", "1"), producerEpoch: 0, baseSequence: 0, timestampMs }
+    const feedId = feedIdOf({ clusterId: m.state.clusterId, term: 0 }, 3)
+    m.whilePaused(() => orders.append({ ...batch, producerId: feedId }))
+    m.untilCopied()
+    assert.strictEqual(m.produce("orders", { ...batch, producerId }).baseOffset, 4)
+    m.untilCopied()
+    assert.containsAllKeys(m.fetch("orders"), [3, 4])
+  })
 })
 
 describe("a pinned mirror topic", () => {

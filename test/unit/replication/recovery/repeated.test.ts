@@ -8,6 +8,7 @@ import { promotionCommandOf } from "../../log/features/feeds/feed-builders.ts"
 import { createTopicOf, idOf } from "../../log/log-builders.ts"
 import { STARTS } from "../archive/archive-world.ts"
 import { produced, sequenced } from "./recovery-world.ts"
+import { lastSalvageOf, SALVAGED } from "#replication/recovery/salvage-times.ts"
 import { SalvageWorld } from "./salvage-world.ts"
 import { Effect } from "effect"
 import { promotionResourceOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -16,8 +17,6 @@ import { listKept } from "#replication/recovery/kept-objects.ts"
 import { readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { openLog } from "../../../../bin/commands/shared/offline-log.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
-
-const SALVAGED = { type: "broker", name: "salvaged" } as const
 
 it("a resumed salvage does not hide that records were refused", () => {
   const w = new SalvageWorld().endArchive()
@@ -152,6 +151,8 @@ it("a salvage ignores how far an earlier one has searched, if that time has not 
   w.endArchive().lose("newest")
   w.salvage()
   assert.equal(w.values(), "newest")
+  const state = w.run(w.log.state)
+  assert.equal(lastSalvageOf(state)?.nextProducerId, state.nextProducerId)
 })
 
 it("a resumed salvage restores the segments of a bucket that is available again", () => {
