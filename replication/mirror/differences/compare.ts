@@ -2,7 +2,8 @@
  * Reads the configs, quotas and features of a mirror's source, and lists those that the mirror does not carry over.
  *
  * Invariant: nothing that the source hides is taken for equal. A request that it responds to with a permanent error
- * yields a difference of the kind `not-compared`, and any other error fails the comparison.
+ * yields a difference of the kind `not-compared`, and any other error fails the comparison, unless
+ * `not-compared/brokers` is accepted.
  *
  * The comparison needs no agent, so the command can run it before a cluster exists.
  */
@@ -76,8 +77,8 @@ const notCompared = ({ permission, ...unread }: Unread, error?: ClusterError): O
 /** Unlike `isRefusal`, this includes UNKNOWN_SERVER_ERROR, because a source may always respond with it. */
 const isRefused = ({ reason }: ClusterError): boolean => reason === "Refused"
 
-const orNotCompared = (unread: Unread, comparing: Occurrences): Occurrences =>
-  Effect.catchIf(comparing, isRefused, (error) => Effect.succeed([notCompared(unread, error)]))
+const orNotCompared = (unread: Unread, comparing: Occurrences, isCaught = isRefused): Occurrences =>
+  Effect.catchIf(comparing, isCaught, (error) => Effect.succeed([notCompared(unread, error)]))
 
 const ON_CLUSTER = { affected: "all clients", permission: "DescribeConfigs on the cluster" }
 
@@ -87,7 +88,9 @@ const ofBrokers = (compared: Compared): Occurrences => {
     { subject: "brokers", ...ON_CLUSTER },
     Effect.map(describeBrokers(compared.source, mirrorLimits.mirrorQueryMs), (brokers) =>
       brokers.flatMap((configs) => compareBroker(configs, here))
-    )
+    ),
+    // The mirror may not need a broker that it cannot reach.
+    compared.document.accept?.includes("not-compared/brokers") === true ? () => true : isRefused
   )
 }
 

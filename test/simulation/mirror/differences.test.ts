@@ -2,10 +2,11 @@
  * Goal: a difference from the source blocks the promotion of the topics that it concerns, until it is fixed or accepted.
  * Method: the program's code on simulated agents and a simulated source.
  */
-import { assert, it } from "vitest"
+import { assert, it, onTestFinished } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { planText } from "../../../bin/commands/mirror/plan-text.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 const TIMEOUT = "transaction.max.timeout.ms"
@@ -75,6 +76,21 @@ it("can mirror and promote if the source fails to describe its brokers and quota
   const accept = blocking(m, "orders")
   assert.deepEqual(accept, ["not-compared/brokers", "not-compared/quotas"])
   m.apply({ accept })
+  assert.isEmpty(blocking(m, "orders"))
+})
+
+it("can promote beside a listed broker that does not respond, once that is accepted", () => {
+  const m = new ScriptedMirror()
+  m.topic("orders")
+  const groups = { include: [] }
+  m.apply({ groups })
+  m.untilCopied()
+  const { brokers } = m.source
+  m.source.kill("old-2", "reset")
+  Object.defineProperty(m.source, "brokers", { value: brokers })
+  onTestFinished(changeLimits({ mirrorQueryMs: 1_000 }))
+  assert.throws(() => promote(m, "orders"), /old-2/)
+  m.apply({ groups, accept: ["not-compared/brokers"] })
   assert.isEmpty(blocking(m, "orders"))
 })
 
