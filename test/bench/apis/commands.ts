@@ -144,7 +144,16 @@ export async function measureMirror(cluster: RealCluster): Promise<void> {
   const name = cluster.nameOf("old")
   const topics = { include: [source.nameOf("*")] }
   const file = join(dir, "mirror.json")
-  writeFileSync(file, JSON.stringify({ name, source: { bootstrap: source.servers.home }, topics, reverse: true }))
+  writeFileSync(
+    file,
+    JSON.stringify({
+      name,
+      source: { bootstrap: source.servers.home },
+      topics,
+      reverse: true,
+      accept: ["broker/super.users"]
+    })
+  )
   const measure = commandRunner(cluster, { NAME: name, FILE: file, TOPICS: source.nameOf("*") })
   const awaitCopy = async (): Promise<void> => {
     for (let checks = 0; (await measure("mirror verify NAME", [0, 1])).code !== 0; checks++)

@@ -147,9 +147,11 @@ const busy = (name: string, partitions: number, intervalSeconds: number, batchBy
 }
 
 const PURGE: Scenario = {
-  ...busy("purge", 30_000, 1),
+  ...busy("purge", 12_000, 1),
   periods: { ...DEFAULT_PERIODS, check: 20 },
-  purgedPages: 500_000
+  purgedPages: 500_000,
+  seconds: 150,
+  settleSeconds: 60
 }
 
 const BUSY: ReadonlyArray<Scenario> = [
