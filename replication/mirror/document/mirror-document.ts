@@ -22,7 +22,7 @@ const Names = Schema.Array(Name).annotate({ expected: 'a list of patterns such a
 const Selection = Schema.Struct({
   include: Schema.optionalKey(Names),
   exclude: Schema.optionalKey(Names)
-}).annotate({ expected: 'a map such as { include: ["orders-*"] }, with the fields include and exclude' })
+}).annotate({ expected: 'a map such as { include: ["*"] }, with the fields include and exclude' })
 
 const Topics = Schema.Struct({
   ...Selection.fields,

@@ -124,19 +124,23 @@ export const buildPreview = Effect.fnUntraced(function* (
       ...(yield* checkSourceWrites(mirror, copied)),
       ...(yield* checkGroupPermissions(mirror, listed, planned[0]?.source.name)),
       ...unmatched("topics.include", topics.include, names),
-      ...unmatched("topics.exclude", newExclusionsOf(mirror), [...names, ...awaitedTopicsOf(mirror)]),
+      ...unmatchedNew(mirror, "topics", "exclude", [...names, ...awaitedTopicsOf(mirror)]),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
-      ...unmatchedOptional("groups", groups, groupIds),
-      ...unmatchedOptional("quotas", quotas, entities ?? []),
-      ...unmatchedOptional("acls", acls, found?.all.map(({ principal }) => principal) ?? [])
+      ...unmatchedOptional(mirror, "groups", groupIds),
+      ...unmatchedOptional(mirror, "quotas", entities ?? []),
+      ...unmatchedOptional(mirror, "acls", found?.all.map(({ principal }) => principal) ?? [])
     ]
   }
 })
 
-/** A stored pattern stays valid after the source has deleted the topics that it matched. */
-const newExclusionsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> => {
-  const stored = storedDocumentOf(log.state, document.name)?.topics.exclude ?? []
-  return document.topics.exclude?.filter((pattern) => !stored.includes(pattern)) ?? []
+type Section = "topics" | "groups" | "quotas" | "acls"
+
+/** A stored pattern stays valid after the source has deleted what it matched. Including `*` may match nothing. */
+const unmatchedNew = (mirror: OpenMirror, section: Section, field: keyof Patterns, names: ReadonlyArray<string>) => {
+  const stored = storedDocumentOf(mirror.log.state, mirror.document.name)?.[section]?.[field] ?? []
+  const valid = field === "include" ? ["*", ...stored] : stored
+  const patterns = mirror.document[section]?.[field]?.filter((pattern) => !valid.includes(pattern))
+  return unmatched(`${section}.${field}`, patterns, names)
 }
 
 /** A topic that the mirror waits for can be excluded even if the source no longer has it. */
@@ -218,15 +222,8 @@ const checkSourceWrites = Effect.fnUntraced(function* (
   return messages.map((message) => ({ path, message }))
 })
 
-/** Checks patterns of groups or principals. A source may have none at all, so `*` is allowed to match nothing. */
-const unmatchedOptional = (path: string, patterns: Patterns | undefined, names: ReadonlyArray<string>) => [
-  ...unmatched(
-    `${path}.include`,
-    patterns?.include?.filter((pattern) => pattern !== "*"),
-    names
-  ),
-  ...unmatched(`${path}.exclude`, patterns?.exclude, names)
-]
+const unmatchedOptional = (mirror: OpenMirror, section: Section, names: ReadonlyArray<string>) =>
+  (["include", "exclude"] as const).flatMap((field) => unmatchedNew(mirror, section, field, names))
 
 export const unmatched = (
   path: string,

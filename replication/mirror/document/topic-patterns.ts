@@ -93,10 +93,11 @@ const hintOf = (pattern: string, names: ReadonlyArray<string>): string => {
   if (plain !== pattern && names.some((name) => matches(plain, name))) {
     return `patterns are not regular expressions: write ${JSON.stringify(plain)}`
   }
-  const alternatives = plain.replaceAll(/[()]/g, "").split(/\s*[|,]\s*/)
+  // The name of a quota's entity can contain a comma.
+  const alternatives = plain.replaceAll(/[()]/g, "").split(/\s*(?:\||,(?!\s*client-id=))\s*/)
   if (alternatives.length > 1) {
     return `a pattern cannot contain alternatives: write separate patterns, such as ${alternatives.map((each) => JSON.stringify(each)).join(", ")}`
   }
-  const close = nearestName(pattern, names)
+  const close = nearestName(pattern, names) ?? names.find((name) => name.split(/[=:]/).at(-1) === pattern)
   return close === undefined ? "no similar name exists" : `did you mean ${JSON.stringify(close)}?`
 }

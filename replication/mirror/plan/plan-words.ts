@@ -38,7 +38,7 @@ export const STEP_WORDS: Readonly<Record<Step, StepWords>> = {
     "confirm-owner",
     "find out whether the last change was a promotion or a rollback, and add `--owner meridian` or `--owner source`"
   ),
-  inspect: { title: "see the status", subcommand: "status", advice: "find the cause in the status" },
+  inspect: { title: "see the status", subcommand: "status", advice: "fix what blocks it, or see the status" },
   restart: forTopics("restart", "restart", "discard the mirror topic, and copy it again"),
   verify: forTopics("verify", "verify", "check whether deleted keys still have a value here"),
   "carry-over": forTopics("carry over", "carry-over", "move the late producers here, then carry their records over"),

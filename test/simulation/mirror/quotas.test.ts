@@ -37,6 +37,9 @@ it("copies the quotas of its source, and after a promotion only raises them", ()
   m.request(AlterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
   setThere({ ann: 90, bob: 200, sue: 500 })
   expectHere({ ann: 90, bob: 250, sue: 500 })
+  // A stored pattern stays valid when its quota is gone, but a new one must match.
+  const { problems } = m.apply({ quotas: { exclude: ["user=e*", "user=t*"] } }).preview
+  assert.match(problems.map(({ message }) => message).join("\n"), /^"user=t\*" matches nothing.*$/)
   const [difference] = m.ask("promote", { isDryRun: true, since: "now" }).differences!
   assert.match(`${difference!.description}: ${difference!.affected}`, /other quotas in this cluster: user=bob/)
 

@@ -39,6 +39,14 @@ describe("name patterns", () => {
       { pattern: "x*", hint: "no similar name exists" }
     ])
   })
+
+  it("get a hint with the whole name of a quota's entity or a principal", () => {
+    const names = ["client-id=billing", "user=ann,client-id=shop", "User:bob"]
+    assert.deepStrictEqual(
+      unmatchedPatterns(["billing", "user=anne,client-id=shop", "bob"], names).map(({ hint }) => hint),
+      names.map((name) => `did you mean "${name}"?`)
+    )
+  })
 })
 
 const DOCUMENT = `
