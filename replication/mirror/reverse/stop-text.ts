@@ -48,6 +48,7 @@ const FIXES = new Map<number, string>([
   [errorCodes.TOPIC_AUTHORIZATION_FAILED, "grant the mirror's user Write on the topic"],
   [errorCodes.CLUSTER_AUTHORIZATION_FAILED, "grant the mirror's user IdempotentWrite on the cluster"],
   [errorCodes.MESSAGE_TOO_LARGE, "increase max.message.bytes there"],
+  [errorCodes.UNSUPPORTED_FOR_MESSAGE_FORMAT, "increase message.format.version there to 0.11.0 or later"],
   [errorCodes.RECORD_LIST_TOO_LARGE, "increase segment.bytes there"],
   [errorCodes.INVALID_TIMESTAMP, "increase message.timestamp.before.max.ms and message.timestamp.after.max.ms there"],
   [

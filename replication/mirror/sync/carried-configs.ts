@@ -83,7 +83,7 @@ const STORAGE_CONFIGS = new Set(["internal.segment.bytes", "remote.copy.lag.byte
 const unknownConfigProblem = ({ name, value, from }: TopicConfig): string | undefined => {
   if (name === "message.format.version")
     return /^0\.(8|9|10)\b/.test(value ?? "")
-      ? "this cluster accepts and returns only the format of Kafka 0.11"
+      ? "this cluster accepts and returns only the format of Kafka 0.11, and the reverse feed stops unless the source has it too"
       : undefined
   if (from === "cluster" || STORAGE_CONFIGS.has(name)) return undefined
   if (name === "message.downconversion.enable")

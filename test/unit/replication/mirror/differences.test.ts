@@ -1,11 +1,13 @@
 /** Tests which configs and features of a source's brokers count as differences, and the fixes for them. */
 import { assert, describe, it } from "vitest"
 import { defaultSettings, type Settings } from "#core/config/settings.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { compareBroker, compareFeatures } from "#replication/mirror/differences/compare-brokers.ts"
 import { FIXED_CONFIGS, SHARED_CONFIGS } from "#replication/mirror/differences/broker-rules.ts"
 import { concerning, differencesOf } from "#replication/mirror/differences/difference.ts"
 import { parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { refusalText } from "#replication/mirror/reverse/stop-text.ts"
 
 const compare = (
   configs: Record<string, string | null>,
@@ -48,6 +50,11 @@ describe("a broker config of the source", () => {
     assert.deepEqual(namesOf(configs), Object.keys(configs))
     assert.isEmpty(compare(configs).flatMap(({ fixes }) => fixes))
     assert.deepEqual(namesOf({ "listener.name.outer.ssl.client.auth": "required" }), ["ssl.client.auth"])
+  })
+
+  it("warns that the reverse feed stops at an old message format, and the stopped feed names the fix", () => {
+    assert.include(compare({ "log.message.format.version": "0.10.2" })[0]!.description, "the reverse feed stops")
+    assert.include(refusalText(errorCodes.UNSUPPORTED_FOR_MESSAGE_FORMAT, "orders"), "increase message.format.version")
   })
 
   it("is compared under every name of the rules", () => {
