@@ -96,6 +96,10 @@ const differenceTexts = (name: string, checked: ReadonlyArray<CheckedPartition>)
       (list) => `the source was written after the promotion: ${list}: run \`meridian mirror carry-over ${name}\``
     ),
     ...texts(
+      ({ label, unfed = 0 }) => unfed > 0 && `${plural(unfed, "offset")} in ${label}`,
+      (list) => `the reverse feed has stopped, so the source lacks ${list}: see \`meridian mirror status ${name}\``
+    ),
+    ...texts(
       ({ label, isUnverified }) => isUnverified && label,
       (list) => `tombstones may be missing in ${list}: verify again when the mirror has caught up`
     )

@@ -75,6 +75,6 @@ export const verdictOf = (
   { isIncomplete }: { readonly isIncomplete: boolean }
 ): "differs" | "incomplete" | "partly compared" | "equal" => {
   if (partitions.some(hasDifference)) return "differs"
-  if (isIncomplete || partitions.some(({ isUnverified }) => isUnverified)) return "incomplete"
+  if (isIncomplete || partitions.some(({ isUnverified, unfed = 0 }) => isUnverified || unfed > 0)) return "incomplete"
   return partitions.some(({ deletedAtSource = 0 }) => deletedAtSource > 0) ? "partly compared" : "equal"
 }

@@ -48,6 +48,8 @@ export interface VerifiedPartition extends Verified {
   readonly staleRecords?: number
   /** The number of late offsets that the reverse feed has found at the source, and that are not carried over yet. */
   readonly lateOffsets?: number
+  /** The number of offsets that the source lacks, because the reverse feed has stopped. */
+  readonly unfed?: number
   /** The number of offsets that the source has deleted, and that this cluster keeps because it has owned them. */
   readonly deletedAtSource?: number
 }
@@ -82,7 +84,8 @@ export const verifyPartition = Effect.fnUntraced(function* (
   const staleRecords = stale.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
   const { carriedOffset } = mirror.log.state.offsetMaps.get(state.topic.topicId, state.partition)
   const lateOffsets = foreignCountOf(uncarriedOf(fed?.foreign ?? [], carriedOffset))
-  const uncompared = { uncopied, deletedAtSource, staleRecords, lateOffsets }
+  const unfed = fed?.stop === undefined ? 0 : state.highWatermark - fed.offset
+  const uncompared = { uncopied, deletedAtSource, staleRecords, lateOffsets, unfed }
   const offset = Math.max(range.offset, mirrorStartOf(state), sourceStart)
   if (offset >= endOffset) return { ...nothing, ...uncompared }
   const bytesMax = mirrorLimits.mirrorVerifyBytes

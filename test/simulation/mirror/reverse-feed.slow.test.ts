@@ -15,6 +15,7 @@ import { feedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { submitFeedUpdates } from "#replication/mirror/reverse/stored-progress.ts"
 import { type SourceLog } from "../outside/source/source-log.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
+import { verify } from "./two-way-mirror.ts"
 
 const COPIED = 3
 const PRODUCES = { caller: "meridian-mirror-old-feed", chance: 1 }
@@ -167,8 +168,13 @@ describe("the reverse feed", () => {
     fed.untilFed()
     fed.write(1, { bytes: 2_000 })
     fed.untilStopped("refused", /MESSAGE_TOO_LARGE for orders: increase max\.message\.bytes/)
+    assert.match(
+      verify(fed.m).output,
+      /orders: incomplete [^]*feed has stopped, so the source lacks 1 offset in orders/
+    )
     raise()
     fed.untilFed()
+    assert.strictEqual(verify(fed.m).exitCode, 0)
   })
 
   it("stops permanently if the source truncates the partition", () => {

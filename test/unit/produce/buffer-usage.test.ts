@@ -8,7 +8,7 @@ it.effect("reports the clients' segments after the mirrors' buffer has started",
   Effect.gen(function* () {
     const clients = yield* setUp({ segmentsInFlight: 2 })
     yield* setUp({ isForMirrors: true })
-    yield* clients.send(pending())
+    yield* clients.send(pending(0))
     const usages = yield* LimitUsage
     usages.sample(false)
     assert.strictEqual(usages.ratios().segments_in_flight, 0.5)
