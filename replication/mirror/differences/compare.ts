@@ -29,7 +29,7 @@ import { sourceNameOf } from "../mirrored-topic.ts"
 import { isRefusal } from "../shares/group-round.ts"
 import { readSourceConfigs } from "../source/source-cluster.ts"
 import { carriedGroupConfigs, carriedTopicConfigs, type NotCarried } from "../sync/carried-configs.ts"
-import { carriedQuotas, quotaEntityText, readSourceQuotas } from "../sync/mirror-quotas.ts"
+import { addedQuotasOf, carriedQuotas, quotaEntityText, readSourceQuotas } from "../sync/mirror-quotas.ts"
 import { compareBroker, compareFeatures } from "./compare-brokers.ts"
 import { type Difference } from "./difference-document.ts"
 import { differencesOf, type Occurrence, valueText } from "./difference.ts"
@@ -183,18 +183,27 @@ const entityFlags = (entity: QuotaEntity): string =>
 const ofQuotas = ({ document, source, state }: Compared): Occurrences =>
   orNotCompared(
     { subject: "quotas", ...ON_CLUSTER },
-    Effect.map(readSourceQuotas(source), (all) =>
-      carriedQuotas(document, all, state).notCarried.map(({ entity, name, value, reason, isEnforceable }) => {
-        const fix = document.quotas
-          ? alterCommand(entityFlags(entity), name, value)
-          : "add `quotas: {}` to the mirror file"
-        return {
-          kind: "quota",
-          subject: name,
-          description: `the quota ${truncate(name)} is not copied: ${reason}`,
-          affected: truncate(quotaEntityText(entity)),
-          fix: isEnforceable ? fix : undefined
+    Effect.map(readSourceQuotas(source), (all) => [
+      ...addedQuotasOf(document, all, state).map(({ entity, key }): Occurrence => ({
+        kind: "quota",
+        subject: `added.${key}`,
+        description: `this cluster has a quota ${key} that the source lacks`,
+        affected: truncate(quotaEntityText(entity)),
+        fix: `kafka-configs.sh --bootstrap-server HOST:9092 --entity-type ${entityFlags(entity)} --alter --delete-config ${key}`
+      })),
+      ...carriedQuotas(document, all, state).notCarried.map(
+        ({ entity, name, value, reason, isEnforceable }): Occurrence => {
+          const fix = document.quotas
+            ? alterCommand(entityFlags(entity), name, value)
+            : "add `quotas: {}` to the mirror file"
+          return {
+            kind: "quota",
+            subject: name,
+            description: `the quota ${truncate(name)} is not copied: ${reason}`,
+            affected: truncate(quotaEntityText(entity)),
+            fix: isEnforceable ? fix : undefined
+          }
         }
-      })
-    )
+      )
+    ])
   )

@@ -111,6 +111,21 @@ export const carriedQuotas = (
   return { wanted, notCarried }
 }
 
+/** Returns the quotas of this cluster that the source lacks, except for the mirror's own copies [pure]. */
+export const addedQuotasOf = (
+  document: QuotaDocument,
+  all: ReadonlyArray<EntityQuotas>,
+  state?: LogState
+): ReadonlyArray<{ readonly entity: QuotaEntity; readonly key: string }> => {
+  const atSource = new Map(all.map(({ entity, values }) => [nameOfQuotaEntity(entity), values]))
+  return (state?.configured("quota") ?? []).flatMap((resource) => {
+    const configs = state!.configsOf(resource)
+    return (configs.get(QUOTA_OWNER) === document.name ? [] : quotasIn(configs))
+      .filter(({ key }) => atSource.get(resource.name)?.some((each) => each.key === key) !== true)
+      .map(({ key }) => ({ entity: quotaEntityOf(resource.name), key }))
+  })
+}
+
 const WITHHELD = "it could throttle the clients of promoted topics"
 
 const enforcementProblem = (entity: QuotaEntity, key: string, value: number): string | undefined =>

@@ -3,6 +3,7 @@
  * Method: the program's code on simulated agents and a simulated source.
  */
 import { assert, it, onTestFinished } from "vitest"
+import { nameOfQuotaEntity } from "#core/config/client-quota.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { planText } from "../../../bin/commands/mirror/plan-text.ts"
@@ -106,4 +107,16 @@ it("warns before a fix that would shorten the retention of this cluster's topics
   m.until("both topics exist", () => m.state.topicByName("clicks") !== undefined)
   assert.match(fixFor(1), /^first set retention.ms on clicks, or records there are deleted; then kafka-configs/)
   assert.match(fixFor(1_000), /^kafka-configs/)
+})
+
+it("lists a quota that only this cluster has", () => {
+  const m = new ScriptedMirror()
+  m.topic("orders")
+  const resource = { type: "quota", name: nameOfQuotaEntity(new Map([["user", "ann"]])) }
+  m.run(changeConfigs(m.agent, resource, () => new Map([["producer_byte_rate", "100"]])))
+  const [added, ...others] = m.apply().preview.differences!
+  assert.deepEqual([added!.name, added!.affected, others], ["quota/added.producer_byte_rate", "user=ann", []])
+  assert.match(added!.fixes[0]!, /users --entity-name ann --alter --delete-config producer_byte_rate$/)
+  m.source.quotas = [[{ user: "ann" }, { producer_byte_rate: 100 }]]
+  assert.isEmpty(m.apply().preview.differences!)
 })

@@ -25,7 +25,7 @@ it("copies the quotas of its source, and after a promotion only raises them", ()
   m.source.quotas = undefined
   assert.throws(() => m.apply({ quotas: {} }), /DescribeConfigs permission on the cluster/)
   setThere({ ann: 100, bob: 200, eve: 300, tom: 400 })
-  m.apply({ quotas: { include: ["*"], exclude: ["user=e*"] }, accept: [`quota/${RATE}`] })
+  m.apply({ quotas: { include: ["*"], exclude: ["user=e*"] }, accept: [`quota/${RATE}`, `quota/added.${RATE}`] })
   expectHere({ ann: 100, bob: 200, tom: 400 })
   assert.lengthOf(
     trace.lines.filter((line) => /Info: audit\.alter_quotas.*Mirror:old/.test(line)),
