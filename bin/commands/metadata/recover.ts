@@ -125,6 +125,8 @@ const makeUpForLoss = Effect.fnUntraced(function* (log: OpenedLog, attempt: Atte
   ])
   yield* step(report, { label: "aborting transactions and skipping offsets" }, prepare)
   yield* step(report, { label: "salvaging segments", detail: () => ledger.progressText() }, salvage(parts))
+  // The topics that the salvage has created need floors too.
+  yield* Precautions.protectShareStarts(parts, { hasAllConfigs: followsArchive, isResumed: true })
   yield* step(report, { label: "ending reverse feeds" }, endFeeds(parts))
   return ledger.lines(skipCount).join("\n") + "\n"
 })

@@ -3,7 +3,7 @@
  *
  * A share group that started in the lost rows looks like a new group afterwards. With `latest`, it had started at these
  * *floors* or above them. For some days, a group without a start offset therefore starts no higher. It skips no job,
- * and gets none from before the loss. Topics that are created after the rebuild have no floors.
+ * and gets none from before the loss. The floors of a topic that the salvage creates are 0, and later topics have none.
  */
 import { type Local, type LogFeature, type Section } from "../feature.ts"
 import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"

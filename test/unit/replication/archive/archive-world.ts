@@ -254,13 +254,13 @@ export class ArchiveWorld {
   }
 
   /** Returns the offset at which an agent would start a new `latest` share group in the first partition. */
-  findShareStart(laterMs = 0): number {
+  findShareStart(laterMs = 0, topic = "orders"): number {
     const [state, nowMs] = [this.stateOf(), this.run(this.log.store.now)]
     state.shares.apply({ kind: "shares-reset", groupId: "workers", offsets: [], removed: [], ends: false })
     let start = -1
     const submit = ({ offsets }) => Effect.sync(() => ((start = offsets[0].offset), { result: "done" }))
     const log = { state, submit, barrier: Effect.void, databaseMs: () => nowMs + laterMs }
-    this.run(startPartitions({ log, cluster: { region: "b1" } }, "workers", state.topicByName("orders").partitions))
+    this.run(startPartitions({ log, cluster: { region: "b1" } }, "workers", state.topicByName(topic).partitions))
     return start
   }
 

@@ -10,6 +10,7 @@ import { createLogState } from "#core/log/state/log-state.ts"
 import { bodyOf } from "../../log/checkpoint/checkpoint-builders.ts"
 import { readGolden, readGoldenBytes } from "../../log/goldens.ts"
 import { applyEffects, settle, stateWithTopic } from "../../log/log-builders.ts"
+import { produced } from "../recovery/recovery-world.ts"
 import { ArchiveWorld } from "./archive-world.ts"
 
 it("a `latest` group starts at the end of the archive, also after a second rebuild, until the floors expire", () => {
@@ -30,6 +31,17 @@ it("a `latest` group starts at the end of the archive, also after a second rebui
     [w.findShareStart(), w.findShareStart(expiryMs)],
     [2, w.stateOf().topicByName("orders").partitions[0].highWatermark]
   )
+})
+
+it("a `latest` group skips no job of a topic whose creation was lost", () => {
+  const w = new ArchiveWorld()
+  const topicId = "7".repeat(32)
+  w.start().process.kill()
+  w.submit({ kind: "create-topic", topicId, name: "jobs", partitions: 1, configs: [] })
+  w.run(w.log.write([produced("job", { topicId })]))
+  w.crash()
+  assert.match(w.rebuild(), /created: topic recovered-/)
+  assert.equal(w.findShareStart(0, `recovered-${topicId}`), 0)
 })
 
 it("the format of floors never changes", () => {
