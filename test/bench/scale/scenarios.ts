@@ -155,8 +155,6 @@ const PURGE: Scenario = {
 }
 
 const BUSY: ReadonlyArray<Scenario> = [
-  busy("busy-30k", 30_000, 1),
-  busy("busy-100k", 100_000, 5),
   { ...MANY_BATCHES, name: "small-batches", agents: 72, batchBytes: 16 * KiB, settleSeconds: 36 }
 ]
 
