@@ -13,7 +13,7 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 /** Whether the group's offsets are committed directly at the sequencer. groups.ts checks the groups with members. */
 export const isDirect = (groupId: string): boolean => groupId.startsWith("direct-")
 
-export const COUNTED: ConfigResource = { type: "quota", name: "counted" }
+export const COUNTED: ConfigResource = { type: "broker", name: "counted" }
 export const COUNT = "count"
 
 interface Said {
