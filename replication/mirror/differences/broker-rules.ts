@@ -1,5 +1,5 @@
 /**
- * Says what the broker configs of Kafka 0.11 to 4.4 mean for clients [pure]. A config that is neither listed here nor
+ * Defines what the broker configs of Kafka 0.11 to 4.4 mean for clients [pure]. A config that is neither listed here nor
  * defined by this cluster is unknown, and counts as a difference. Patterns therefore cover only whole subsystems that no
  * client uses.
  */
@@ -7,7 +7,7 @@ import { isIncluded } from "../document/topic-patterns.ts"
 
 export interface BrokerRule {
   readonly affected: string
-  /** Which values reject more requests, if that can be said. */
+  /** Which values reject more requests, if the values have such an order. */
   readonly stricter?: "lower" | "higher" | "false" | undefined
 }
 
