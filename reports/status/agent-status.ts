@@ -77,7 +77,7 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
   Layer.effect(
     AgentStatus,
     Effect.gen(function* () {
-      const { file, bucketSets, clientPort, changes, process } = parts
+      const { file, bucketSets, changes, process } = parts
       const { buckets } = parts.ownership
       const { isFenced, self, writeOverdueMs } = yield* PeerDirectory
       const readiness = yield* Readiness.make({
@@ -113,22 +113,8 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
         ...Object.values(notes()).flat()
       ]
       const collectors = yield* startCollectors
-      const report = yield* makeOwnReport({
-        ...process,
-        collectors,
-        file,
-        clientPort,
-        buckets,
-        notReady,
-        notes,
-        watch: changes.watch,
-        peers: changes.peerRollout.report,
-        database: () => ({
-          silentForMs: readiness.databaseSilentMs(),
-          writeOverdueMs: writeOverdueMs(),
-          ...process.database()
-        })
-      })
+      const { databaseSilentMs } = readiness
+      const report = yield* makeOwnReport({ ...parts, collectors, notReady, notes, databaseSilentMs })
       yield* watchRoles(file.topology.regions)
       const { topology } = file
       const whole = yield* makeStatusBoard({ topology, ownReport: report, collectors })

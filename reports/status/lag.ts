@@ -17,6 +17,16 @@ export interface LagFields {
   readonly isLagLowerBound?: true
 }
 
+export interface PartitionLagFields extends LagFields {
+  readonly topic: string
+  readonly partition: number
+  /** The high watermark. */
+  readonly endOffset: number
+  readonly lag: number
+  /** Absent if the group has no members, or has not been observed. */
+  readonly pace?: Pace
+}
+
 /** The offset of a partition in which the group has none, as in Kafka. */
 export const offsetText = (offset: number): string => (offset < 0 ? "none" : exactText(offset))
 

@@ -1,7 +1,7 @@
 /**
  * Builds this agent's report (regions/agent-report.ts) from the in-memory state of its parts. It never blocks.
  */
-import { Clock, Effect, type Scope } from "effect"
+import { Clock, Effect } from "effect"
 import { Agent } from "#core/agent/agent.ts"
 import { GroupCoordinator } from "#core/groups/coordinator/group-coordinator.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -18,14 +18,13 @@ import { RepairStatus } from "#replication/copies/repair/repairer.ts"
 import { BackgroundScrubStatus } from "#replication/copies/scrub/background-scrub.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { type OwnedBucket } from "#replication/buckets/ownership.ts"
-import { type TopologyWatch } from "#regions/topology/watch.ts"
 import { type AgentReport } from "#regions/agent-report.ts"
 import { type Traffic } from "./overview/overview.ts"
 import { type Notes } from "./overview/remedies.ts"
 import { statusLimits } from "./limits.ts"
 import { type Counts, RateWindow } from "./rate-window.ts"
 import { sharedSettings } from "./overview/topology-problems.ts"
-import { type TopologyFile } from "#regions/topology/change.ts"
+import { type StatusParts } from "./agent-status.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Collector } from "./collector.ts"
@@ -34,40 +33,18 @@ import { logLimits } from "#core/log/limits.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { durationText } from "#core/model/text/formatting.ts"
 
-export interface OwnReportParts {
-  readonly file: Pick<TopologyFile, "topology" | "changedAtMs">
-  readonly watch: Pick<TopologyWatch, "isWaiting" | "refusedWhy">
-  readonly collectors: ReadonlyArray<Collector<object>>
-  readonly version: string
-  readonly uptimeMs: () => number
+export interface OwnReportParts extends StatusParts {
   /** See `AgentReport`. */
   readonly clientPort: number
-  readonly httpAddress?: string | undefined
-  readonly buckets: ReadonlyArray<OwnedBucket>
+  readonly collectors: ReadonlyArray<Collector<object>>
   readonly notReady: () => ReadonlyArray<string>
   readonly notes: () => Notes
-  readonly peers: () => Pick<AgentReport, "peers">
-  readonly database: () => AgentReport["database"]
+  readonly databaseSilentMs: () => number
 }
 
-type Needs =
-  | WriteCheck
-  | Agent
-  | MetadataStore
-  | Mirrors
-  | GroupCoordinator
-  | CommitLog
-  | FollowedLog
-  | SequencerView
-  | PeerDirectory
-  | QuorumStatus
-  | RepairStatus
-  | BackgroundScrubStatus
-
 /** Samples the traffic counters and the sections until the scope closes. */
-export const makeOwnReport = Effect.fnUntraced(function* (
-  parts: OwnReportParts
-): Effect.fn.Return<() => AgentReport, never, Needs | Scope.Scope> {
+export const makeOwnReport = Effect.fnUntraced(function* (parts: OwnReportParts) {
+  const { process, changes } = parts
   const clock = yield* Clock.Clock
   const agent = yield* Agent
   const directory = yield* PeerDirectory
@@ -84,7 +61,7 @@ export const makeOwnReport = Effect.fnUntraced(function* (
   const sample = Effect.sync(() => {
     for (const collector of parts.collectors) collector.sample?.(nowMs())
     topicRates.add(nowMs(), topicCounts(agent.traffic))
-    bucketRates.add(nowMs(), bucketCounts(parts.buckets))
+    bucketRates.add(nowMs(), bucketCounts(parts.ownership.buckets))
   })
   yield* startBackgroundTask({ work: sample, pauseMs: statusLimits.statusSampleMs })
   const buckets = yield* bucketReports(nowMs)
@@ -92,9 +69,9 @@ export const makeOwnReport = Effect.fnUntraced(function* (
   const coordinator = yield* GroupCoordinator
   const mirrors = yield* Mirrors
   const topology = topologyReport(parts)
-  return () => {
+  return (): AgentReport => {
     const topics = [...topicRates.rates()].map(([name, rates]) => ({ name, ...trafficOf(rates) }))
-    const groups = coordinator.groups()
+    const [groups, ofMirrors] = [coordinator.groups(), mirrors.reports()]
     const ofSections: object = Object.assign({}, ...parts.collectors.map(({ report }) => report?.()))
     const notes = {
       ...parts.notes(),
@@ -103,14 +80,14 @@ export const makeOwnReport = Effect.fnUntraced(function* (
     }
     return {
       ...ofSections,
-      version: parts.version,
+      version: process.version,
       clientPort: parts.clientPort,
-      httpAddress: parts.httpAddress,
-      upForMs: Math.round(parts.uptimeMs()),
+      httpAddress: process.httpAddress,
+      upForMs: Math.round(process.uptimeMs()),
       notReady: parts.notReady(),
       notes: Object.values(notes).flat(),
       notesBySubject: notes,
-      ...parts.peers(),
+      ...changes.peerRollout.report(),
       isFenced: directory.isFenced(),
       connections: agent.connectionCount(),
       unusedConnections: agent.unusedConnectionCount(),
@@ -120,11 +97,15 @@ export const makeOwnReport = Effect.fnUntraced(function* (
       lostRecords: lostRecords(),
       listeners: listenersOf(directory),
       missingListeners: missingListenersOf(directory, pinnedRegions()),
-      database: parts.database(),
+      database: {
+        silentForMs: parts.databaseSilentMs(),
+        writeOverdueMs: directory.writeOverdueMs(),
+        ...process.database()
+      },
       sequencer: sequencer(),
       topology: topology(clock.currentTimeMillisUnsafe()),
       ...(groups === undefined ? {} : { groups: groupReports(groups) }),
-      ...mirrorReports(mirrors)
+      ...(ofMirrors.length === 0 ? {} : { mirrors: ofMirrors })
     }
   }
 })
@@ -135,12 +116,7 @@ const clockNotes = (agent: string, aheadMs: number): ReadonlyArray<string> => {
   return [`the clock of ${agent} is ${difference} the database's clock, which delays expiry`]
 }
 
-const mirrorReports = ({ reports }: Mirrors["Service"]): Pick<AgentReport, "mirrors"> => {
-  const mirrors = reports()
-  return mirrors.length === 0 ? {} : { mirrors }
-}
-
-const topologyReport = ({ file, watch }: Pick<OwnReportParts, "file" | "watch">) => {
+const topologyReport = ({ file, changes: { watch } }: StatusParts) => {
   const { topology, changedAtMs } = file
   const known = {
     digest: topologyDigest(topology),

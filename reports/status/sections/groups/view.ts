@@ -1,7 +1,7 @@
 /** The consumer groups, their condition, their lag in records and in time, and the clients that cause it [pure]. */
 import { durationText } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
-import { type Condition, isBehind, type Pace } from "#core/groups/rules/pace.ts"
+import { type Condition, isBehind } from "#core/groups/rules/pace.ts"
 import { type Column, type Content, exactText, NONE, UNKNOWN } from "../../cell.ts"
 import {
   clientText,
@@ -11,6 +11,7 @@ import {
   lagCell,
   type LagFields,
   offsetText,
+  type PartitionLagFields,
   worstFirst
 } from "../../lag.ts"
 import { type Block, facts, inTerminal, nameOf, note, onPage, type SectionView, table } from "../../view.ts"
@@ -36,16 +37,9 @@ export interface GroupStatus extends LagFields {
   readonly partitions?: Shortened<PartitionLag>
 }
 
-export interface PartitionLag extends LagFields {
-  readonly topic: string
-  readonly partition: number
+export interface PartitionLag extends PartitionLagFields {
   /** -1 if the group has not committed an offset. */
   readonly committedOffset: number
-  /** The high watermark. */
-  readonly endOffset: number
-  readonly lag: number
-  /** Absent if the group has no members, or has not been observed. */
-  readonly pace?: Pace
   /** Absent if no member owns the partition, or if the caller may not see client ids. */
   readonly owner?: GroupClient
 }

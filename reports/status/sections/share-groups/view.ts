@@ -1,7 +1,7 @@
 /** The share groups, with their members, their lag and their locked records [pure]. */
 import { type Shortened } from "#core/model/collections/shortened.ts"
 import { firstItemsText } from "#core/model/text/formatting.ts"
-import { type Condition, type Pace } from "#core/groups/rules/pace.ts"
+import { type Condition } from "#core/groups/rules/pace.ts"
 import { type Column, countCell, exactText, NONE } from "../../cell.ts"
 import {
   clientText,
@@ -11,6 +11,7 @@ import {
   lagCell,
   type LagFields,
   offsetText,
+  type PartitionLagFields,
   worstFirst
 } from "../../lag.ts"
 import { type Block, inTerminal, nameOf, note, onPage, type SectionView, table } from "../../view.ts"
@@ -33,16 +34,9 @@ export interface ShareGroupStatus extends LagFields {
   readonly partitions: Shortened<SharePartitionStatus>
 }
 
-export interface SharePartitionStatus extends LagFields {
-  readonly topic: string
-  readonly partition: number
+export interface SharePartitionStatus extends PartitionLagFields {
   /** The lowest offset that is not finished, or -1 if the group has no start offset. */
   readonly startOffset: number
-  /** The high watermark. */
-  readonly endOffset: number
-  readonly lag: number
-  /** Absent if the group has no members, or has not been observed. */
-  readonly pace?: Pace
   readonly locked: number
 }
 
