@@ -2,6 +2,8 @@
  * Counts latencies in buckets that grow by a factor of 2^(1/4), or 19 % [pure]. The counts of several agents can be added,
  * which their percentiles cannot. Agents exchange the counts, so the buckets must not change.
  */
+import { sumOf } from "#core/model/collections/sum-of.ts"
+
 const BUCKETS_PER_DOUBLING = 4
 /** The first bucket ends at 1 ms, and the last one holds everything above 110 s. */
 const BUCKET_COUNT = 69
@@ -16,10 +18,8 @@ export class LatencyCounts {
 
 /** Returns the upper end of the bucket that contains the quantile, or null if nothing was counted. */
 export const quantileMsOf = (all: ReadonlyArray<ReadonlyArray<number>>, quantile: number): number | null => {
-  const sums = Array.from({ length: BUCKET_COUNT }, (_, bucket) =>
-    all.reduce((sum, each) => sum + (each[bucket] ?? 0), 0)
-  )
-  const total = sums.reduce((sum, count) => sum + count, 0)
+  const sums = Array.from({ length: BUCKET_COUNT }, (_, bucket) => sumOf(all, (each) => each[bucket] ?? 0))
+  const total = sumOf(sums, (count) => count)
   let counted = 0
   const bucket = sums.findIndex((count) => (counted += count) >= total * quantile)
   return total === 0 ? null : Math.round(2 ** (bucket / BUCKETS_PER_DOUBLING))

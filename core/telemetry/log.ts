@@ -11,7 +11,6 @@ import { escapeInvisible, truncate, truncateStrings } from "#core/model/text/use
 import { telemetryLimits } from "./limits.ts"
 
 export type LogFormat = "json" | "pretty"
-type WriteLine = (line: string) => void
 
 interface LogEvent {
   readonly time: Date
@@ -25,7 +24,7 @@ interface LogEvent {
 export const layer = (options: {
   readonly format: LogFormat
   readonly fields: Readonly<Record<string, unknown>>
-  readonly write: WriteLine
+  readonly write: (line: string) => void
 }): Layer.Layer<never> => {
   const render = options.format === "json" ? renderJson : renderPretty
   return Logger.layer([
@@ -70,11 +69,8 @@ const eventOf = (
   if (cause.reasons.length > 0) fields["cause"] = cause
   if (Cause.isCause(fields["cause"])) fields["cause"] = Cause.pretty(fields["cause"])
   const { eventName, ...others } = fields
-  return {
-    eventName: typeof eventName === "string" ? eventName : "library.message",
-    event: texts.join(" "),
-    fields: others
-  }
+  const name = typeof eventName === "string" ? eventName : "library.message"
+  return { eventName: name, event: texts.join(" "), fields: others }
 }
 
 const jsonValue = (key: string, value: unknown): unknown => {

@@ -11,18 +11,11 @@
  *
  * This file must not import the SDK or an exporter. The agent provides the MeterProvider.
  */
-import {
-  type Attributes,
-  type Histogram,
-  type MeterProvider,
-  type Observable,
-  type ObservableCallback
-} from "@opentelemetry/api"
-import { Context, Effect, Layer, type Scope } from "effect"
+import { type Attributes, type MeterProvider, type Observable, type ObservableCallback } from "@opentelemetry/api"
+import { Context, Effect, Layer, Record, type Scope } from "effect"
 import { escapeControls, truncate } from "#core/model/text/user-text.ts"
 import { BUCKET_METRICS } from "./metrics/buckets.ts"
-import { DATABASE_METRICS } from "./metrics/database.ts"
-import { CLIENT_METRICS, GROUP_OBSERVED } from "./metrics/clients.ts"
+import { CLIENT_METRICS } from "./metrics/clients.ts"
 import {
   counter,
   gauge,
@@ -36,19 +29,13 @@ import {
   spec,
   named
 } from "./metrics/metric-spec.ts"
-import { SHARE_METRICS } from "./metrics/shares.ts"
 import { STORAGE_METRICS } from "./metrics/storage.ts"
 import { PEER_METRICS } from "./metrics/peers.ts"
 import { PROCESS_METRICS } from "./metrics/process.ts"
 import { MIRROR_METRICS } from "./metrics/mirrors.ts"
 import { COPY_LAG, COPY_METRICS } from "./metrics/copies.ts"
 import { TOPIC_METRICS } from "./metrics/topics.ts"
-import {
-  SNAPSHOT_COUNTERS,
-  SNAPSHOT_OBSERVED,
-  TRANSACTION_COUNTERS,
-  TRANSACTION_OBSERVED
-} from "./metrics/transactions.ts"
+import { TRANSACTION_COUNTERS, TRANSACTION_METRICS } from "./metrics/transactions.ts"
 
 /** The monotonic counters. Each one is a field of `Counters`. */
 export const COUNTERS = {
@@ -97,7 +84,6 @@ export const COUNTERS = {
     "Batches that were rejected so that their producer finds further broker ids (producer.broker.ids). Producers retry them."
   ),
   ...TRANSACTION_COUNTERS,
-  ...SNAPSHOT_COUNTERS,
   fetchBytes: spec("meridian_fetch_bytes", "By", "Bytes of record batches sent to consumers."),
   fetchEmpty: spec("meridian_fetch_empty", "{request}", "Fetch requests that waited and returned no records."),
   segmentsWritten: spec("meridian_segments_written", "{segment}", "Segments that reached their quorum."),
@@ -150,10 +136,7 @@ export const COUNTERS = {
 
 /** The metrics that callbacks read (`Metrics.observe`), by their exported names. */
 export const OBSERVED = named({
-  ...GROUP_OBSERVED,
-  ...SHARE_METRICS,
-  ...TRANSACTION_OBSERVED,
-  ...SNAPSHOT_OBSERVED,
+  ...TRANSACTION_METRICS,
   ...TOPIC_METRICS,
   meridian_api_requests: counter(
     "{request}",
@@ -282,7 +265,24 @@ export const OBSERVED = named({
     "Commands from this agent that are waiting for the sequencer's response.",
     "shard"
   ),
-  ...DATABASE_METRICS,
+  meridian_metadata_calls: counter(
+    "{call}",
+    "Calls to the metadata database. The outcome `taken` means that another agent had already appended a commit log entry with the same sequence number.",
+    "operation",
+    "outcome"
+  ),
+  meridian_metadata_write_overdue_seconds: gauge(
+    "s",
+    "How long the agent has been trying to renew its membership. A renewal is a commit, so this rises even in an idle cluster if the database completes no write."
+  ),
+  meridian_metadata_synchronous_standby: gauge(
+    "{boolean}",
+    "1 if PostgreSQL's commits wait for a synchronous standby in another region, 0 if they do not or if that is unknown. It is reported only where `metadata.standby.required` applies."
+  ),
+  meridian_metadata_survives_region_failure: gauge(
+    "{boolean}",
+    "1 if CockroachDB reports the survival goal REGION FAILURE, 0 if the goal is different or unknown. It is reported only where `metadata.standby.required` applies."
+  ),
   ...PEER_METRICS,
   meridian_topics: gauge("{topic}", "Topics that exist."),
   meridian_partitions: gauge("{partition}", "Partitions that exist."),
@@ -386,6 +386,20 @@ export class Metrics extends Context.Service<
     Layer.sync(Metrics, () => publish(provider, series))
 }
 
+/** A number is one observation without labels, and a boolean is 1 or 0. */
+type Reading = number | boolean | Iterable<Observation>
+
+/** Calls `Metrics.observe` for each metric of the table. */
+export const observeAll = Effect.fnUntraced(function* (readers: { readonly [Name in ObservedName]?: () => Reading }) {
+  const { observe } = yield* Metrics
+  for (const [name, read] of Object.entries(readers)) {
+    yield* observe(name as ObservedName, () => {
+      const reading = read()
+      return typeof reading === "object" ? reading : [{ value: Number(reading) }]
+    })
+  }
+})
+
 const isSeries = (name: string): boolean => name in TOPIC_METRICS || name in MIRROR_METRICS
 
 /** Escapes and truncates label values. A label may be a name that a client chose, and the exporter repeats it in every series. */
@@ -401,11 +415,8 @@ const withSafeLabels = (observation: Observation): Observation => {
 const publish = (provider: MeterProvider, series: Series): Metrics["Service"] => {
   const meter = provider.getMeter("meridian")
   const counters = makeCounters()
-  for (const [name, { name: instrument, unit, doc }] of Object.entries(COUNTERS)) {
-    const field = name as keyof Counters
-    meter.createObservableCounter(instrument, { unit, description: doc }).addCallback((result) => {
-      result.observe(counters[field])
-    })
+  for (const [field, { name, unit, doc: description }] of Record.toEntries(COUNTERS)) {
+    meter.createObservableCounter(name, { unit, description }).addCallback((result) => result.observe(counters[field]))
   }
   const instrumentOf = ({ kind, name, unit, doc: description }: ObservedSpec): Observable =>
     kind === "counter"
@@ -414,14 +425,10 @@ const publish = (provider: MeterProvider, series: Series): Metrics["Service"] =>
   const instruments = new Map<ObservedSpec, Observable>()
   return Metrics.of({
     counters,
-    record: makeHistograms((spec) => {
-      const handles = shownAs(spec).map(({ name, unit, doc, boundaries, perValue }) => {
-        const handle: Histogram = meter.createHistogram(name, {
-          unit,
-          description: doc,
-          advice: { explicitBucketBoundaries: [...boundaries] }
-        })
-        return { handle, perValue }
+    record: Record.map(HISTOGRAMS, (spec): RecordValue => {
+      const handles = shownAs(spec).map(({ name, unit, doc: description, boundaries, perValue }) => {
+        const advice = { explicitBucketBoundaries: [...boundaries] }
+        return { handle: meter.createHistogram(name, { unit, description, advice }), perValue }
       })
       return (value, attributes) => {
         for (const { handle, perValue } of handles) handle.record(value * perValue, attributes)
@@ -446,6 +453,3 @@ const observeWith = (instrument: Observable, read: () => ReadonlyArray<Observati
   instrument.addCallback(callback)
   return () => instrument.removeCallback(callback)
 }
-
-const makeHistograms = (make: (spec: HistogramSpec) => RecordValue): Histograms =>
-  Object.fromEntries(Object.entries(HISTOGRAMS).map(([name, spec]) => [name, make(spec)])) as Histograms

@@ -45,15 +45,17 @@ export interface MeteredPartition {
   readonly topic: { readonly name: string }
 }
 
-interface Counts {
-  requests: number
-  batches: number
-  records: number
-  bytes: number
+const noCounts = () => ({
+  requests: 0,
+  batches: 0,
+  records: 0,
+  bytes: 0,
   /** The first partitions of the period. A partition that gets a large share of the batches is among them. */
-  readonly bytesByPartition: Map<MeteredPartition, number>
-  readonly topics: Set<string>
-}
+  bytesByPartition: new Map<MeteredPartition, number>(),
+  topics: new Set<string>()
+})
+
+type Counts = ReturnType<typeof noCounts>
 
 /** The default of Java, kafka-python and aiokafka. No library has a smaller one. */
 export const SMALL_BATCH_BYTES = 16 * KiB
@@ -179,12 +181,3 @@ export const meanBatchBytesOf = (load: ProduceLoad): number => load.bytesPerSeco
  */
 export const hasFixedRequests = (load: ProduceLoad): boolean =>
   load.requestRecordsMin === load.requestRecordsMax && load.batchBytesLimit === null
-
-const noCounts = (): Counts => ({
-  requests: 0,
-  batches: 0,
-  records: 0,
-  bytes: 0,
-  bytesByPartition: new Map(),
-  topics: new Set()
-})

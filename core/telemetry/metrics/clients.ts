@@ -1,4 +1,4 @@
-/** The metrics of client connections and consumer groups. They are part of OBSERVED (metrics.ts). */
+/** The metrics of client connections, consumer groups and share sessions. They are part of OBSERVED (metrics.ts). */
 import { counter, gauge } from "./metric-spec.ts"
 
 export const CLIENT_METRICS = {
@@ -65,10 +65,9 @@ export const CLIENT_METRICS = {
   meridian_jwks_age_seconds: gauge(
     "s",
     "Time since the identity provider's keys were last loaded, or since the agent started if the keys have never been loaded."
-  )
-}
+  ),
 
-export const GROUP_OBSERVED = {
+  // Groups. topics.ts has their lag.
   meridian_groups: gauge("{group}", "Groups that this agent coordinates.", "state"),
   meridian_group_members: gauge(
     "{member}",
@@ -83,5 +82,31 @@ export const GROUP_OBSERVED = {
   meridian_offsets_expired: counter(
     "{offset}",
     "Committed offsets that were deleted because they were unused for `offsets.retention.minutes`."
+  ),
+  meridian_share_sessions: gauge(
+    "{session}",
+    "Open share sessions. A share consumer has one on each agent from which it fetches."
+  ),
+  meridian_share_delivered_records: counter(
+    "{record}",
+    "Records delivered to share consumers, including redeliveries."
+  ),
+  meridian_share_redelivered_records: counter(
+    "{record}",
+    "Records delivered to share consumers with a delivery count above 1. A delivery by an agent that then failed does not raise that count."
+  ),
+  meridian_share_acknowledged_records: counter(
+    "{record}",
+    "Records whose acknowledgement by a share consumer was committed, by type: `accept`, `release`, `reject`, `renew`, `gap` (an offset without a record).",
+    "type"
+  ),
+  meridian_share_expired_records: counter(
+    "{record}",
+    "Delivered records whose lock this agent ended without an acknowledgement, by reason: `timeout` (`share.record.lock.duration.ms`), `session_closed`.",
+    "reason"
+  ),
+  meridian_share_discarded_records: counter(
+    "{record}",
+    "Records that a share group will not deliver again because they reached `share.delivery.count.limit`. The log event `share.records_discarded` has the group."
   )
 }

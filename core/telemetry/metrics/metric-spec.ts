@@ -19,16 +19,11 @@ export interface HistogramSpec extends MetricSpec {
   readonly attributes: ReadonlyArray<string>
 }
 
-interface ShownHistogram extends HistogramSpec {
-  /** The factor by which recorded values are multiplied. */
-  readonly perValue: number
-}
-
 /**
  * Returns the histograms to export. A duration is exported in seconds, as Prometheus expects, and also under its older
- * name in milliseconds.
+ * name in milliseconds. Recorded values are multiplied by `perValue`.
  */
-export const shownAs = (spec: HistogramSpec): ReadonlyArray<ShownHistogram> => {
+export const shownAs = (spec: HistogramSpec): ReadonlyArray<HistogramSpec & { readonly perValue: number }> => {
   if (spec.unit !== "ms") return [{ ...spec, perValue: 1 }]
   const name = spec.name.replace(/_ms$/, "_seconds")
   const boundaries = spec.boundaries.map((boundary) => boundary / 1_000)

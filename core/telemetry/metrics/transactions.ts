@@ -16,10 +16,15 @@ export const TRANSACTION_COUNTERS = {
     "meridian_transactions_timed_out",
     "{transaction}",
     "Transactions that were aborted after their `transaction.timeout.ms` while this agent was the sequencer."
+  ),
+  snapshotDelayedRequests: spec(
+    "meridian_snapshot_delayed_requests",
+    "{request}",
+    "Transactional Produce requests that this agent delayed while a snapshot waited for open transactions to end."
   )
 }
 
-export const TRANSACTION_OBSERVED = {
+export const TRANSACTION_METRICS = {
   meridian_transactional_ids: gauge("{id}", "Transactional ids in the whole cluster."),
   meridian_transactions_open: gauge("{transaction}", "Open transactions in the whole cluster."),
   meridian_oldest_transaction_age_seconds: gauge(
@@ -29,18 +34,7 @@ export const TRANSACTION_OBSERVED = {
   meridian_last_stable_offset_lag: gauge(
     "{offset}",
     "The largest distance between a partition's last stable offset and its high watermark. A `read_committed` consumer cannot read these offsets yet."
-  )
-}
-
-export const SNAPSHOT_COUNTERS = {
-  snapshotDelayedRequests: spec(
-    "meridian_snapshot_delayed_requests",
-    "{request}",
-    "Transactional Produce requests that this agent delayed while a snapshot waited for open transactions to end."
-  )
-}
-
-export const SNAPSHOT_OBSERVED = {
+  ),
   meridian_snapshots: gauge("{snapshot}", "Snapshots in the whole cluster."),
   meridian_snapshot_topic_bytes: gauge(
     "By",
