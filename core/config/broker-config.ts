@@ -21,6 +21,7 @@ import { PRINCIPAL_CONFIGS } from "./principal-limits.ts"
 import { configTypeOf } from "./setting.ts"
 import { defaultSettings, type Settings, settingByName, settingsTable } from "./settings.ts"
 import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "./topic-config.ts"
+import { isNotUndefined } from "effect/Predicate"
 
 /**
  * The origin of a config value. `broker` and `cluster` are dynamic values for one agent and for all agents. `static` is
@@ -61,12 +62,10 @@ export interface DynamicConfigs {
 
 /** Returns all broker configs, sorted by name. */
 export const brokerConfigs = (facts: BrokerFacts, dynamic: DynamicConfigs): ReadonlyArray<BrokerConfig> => {
-  const byName = new Map<string, BrokerConfig>()
-  const { settings } = facts
-  for (const config of [...settingConfigs(settings), ...dynamicConfigs(dynamic, settings), ...agentConfigs(facts)]) {
-    byName.set(config.name, config)
-  }
-  return [...byName.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1))
+  const all = [...settingConfigs(facts.settings), ...dynamicConfigs(dynamic, facts.settings), ...agentConfigs(facts)]
+  return [...new Map(all.map((config) => [config.name, config])).values()].toSorted((left, right) =>
+    left.name < right.name ? -1 : 1
+  )
 }
 
 /** Returns the dynamic configs that are set for all agents, sorted by name. */
@@ -136,22 +135,17 @@ export const brokerConfigsProblem = (
     const refused = names.filter(isRefused)
     return refused.length === 0 ? undefined : `${problem}: [${refused.join(", ")}]`
   }
-  const fixed =
+  return (
     refuse(
       "Cannot update these configs dynamically",
       (name) => !dynamicConfigByName.has(name) && !LISTENER_CONFIGS.has(name)
     ) ??
     refuse("These security configs can be dynamically updated only per-listener using the listener prefix", (name) =>
       LISTENER_CONFIGS.has(name)
-    )
-  if (fixed !== undefined) return fixed
-  for (const [name, value] of configs) {
-    const problem = configProblem({ defaultValue: "", ...dynamicConfigByName.get(name)! }, value)
-    if (problem !== undefined) return problem
-  }
-  const together = connectionConfigsProblem(configs) ?? clientLimitsProblem(configs, settings)
-  if (together !== undefined) return together
-  return (
+    ) ??
+    [...configs].map(([name, value]) => configProblem(dynamicConfigByName.get(name)!, value)).find(isNotUndefined) ??
+    connectionConfigsProblem(configs) ??
+    clientLimitsProblem(configs, settings) ??
     refuse(
       "Cannot update these configs at default cluster level, broker id must be specified",
       (name) => scope === "cluster" && dynamicConfigByName.get(name)!.scope === "broker"
@@ -232,54 +226,27 @@ const dynamicConfigs = (dynamic: DynamicConfigs, settings: Settings): ReadonlyAr
     return [{ name, type, doc, isReadOnly: false, synonyms }]
   })
 
-const KEPT: ReadonlySet<string> = new Set(
-  DYNAMIC_CONFIGS.filter(
-    (config) => config.isWithoutEffect && !topicDefaults.some(({ name }) => name === config.name)
-  ).map(({ name }) => name)
-)
+const KEPT: ReadonlySet<string> = new Set(KEPT_BROKER_CONFIGS.map(({ name }) => name))
 
 /** Tools enable their ACL features only if the broker reports an authorizer class. */
 const STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-const agentConfigs = (facts: BrokerFacts): ReadonlyArray<BrokerConfig> => {
-  const nodeId = String(facts.nodeId)
-  const replicationFactor = String(facts.replicationFactor)
-  return [
-    fixed("node.id", nodeId, "int", "static", "The agent's id, which is derived from its name."),
-    fixed("broker.id", nodeId, "int", "static", "The agent's id, which is derived from its name."),
-    fixed("broker.rack", facts.rack, "string", "static", "The agent's zone."),
-    fixed(
-      "advertised.listeners",
-      facts.advertisedListeners,
-      "string",
-      "static",
-      "The addresses advertised to clients."
-    ),
-    fixed(
-      "default.replication.factor",
-      replicationFactor,
-      "int",
-      "static",
-      "The replication factor that topics report."
-    ),
-    facts.settings.aclMode === "off"
-      ? fixed("authorizer.class.name", "", "string", "default", "ACLs are not enforced.")
-      : fixed(
-          "authorizer.class.name",
-          STANDARD_AUTHORIZER,
-          "string",
-          "static",
-          "ACLs have the same semantics as in this Kafka class."
-        ),
-    fixed(
-      "producer.id.block.size",
-      String(limits.producerIdBlock),
-      "int",
-      "default",
-      "The number of producer ids that an agent reserves at a time."
-    )
-  ]
-}
+const agentConfigs = (facts: BrokerFacts): ReadonlyArray<BrokerConfig> => [
+  fixed("node.id", facts.nodeId, "The agent's id, which is derived from its name."),
+  fixed("broker.id", facts.nodeId, "The agent's id, which is derived from its name."),
+  fixed("broker.rack", facts.rack, "The agent's zone."),
+  fixed("advertised.listeners", facts.advertisedListeners, "The addresses advertised to clients."),
+  fixed("default.replication.factor", facts.replicationFactor, "The replication factor that topics report."),
+  facts.settings.aclMode === "off"
+    ? fixed("authorizer.class.name", "", "ACLs are not enforced.", "default")
+    : fixed("authorizer.class.name", STANDARD_AUTHORIZER, "ACLs have the same semantics as in this Kafka class."),
+  fixed(
+    "producer.id.block.size",
+    limits.producerIdBlock,
+    "The number of producer ids that an agent reserves at a time.",
+    "default"
+  )
+]
 
 const settingConfigs = (settings: Settings): ReadonlyArray<BrokerConfig> =>
   settingsTable.map((setting) => ({
@@ -290,10 +257,7 @@ const settingConfigs = (settings: Settings): ReadonlyArray<BrokerConfig> =>
     synonyms: settingSynonyms(setting.name, settings)!
   }))
 
-const fixed = (
-  name: string,
-  value: string,
-  type: ConfigType,
-  source: "static" | "default",
-  doc: string
-): BrokerConfig => ({ name, type, doc, isReadOnly: true, synonyms: [{ name, value, source }] })
+const fixed = (name: string, value: string | number, doc: string, source: ConfigSource = "static"): BrokerConfig => {
+  const type = typeof value === "number" ? "int" : "string"
+  return { name, type, doc, isReadOnly: true, synonyms: [{ name, value: String(value), source }] }
+}

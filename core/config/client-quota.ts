@@ -7,8 +7,6 @@
  */
 import { limits } from "#core/model/limits.ts"
 
-type QuotaEntityType = "client-id" | "ip" | "user"
-
 /** Maps each entity type to a name. The name null is the default entity. */
 export type QuotaEntity = ReadonlyMap<string, string | null>
 
@@ -32,8 +30,7 @@ export interface QuotaProblem {
 
 const invalid = (text: string): QuotaProblem => ({ kind: "invalid", text })
 
-const isQuotaEntityType = (type: string): type is QuotaEntityType =>
-  type === "client-id" || type === "ip" || type === "user"
+const isQuotaEntityType = (type: string): boolean => type === "client-id" || type === "ip" || type === "user"
 
 /** The numeric type of each quota key, spelled as in Kafka's error messages. */
 const CLIENT_KEYS: ReadonlyMap<string, "LONG" | "DOUBLE" | "INT"> = new Map([
@@ -100,16 +97,13 @@ interface QuotaFilter {
   readonly isStrict: boolean
 }
 
-export const matchesQuotaFilter = ({ exact, any, isStrict }: QuotaFilter, entity: QuotaEntity): boolean => {
-  if (isStrict && entity.size !== exact.size + any.size) return false
-  for (const [type, name] of exact) if (!entity.has(type) || entity.get(type) !== name) return false
-  for (const type of any) if (!entity.has(type)) return false
-  return true
-}
+export const matchesQuotaFilter = ({ exact, any, isStrict }: QuotaFilter, entity: QuotaEntity): boolean =>
+  (!isStrict || entity.size === exact.size + any.size) &&
+  exact.entries().every(([type, name]) => entity.get(type) === name) &&
+  any.isSubsetOf(entity)
 
-const MATCH_EXACT = 0
-const MATCH_DEFAULT = 1
-const MATCH_SPECIFIED = 2
+/** The index is the code in a request. */
+const MATCH_TYPES = ["EXACT", "DEFAULT", "SPECIFIED"] as const
 
 interface QuotaFilterComponent {
   readonly entityType: string
@@ -132,7 +126,7 @@ export const parseQuotaFilter = (
     if (!isQuotaEntityType(entityType)) return { kind: "unsupported", text: `Unsupported entity type ${entityType}` }
     const problem = matchProblem(component)
     if (problem !== undefined) return invalid(problem)
-    if (matchType === MATCH_SPECIFIED) any.add(entityType)
+    if (MATCH_TYPES[matchType] === "SPECIFIED") any.add(entityType)
     else exact.set(entityType, match)
   }
   const types = new Set([...exact.keys(), ...any])
@@ -144,16 +138,11 @@ export const parseQuotaFilter = (
 }
 
 const matchProblem = ({ matchType, match }: QuotaFilterComponent): string | undefined => {
-  switch (matchType) {
-    case MATCH_EXACT:
-      return match === null ? "Request specified MATCH_TYPE_EXACT, but set match string to null." : undefined
-    case MATCH_DEFAULT:
-      return match === null ? undefined : "Request specified MATCH_TYPE_DEFAULT, but also specified a match string."
-    case MATCH_SPECIFIED:
-      return match === null ? undefined : "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string."
-    default:
-      return `Unknown match type ${matchType}`
-  }
+  const name = MATCH_TYPES[matchType]
+  if (name === undefined) return `Unknown match type ${matchType}`
+  if (name === "EXACT")
+    return match === null ? "Request specified MATCH_TYPE_EXACT, but set match string to null." : undefined
+  return match === null ? undefined : `Request specified MATCH_TYPE_${name}, but also specified a match string.`
 }
 
 /** The quota that applies to a client. */

@@ -49,7 +49,7 @@ export interface DynamicConfig extends Omit<ConfigDefinition, "defaultValue"> {
 export type Check = (parsed: string, name: string) => string | undefined
 
 /** Returns an error message if the value is invalid. */
-export const configProblem = (config: ConfigDefinition, value: string): string | undefined => {
+export const configProblem = (config: DynamicConfig, value: string): string | undefined => {
   const parsed = PARSERS[config.type](value)
   if (parsed.problem !== undefined) return invalid(config.name, value, parsed.problem)
   return config.check?.(parsed.shown, config.name)
@@ -95,11 +95,7 @@ export const eachOneOf =
   (parsed, name) => {
     const items = listItems(parsed)
     if (items.includes("")) return `Configuration '${name}' values must not be empty.`
-    for (const item of items) {
-      const problem = oneOf(...known)(item, name)
-      if (problem !== undefined) return problem
-    }
-    return undefined
+    return items.map((item) => oneOf(...known)(item, name)).find((problem) => problem !== undefined)
   }
 
 interface Parsed {
@@ -110,14 +106,12 @@ interface Parsed {
 }
 
 const parseInteger =
-  (type: "INT" | "SHORT" | "LONG", bits: bigint) =>
+  (type: "INT" | "SHORT" | "LONG", bits: number) =>
   (value: string): Parsed => {
     const text = value.trim()
-    if (!/^[+-]?\d{1,40}$/.test(text)) return { shown: text, problem: `Not a number of type ${type}` }
-    const number = BigInt(text.startsWith("+") ? text.slice(1) : text)
-    const bound = 1n << (bits - 1n)
-    if (number < -bound || number >= bound) return { shown: text, problem: `Not a number of type ${type}` }
-    return { shown: String(number) }
+    const number = /^[+-]?\d{1,40}$/.test(text) ? BigInt(text) : undefined
+    const fits = number !== undefined && BigInt.asIntN(bits, number) === number
+    return fits ? { shown: String(number) } : { shown: text, problem: `Not a number of type ${type}` }
   }
 
 const parseDouble = (value: string): Parsed => {
@@ -146,9 +140,9 @@ const PARSERS: Readonly<Record<ConfigType, (value: string) => Parsed>> = {
       ? { shown: value.trim() }
       : { shown: value, problem: "Expected value to be either true or false" },
   string: parseText,
-  int: parseInteger("INT", 32n),
-  short: parseInteger("SHORT", 16n),
-  long: parseInteger("LONG", 64n),
+  int: parseInteger("INT", 32),
+  short: parseInteger("SHORT", 16),
+  long: parseInteger("LONG", 64),
   double: parseDouble,
   list: parseText,
   class: parseText,

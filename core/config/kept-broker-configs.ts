@@ -84,6 +84,9 @@ const protocols: Check = (parsed, name) => {
     : `Error parsing configuration property '${name}': ${wrong} is not of the form LISTENER:PROTOCOL`
 }
 
+const JMX_REPORTER = "org.apache.kafka.common.metrics.JmxReporter"
+const PRINCIPAL_BUILDER = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"
+
 export const KEPT_BROKER_CONFIGS: ReadonlyArray<DynamicConfig> = [
   threads("background.threads", "int", "10"),
   throttle("follower.replication.throttled.rate", "long"),
@@ -108,19 +111,13 @@ export const KEPT_BROKER_CONFIGS: ReadonlyArray<DynamicConfig> = [
   connections("max.connection.creation.rate", "int", "2147483647", { check: positive }),
 
   plugin("config.providers", "list", ""),
-  plugin("metric.reporters", "list", "org.apache.kafka.common.metrics.JmxReporter", {
-    check: (parsed, name) =>
-      parsed === "" ? undefined : noClassBut("org.apache.kafka.common.metrics.JmxReporter")(parsed, name)
+  plugin("metric.reporters", "list", JMX_REPORTER, {
+    check: (parsed, name) => (parsed === "" ? undefined : noClassBut(JMX_REPORTER)(parsed, name))
   }),
-  plugin(
-    "principal.builder.class",
-    "class",
-    "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
-    {
-      scope: "broker",
-      check: noClassBut("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")
-    }
-  ),
+  plugin("principal.builder.class", "class", PRINCIPAL_BUILDER, {
+    scope: "broker",
+    check: noClassBut(PRINCIPAL_BUILDER)
+  }),
 
   tiered("follower.fetch.last.tiered.offset.enable", "boolean", "false"),
   tiered("remote.fetch.max.wait.ms", "int", "500", atLeast1),

@@ -10,9 +10,17 @@ export interface Problem {
   readonly message: string
 }
 
-export const problemText = ({ path, message }: Problem): string => (path === "" ? message : `${path}: ${message}`)
+/** Reports a problem of a field, unless the message is undefined. */
+export type Report = (field: string, message: string | undefined) => void
 
-export const formatProblems = (problems: ReadonlyArray<Problem>): string => problems.map(problemText).join("\n")
+/** Returns a function that adds to `problems`, with `prefix` before each field. */
+export const reporterOf =
+  (prefix: string, problems: Array<Problem>): Report =>
+  (field, message) => {
+    if (message !== undefined) problems.push({ path: prefix + field, message })
+  }
+
+export const problemText = ({ path, message }: Problem): string => (path === "" ? message : `${path}: ${message}`)
 
 /**
  * Formats a value for a message, as JSON truncated to one line. The part of a URL before the host is hidden, because it

@@ -161,8 +161,7 @@ export const alterCommand = (words: string, name: string, value: unknown): strin
   return `meridian ${words} ${shellWord(`${name}=${/^[\w.,+-]{1,80}$/.test(text) ? text : "VALUE"}`)}`
 }
 
-const MINUTE_MS = 60_000
-const UNITS = { minutes: MINUTE_MS, hours: 60 * MINUTE_MS } as const
+const UNITS = { minutes: 60_000, hours: 3_600_000 } as const
 
 /** Converts one of Kafka's older names, such as `log.retention.hours`, to the equivalent config in milliseconds. */
 export const olderName = (
@@ -172,13 +171,10 @@ export const olderName = (
   const unit = name.endsWith(".hours") ? "hours" : name.endsWith(".minutes") ? "minutes" : undefined
   if (unit === undefined) return undefined
   const config = TOPIC_CONFIGS.find(({ brokerName }) => brokerName === `${name.slice(0, -unit.length)}ms`)
+  if (config === undefined) return undefined
   const time = Number(value)
-  return config === undefined
-    ? undefined
-    : {
-        name: config.brokerName!,
-        value: Number.isFinite(time) && time >= 0 ? time * UNITS[unit] : time < 0 ? -1 : "VALUE"
-      }
+  if (time < 0) return { name: config.brokerName!, value: -1 }
+  return { name: config.brokerName!, value: Number.isFinite(time) ? time * UNITS[unit] : "VALUE" }
 }
 
 const BY_FLAG = "is set with each agent's flags: --host, --port and --advertised-host"

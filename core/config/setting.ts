@@ -56,15 +56,7 @@ interface TextSetting extends Described {
 
 export type Setting = IntegerSetting | BooleanSetting | ChoiceSetting | ListSetting | TextSetting
 
-export type ValueOf<S extends Setting> = S extends IntegerSetting
-  ? number
-  : S extends BooleanSetting
-    ? boolean
-    : S extends ChoiceSetting<infer Word>
-      ? Word
-      : S extends ListSetting<infer Word>
-        ? ReadonlyArray<Word>
-        : string
+export type ValueOf<S extends Setting> = S["defaultValue"]
 
 type Without<S extends Setting> = Omit<S, "type">
 
@@ -148,10 +140,7 @@ const parseChoice = ({ words, defaultValue }: ChoiceSetting, written: unknown): 
 const parseList = ({ words, defaultValue }: ListSetting, written: unknown): Parsed => {
   const items: ReadonlyArray<unknown> = typeof written === "string" ? listItems(written) : [written].flat()
   const value = items.map((item) => wordOf(words, item))
-  const isValid = value.length > 0 && !value.includes(undefined) && new Set(value).size === value.length
-  return isValid
-    ? { value }
-    : {
-        problem: `${showValue(written)} is not a valid list: write one or more of ${words.join(", ")}, each once (default ${defaultValue.join(",")})`
-      }
+  if (value.length > 0 && !value.includes(undefined) && new Set(value).size === value.length) return { value }
+  const fix = `write one or more of ${words.join(", ")}, each once (default ${defaultValue.join(",")})`
+  return { problem: `${showValue(written)} is not a valid list: ${fix}` }
 }

@@ -9,7 +9,6 @@ import { TRANSACTION_SETTINGS } from "./transaction-configs.ts"
 import { limits } from "#core/model/limits.ts"
 import { type BucketClass, FLUSH_DEFAULTS } from "./bucket-class.ts"
 import { GROUP_SETTINGS } from "./group-settings.ts"
-import { LEADER_SETTINGS } from "./leader-settings.ts"
 import { configLimits } from "./limits.ts"
 import { ACCESS_SETTINGS, ACL_SETTINGS, SASL_SETTINGS, saslProblems, TLS_SETTINGS } from "./security-settings.ts"
 import { MEMBERSHIP_SETTINGS } from "./membership-settings.ts"
@@ -18,6 +17,7 @@ import { MIRROR_SETTINGS, REPAIR_SETTINGS, REWRITE_SETTINGS } from "./background
 import { nearestName, type Problem } from "./problem.ts"
 import { boolean, integer, parseSetting, type Setting, type ValueOf } from "./setting.ts"
 import { THREAD_SETTINGS } from "./thread-settings.ts"
+import { BROKER_IDS_MAX } from "#core/model/broker-aliases.ts"
 
 const DAY_MS = 86_400_000
 
@@ -286,7 +286,41 @@ const CONNECTION_SETTINGS = {
       "Whether an agent opens a guest listener for each protocol and each other region that has none in the topology " +
       "or the flags. Clients need guest listeners to fail over."
   }),
-  ...LEADER_SETTINGS,
+  producerBrokerIds: integer({
+    name: "producer.broker.ids",
+    isShared: true,
+    defaultValue: 16,
+    min: 1,
+    max: BROKER_IDS_MAX,
+    doc:
+      "The number of broker ids, and so of connections, over which a region's agents spread a busy idempotent " +
+      "producer of librdkafka 2.10 or later that uses no transactions and writes to many partitions. " +
+      "Each id adds five requests in flight. 1 gives each agent one id."
+  }),
+  leaderZoneEnabled: boolean({
+    name: "leader.zone.enable",
+    isShared: true,
+    defaultValue: true,
+    doc:
+      "Whether a client's leaders are agents of its own zone, which is found from zone=NAME in its client id, or " +
+      "else from the agents' --client-subnet flags. It applies only while all agents enable it."
+  }),
+  leaderSpreadEnabled: boolean({
+    name: "leader.spread.enable",
+    isShared: true,
+    defaultValue: true,
+    doc:
+      "Whether the clients of one partition get different leaders, by their client id. With false, a partition has one " +
+      "leader in each zone, and the sequencer commits fewer runs. It applies only while all agents enable it."
+  }),
+  leaderSpreadByAddress: boolean({
+    name: "leader.spread.by.address",
+    isShared: true,
+    defaultValue: false,
+    doc:
+      "Whether clients with the same client id are also spread, by their address. A producer that agents see from " +
+      "two addresses, as with NAT, can then reorder its records. It applies only while all agents enable it."
+  }),
   connectionIdleMs: integer({
     name: "connections.max.idle.ms",
     defaultValue: configLimits.connectionIdleMs,
@@ -451,39 +485,26 @@ const budgetOfInterval = ({ flushIntervalMs }: Settings, bucketClass: BucketClas
   FLUSH_DEFAULTS[bucketClass].putBudgetPerSecond === 0 || flushIntervalMs === 0 ? 0 : Math.ceil(1_000 / flushIntervalMs)
 
 /** Checks the constraints between settings. limits.ts asserts the same constraints for the defaults. */
-const relationProblems = (settings: Settings): Array<Problem> => {
+const relationProblems = (settings: Settings): ReadonlyArray<Problem> => {
+  const { segmentBytes, fetchMaxBytes, groupMinSessionTimeoutMs, getTimeoutMs } = settings
   const problems: Array<Problem> = []
-  if (settings.segmentBytes * 2 > settings.requestBytesInFlight) {
-    problems.push({
-      path: SETTINGS.requestBytesInFlight.name,
-      message:
-        `${settings.requestBytesInFlight} is less than twice segment.bytes (${settings.segmentBytes}), but one segment ` +
-        `must fill while another is written: raise it to at least ${settings.segmentBytes * 2}`
-    })
+  const report = (field: keyof typeof SETTINGS, message: string): void =>
+    void problems.push({ path: SETTINGS[field].name, message: `${String(settings[field])} ${message}` })
+  if (segmentBytes * 2 > settings.requestBytesInFlight) {
+    const why = `is less than twice segment.bytes (${segmentBytes}), but one segment must fill while another is written`
+    report("requestBytesInFlight", `${why}: raise it to at least ${segmentBytes * 2}`)
   }
-  if (settings.fetchMaxBytes * 4 > settings.fetchBytesInFlight) {
-    problems.push({
-      path: SETTINGS.fetchBytesInFlight.name,
-      message:
-        `${settings.fetchBytesInFlight} is less than four times fetch.max.bytes (${settings.fetchMaxBytes}), but one ` +
-        `response can use at most a quarter: raise it to at least ${settings.fetchMaxBytes * 4}`
-    })
+  if (fetchMaxBytes * 4 > settings.fetchBytesInFlight) {
+    const why = `is less than four times fetch.max.bytes (${fetchMaxBytes}), but one response can use at most a quarter`
+    report("fetchBytesInFlight", `${why}: raise it to at least ${fetchMaxBytes * 4}`)
   }
-  if (settings.groupMinSessionTimeoutMs > settings.groupMaxSessionTimeoutMs) {
-    problems.push({
-      path: SETTINGS.groupMaxSessionTimeoutMs.name,
-      message:
-        `${settings.groupMaxSessionTimeoutMs} is less than group.min.session.timeout.ms ` +
-        `(${settings.groupMinSessionTimeoutMs}), so no member could join a group: raise it`
-    })
+  if (groupMinSessionTimeoutMs > settings.groupMaxSessionTimeoutMs) {
+    const why = `is less than group.min.session.timeout.ms (${groupMinSessionTimeoutMs})`
+    report("groupMaxSessionTimeoutMs", `${why}, so no member could join a group: raise it`)
   }
-  if (settings.readHedgeDelayMs >= settings.getTimeoutMs) {
-    problems.push({
-      path: SETTINGS.readHedgeDelayMs.name,
-      message:
-        `${settings.readHedgeDelayMs} is not less than bucket.get.timeout.ms (${settings.getTimeoutMs}), so no read ` +
-        "would ever be hedged: lower it"
-    })
+  if (settings.readHedgeDelayMs >= getTimeoutMs) {
+    const why = `is not less than bucket.get.timeout.ms (${getTimeoutMs})`
+    report("readHedgeDelayMs", `${why}, so no read would ever be hedged: lower it`)
   }
   return problems
 }

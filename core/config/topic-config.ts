@@ -23,6 +23,8 @@ import {
 import { configLimits } from "./limits.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 
+type Configs = ReadonlyMap<string, string>
+
 interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "isWithoutEffect"> {
   /** The dynamic broker config that provides the default. */
   readonly brokerName?: string
@@ -32,6 +34,8 @@ type CompressionType = "producer" | "uncompressed" | "gzip" | "snappy" | "lz4" |
 
 export type TopicSettings = Readonly<ReturnType<typeof parseEffective>>
 
+export type CompactionConfig = Readonly<TopicSettings["compaction"]>
+
 /** Returns an error message if the name or the value is invalid. */
 export const validateTopicConfig = (name: string, value: string): string | undefined => {
   const config = topicConfigByName.get(name)
@@ -40,10 +44,7 @@ export const validateTopicConfig = (name: string, value: string): string | undef
 }
 
 /** Validates all configs of a topic, individually and in combination with the defaults (see `effectiveTopicConfig`). */
-export const topicConfigsProblem = (
-  configs: ReadonlyMap<string, string>,
-  defaults: ReadonlyMap<string, string> = NO_DEFAULTS
-): string | undefined => {
+export const topicConfigsProblem = (configs: Configs, defaults: Configs = NO_DEFAULTS): string | undefined => {
   for (const name of configs.keys()) {
     if (!topicConfigByName.has(name)) return `Unknown topic config name: ${name}`
   }
@@ -58,11 +59,9 @@ export const topicConfigsProblem = (
     : inlineConflictProblem(configs)
 }
 
-const NO_DEFAULTS: ReadonlyMap<string, string> = new Map()
+const NO_DEFAULTS: Configs = new Map()
 
-const effective = memoized((defaults: ReadonlyMap<string, string>) =>
-  memoized((configs: ReadonlyMap<string, string>) => parseEffective(configs, defaults))
-)
+const effective = memoized((defaults: Configs) => memoized((configs: Configs) => parseEffective(configs, defaults)))
 
 /**
  * Returns the parsed configs that apply to a topic. `defaults` is the result of `effectiveBrokerConfigs`.
@@ -70,20 +69,17 @@ const effective = memoized((defaults: ReadonlyMap<string, string>) =>
  * The result is cached for each pair of maps, so a map must never be changed in place. An invalid value, which another
  * version may have written, is treated as not set.
  */
-export const effectiveTopicConfig = (
-  configs: ReadonlyMap<string, string>,
-  defaults: ReadonlyMap<string, string> = NO_DEFAULTS
-): TopicSettings => effective(defaults)(configs)
+export const effectiveTopicConfig = (configs: Configs, defaults: Configs = NO_DEFAULTS): TopicSettings =>
+  effective(defaults)(configs)
 
 /** Returns how long a topic with these configs can be restored after its deletion. */
-export const deleteGraceMsOf = (configs: ReadonlyMap<string, string>, defaults: ReadonlyMap<string, string>): number =>
+export const deleteGraceMsOf = (configs: Configs, defaults: Configs): number =>
   Number(textOf(DELETE_GRACE_CONFIG.name, configs, defaults))
 
 /** Returns the value that applies to a topic that does not set this config. */
-export const topicDefaultOf = (name: string, defaults: ReadonlyMap<string, string>): string =>
-  textOf(name, NO_DEFAULTS, defaults)
+export const topicDefaultOf = (name: string, defaults: Configs): string => textOf(name, NO_DEFAULTS, defaults)
 
-const textOf = (name: string, configs: ReadonlyMap<string, string>, defaults: ReadonlyMap<string, string>): string => {
+const textOf = (name: string, configs: Configs, defaults: Configs): string => {
   const config = topicConfigByName.get(name)!
   const isUsable = (value: string | undefined): value is string =>
     value !== undefined && configProblem(config, value) === undefined
@@ -93,7 +89,7 @@ const textOf = (name: string, configs: ReadonlyMap<string, string>, defaults: Re
   return isUsable(byDefault) ? shownValue(config.type, byDefault) : config.defaultValue
 }
 
-const parseEffective = (configs: ReadonlyMap<string, string>, defaults: ReadonlyMap<string, string>) => {
+const parseEffective = (configs: Configs, defaults: Configs) => {
   // Kafka's "no limit" is Long.MAX_VALUE. Meridian uses the largest integer that a double holds exactly.
   const text = (name: string): string => textOf(name, configs, defaults)
   const numberOf = (name: string): number => Math.min(Number(text(name)), Number.MAX_SAFE_INTEGER)
@@ -392,13 +388,3 @@ export const MERIDIAN_TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [
 export const topicConfigByName: ReadonlyMap<string, TopicConfig> = new Map(
   [...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS].map((config) => [config.name, config])
 )
-
-/** The topic configs that control compaction. */
-export interface CompactionConfig {
-  readonly deleteRetentionMs: number
-  readonly minLagMs: number
-  readonly maxLagMs: number
-  readonly dirtyRatioMin: number
-  readonly segmentBytes: number
-  readonly segmentMs: number
-}

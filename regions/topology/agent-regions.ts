@@ -34,5 +34,8 @@ export const agentRegionFault = (regions: ReadonlyArray<NamedRegion>, name: stri
   const names = agentRegions(regions)
   if (names.includes(name)) return undefined
   if (isBucketsOnly(regions, name)) return bucketsOnlyText(regions, name)
-  return `${JSON.stringify(name)} is not among the regions${didYouMean(name, names)}: they are ${names.join(", ")}`
+  return notAmong("regions", name, names)
 }
+
+export const notAmong = (things: "regions" | "buckets", name: string, names: ReadonlyArray<string>): string =>
+  `${JSON.stringify(name)} is not among the ${things}${didYouMean(name, names)}: they are ${names.join(", ")}`

@@ -5,12 +5,14 @@
  * Secrets remain references here (references.ts), and are resolved when the bucket is opened. So commands that open no
  * bucket need no secrets, and an agent notices when a file contains a new secret.
  */
-import { type Problem, didYouMean, showValue } from "#core/config/problem.ts"
+import { didYouMean, type Problem, type Report, reporterOf, showValue } from "#core/config/problem.ts"
 import { isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
-import { hasReferences } from "./references.ts"
+import { hasReferences, PLAIN_SECRET } from "./references.ts"
 import { isOfAws, isOfGoogle } from "./store-url.ts"
 import { type TopologyDocument } from "./schema.ts"
 import { type BucketLocation } from "./url.ts"
+import { type StoreLocation } from "#core/ports/store-location.ts"
+import { definedFields } from "#core/model/json.ts"
 
 export interface BucketAccess {
   /** The credentials, by their field names in the topology. */
@@ -35,28 +37,22 @@ export const checkedAccess = (
   bucket: { readonly location: BucketLocation; readonly path: string; readonly directory: string },
   problems: Array<Problem>
 ): BucketAccess | undefined => {
-  if ([credentials, encryptionKey, requesterPays, proxy].every((value) => value === undefined)) return undefined
+  const declared = Object.keys(definedFields({ credentials, encryptionKey, requesterPays, proxy }))
+  if (declared.length === 0) return undefined
   const { location, path, directory } = bucket
+  const report = reporterOf(`${path}.`, problems)
   if (location.kind === "file" || location.kind === "memory") {
-    for (const [field, value] of Object.entries({ credentials, encryptionKey, requesterPays, proxy })) {
-      if (value === undefined) continue
-      problems.push({ path: `${path}.${field}`, message: "is for buckets of object stores: leave it out" })
-    }
+    for (const field of declared) report(field, "is for buckets of object stores: leave it out")
     return undefined
   }
-  const add = (field: string) => (message: string | undefined) => {
-    if (message !== undefined) problems.push({ path: `${path}.${field}`, message })
-  }
-  for (const [field, message] of credentialProblems(credentials ?? {}, location)) add(`credentials${field}`)(message)
+  checkCredentials(credentials ?? {}, location, reporterOf(`${path}.credentials`, problems))
   const pays =
     typeof requesterPays === "string" ? (BOOLEANS[requesterPays.toLowerCase()] ?? requesterPays) : requesterPays
-  add("encryptionKey")(keyProblem(encryptionKey, location))
-  add("requesterPays")(payerProblem(pays ?? false, location))
-  add("proxy")(proxyProblem(proxy))
+  report("encryptionKey", keyProblem(encryptionKey, location))
+  report("requesterPays", payerProblem(pays ?? false, location))
+  report("proxy", proxyProblem(proxy))
   return { credentials: credentials ?? {}, encryptionKey, requesterPays: pays ?? false, proxy, directory }
 }
-
-type StoreLocation = Exclude<BucketLocation, { readonly kind: "file" | "memory" }>
 
 const BOOLEANS: Readonly<Record<string, boolean | undefined>> = { true: true, false: false }
 
@@ -69,63 +65,42 @@ const KNOWN: Readonly<Record<StoreLocation["kind"], ReadonlyArray<string>>> = {
 
 const SECRETS = ["secretAccessKey", "sessionToken", "json", "accountKey", "sasToken", "connectionString"]
 
-const credentialProblems = (
-  credentials: NonNullable<Declaration["credentials"]>,
-  location: StoreLocation
-): ReadonlyArray<readonly [field: string, message: string]> => {
+type Credentials = NonNullable<Declaration["credentials"]>
+
+const checkCredentials = (credentials: Credentials, location: StoreLocation, report: Report): void => {
   const known = KNOWN[location.kind]
-  const given = Object.keys(credentials)
-  const problems: Array<readonly [string, string]> = []
   for (const [field, value] of Object.entries(credentials)) {
     if (!known.includes(field)) {
-      problems.push([
-        `.${field}`,
-        `is not supported by this store${didYouMean(field, known)}: the valid names are ${known.join(", ")}`
-      ])
-    } else if (value === "") problems.push([`.${field}`, "is empty: write a value, or leave it out"])
-    else if (SECRETS.includes(field) && !hasReferences(value)) {
-      problems.push([
-        `.${field}`,
-        'is a secret in plain text: write "${env:NAME}" or "${file:/path}", and put the value there'
-      ])
-    }
+      const hint = didYouMean(field, known)
+      report(`.${field}`, `is not supported by this store${hint}: the valid names are ${known.join(", ")}`)
+    } else if (value === "") report(`.${field}`, "is empty: write a value, or leave it out")
+    else if (SECRETS.includes(field) && !hasReferences(value)) report(`.${field}`, PLAIN_SECRET)
   }
-  const has = (field: string): boolean => given.includes(field)
+  const has = (field: keyof Credentials): boolean => field in credentials
   if (has("accessKeyId") !== has("secretAccessKey")) {
-    problems.push(["", "has one of accessKeyId and secretAccessKey: write both, or none"])
+    report("", "has one of accessKeyId and secretAccessKey: write both, or none")
   }
-  if (has("sessionToken") && !has("accessKeyId"))
-    problems.push([".sessionToken", "has no effect without an access key"])
-  if (has("profile") && has("accessKeyId")) problems.push(["", "has a profile and an access key: leave one out"])
-  if (has("externalId") && !has("role")) problems.push([".externalId", "has no effect without a role"])
-  const ways = given.filter((field) => KNOWN.azure.includes(field))
-  if (ways.length > 1) problems.push(["", `has ${ways.join(" and ")}: leave all but one out`])
-  return [...problems, ...placeProblems(credentials, location)]
-}
-
-const placeProblems = (
-  { role, json, clientId }: NonNullable<Declaration["credentials"]>,
-  location: StoreLocation
-): ReadonlyArray<readonly [field: string, message: string]> => {
+  if (has("sessionToken") && !has("accessKeyId")) report(".sessionToken", "has no effect without an access key")
+  if (has("profile") && has("accessKeyId")) report("", "has a profile and an access key: leave one out")
+  if (has("externalId") && !has("role")) report(".externalId", "has no effect without a role")
+  const ways = Object.keys(credentials).filter((field) => KNOWN.azure.includes(field))
+  if (ways.length > 1) report("", `has ${ways.join(" and ")}: leave all but one out`)
+  const { role, json, clientId } = credentials
   if ((location.kind === "s3" || location.kind === "s3-express") && role !== undefined) {
-    if (!isOfAws(location)) return [[".role", "is for buckets of AWS: give this store an access key"]]
-    if (!hasReferences(role) && !/^arn:aws[a-z-]*:iam::\d{12}:role\/.+$/.test(role)) {
-      return [
-        [
-          ".role",
-          `${showValue(role)} is not the ARN of a role: write one such as arn:aws:iam::123456789012:role/meridian`
-        ]
-      ]
-    }
+    report(".role", isOfAws(location) ? roleProblem(role) : "is for buckets of AWS: give this store an access key")
   }
   if (location.kind === "gcs" && json !== undefined && !isOfGoogle(location)) {
-    return [[".json", "is not used: requests to an endpoint other than Google's carry no credentials"]]
+    report(".json", "is not used: requests to an endpoint other than Google's carry no credentials")
   }
   if (location.kind === "azure" && clientId !== undefined && isEmulator(location.endpoint)) {
-    return [[".clientId", "is not used: an emulator has no identities; give accountKey"]]
+    report(".clientId", "is not used: an emulator has no identities; give accountKey")
   }
-  return []
 }
+
+const roleProblem = (role: string): string | undefined =>
+  hasReferences(role) || /^arn:aws[a-z-]*:iam::\d{12}:role\/.+$/.test(role)
+    ? undefined
+    : `${showValue(role)} is not the ARN of a role: write one such as arn:aws:iam::123456789012:role/meridian`
 
 const isEmulator = (endpoint: string | undefined): boolean =>
   endpoint !== undefined && isAzureEmulator(new URL(endpoint))

@@ -5,7 +5,7 @@
  * Settings that should be equal are compared individually (reports/status/overview/topology-problems.ts). The order of items in
  * the file does not matter.
  */
-import { createHash } from "node:crypto"
+import { hash } from "node:crypto"
 import { type Topology } from "./topology.ts"
 
 type Agreed = Pick<Topology, "cluster" | "regions" | "buckets" | "bucketSets">
@@ -29,7 +29,7 @@ export const topologyDigest = ({ cluster, regions, buckets, bucketSets }: Agreed
       ])
     )
   ]
-  return createHash("sha256").update(JSON.stringify(agreed)).digest("hex").slice(0, DIGEST_CHARACTERS)
+  return hash("sha256", JSON.stringify(agreed)).slice(0, DIGEST_CHARACTERS)
 }
 
 const DIGEST_CHARACTERS = 12

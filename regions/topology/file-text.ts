@@ -4,6 +4,7 @@
  * The file must be UTF-8, with or without a byte-order mark. Other encodings are rejected with advice, because decoding
  * them as UTF-8 would yield wrong names and passwords.
  */
+import { isUtf8 } from "node:buffer"
 
 type FileText = { readonly text: string } | { readonly problem: string }
 
@@ -14,14 +15,11 @@ export const fileText = (bytes: Uint8Array): FileText => {
         "is saved as UTF-16: save it as UTF-8 (in an editor by its encoding; in PowerShell with `Set-Content -Encoding utf8`)"
     }
   }
-  let text: string
-  try {
-    text = new TextDecoder("utf-8", { fatal: true }).decode(bytes)
-  } catch {
-    return {
-      problem: `is not UTF-8, from line ${lineOfFault(bytes)} on: save it as UTF-8 (it is probably Windows-1252 or Latin-1)`
-    }
+  if (!isUtf8(bytes)) {
+    const fix = "save it as UTF-8 (it is probably Windows-1252 or Latin-1)"
+    return { problem: `is not UTF-8, from line ${lineOfFault(bytes)} on: ${fix}` }
   }
+  const text = new TextDecoder().decode(bytes)
   return text.includes("\0") ? { problem: "contains binary data: give a text file" } : { text }
 }
 
@@ -32,19 +30,7 @@ const isUtf16 = (bytes: Uint8Array): boolean => {
   return bytes.length >= 2 && (first === 0) !== (second === 0) && bytes.length % 2 === 0
 }
 
-const LINE_FEED = 0x0a
-
 const lineOfFault = (bytes: Uint8Array): number => {
-  let line = 1
-  let from = 0
-  for (let end = bytes.indexOf(LINE_FEED); end >= 0; end = bytes.indexOf(LINE_FEED, from)) {
-    try {
-      new TextDecoder("utf-8", { fatal: true }).decode(bytes.subarray(from, end))
-    } catch {
-      return line
-    }
-    line++
-    from = end + 1
-  }
-  return line
+  const lines = Buffer.from(bytes).toString("latin1").split("\n")
+  return lines.findIndex((line) => !isUtf8(Buffer.from(line, "latin1"))) + 1
 }

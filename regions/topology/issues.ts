@@ -16,47 +16,31 @@ export const pathOf = (keys: Keys): string =>
     return path === "" ? String(key) : `${path}.${String(key)}`
   }, "")
 
-/** Flattens the issue tree with an explicit stack. Each leaf is one problem. */
+/** Flattens the issue tree. Each leaf is one problem. */
 export const problemsOfIssue = (root: SchemaIssue.Issue, document: unknown): ReadonlyArray<FieldProblem> => {
-  const problems: Array<FieldProblem> = []
-  const waiting: Array<{ readonly issue: SchemaIssue.Issue; readonly keys: Keys; readonly expected?: string }> = [
-    { issue: root, keys: [] }
-  ]
-  const add = (kind: FieldProblem["kind"], keys: Keys, message: string) =>
-    problems.push({ kind, keys, path: pathOf(keys), message })
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const { issue, keys, expected } = next
+  const flatten = (issue: SchemaIssue.Issue, keys: Keys, expected?: string): ReadonlyArray<FieldProblem> => {
+    const leaf = (kind: FieldProblem["kind"], message: string) => [{ kind, keys, path: pathOf(keys), message }]
     switch (issue._tag) {
       case "Pointer":
-        waiting.push({ issue: issue.issue, keys: [...keys, ...issue.path] })
-        break
+        return flatten(issue.issue, [...keys, ...issue.path])
       case "Composite":
-        for (const inner of issue.issues.toReversed()) waiting.push({ issue: inner, keys })
-        break
+        return issue.issues.flatMap((inner) => flatten(inner, keys))
       case "Filter":
-        waiting.push({ issue: issue.issue, keys, ...expectedOf(issue.filter) })
-        break
+        return flatten(issue.issue, keys, expectedOf(issue.filter))
       case "Encoding":
-        waiting.push({ issue: issue.issue, keys })
-        break
+        return flatten(issue.issue, keys)
       case "MissingKey":
-        add("missing", keys, String(issue.annotations?.["messageMissingKey"] ?? "is missing: add it"))
-        break
+        return leaf("missing", String(issue.annotations?.["messageMissingKey"] ?? "is missing: add it"))
       case "UnexpectedKey":
-        add("unknown", keys, unexpectedKey(keys, issue.ast))
-        break
+        return leaf("unknown", unexpectedKey(keys, issue.ast))
       default: {
-        const rule = expected ?? ("ast" in issue ? expectedOf(issue.ast).expected : undefined)
-        const fix = rule ?? "something else"
-        add(
-          "wrong",
-          keys,
-          maybeSecret(keys) ? `has a wrong value: write ${fix}` : wrongValue(valueAt(document, keys), fix)
-        )
+        const fix = expected ?? ("ast" in issue ? expectedOf(issue.ast) : undefined) ?? "something else"
+        const message = maybeSecret(keys) ? `has a wrong value: write ${fix}` : wrongValue(valueAt(document, keys), fix)
+        return leaf("wrong", message)
       }
     }
   }
-  return problems
+  return flatten(root, [])
 }
 
 /** YAML parses an all-digit password as a number, which is a type error. The message must not show its value. */
@@ -70,9 +54,9 @@ const wrongValue = (value: unknown, rule: string): string => {
   return `${showValue(value)} is not allowed here: write ${isBare ? `it in quotes ("${value}"), or ` : ""}${rule}`
 }
 
-const expectedOf = (annotated: { readonly annotations?: object | undefined }): { readonly expected?: string } => {
+const expectedOf = (annotated: { readonly annotations?: object | undefined }): string | undefined => {
   const annotations = annotated.annotations as { readonly expected?: unknown } | undefined
-  return typeof annotations?.expected === "string" ? { expected: annotations.expected } : {}
+  return typeof annotations?.expected === "string" ? annotations.expected : undefined
 }
 
 const unexpectedKey = (

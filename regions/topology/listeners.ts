@@ -8,12 +8,13 @@
  * A guest listener that neither the topology nor a flag declares is *automatic*. It mirrors the listener that has the
  * same protocol, at a port that depends only on that listener's port and the region's name.
  */
-import { type Problem } from "#core/config/problem.ts"
+import { type Problem, reporterOf } from "#core/config/problem.ts"
 import { PORT_MAX } from "#core/model/host.ts"
 import { type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { agentRegionFault, type NamedRegion } from "./agent-regions.ts"
 import { fillReferences, type ReferenceValues } from "./references.ts"
 import { type TopologyDocument } from "./schema.ts"
+import { definedFields } from "#core/model/json.ts"
 
 export interface TopologyListener {
   readonly name: string
@@ -158,17 +159,13 @@ export const checkedListeners = (
   const protocols = own.length === 0 ? ["PLAINTEXT"] : own
   return declarations.map(({ name, port, protocol = "PLAINTEXT", advertised, guests }, index) => {
     const path = `listeners[${index}]`
-    once(
-      `name ${name}`,
-      `${path}.name`,
-      (other) => `${JSON.stringify(name)} is already used (${other}): names must differ`
-    )
+    once(`name ${name}`, `${path}.name`, (other) => `"${name}" is already used (${other}): names must differ`)
     once(`port ${port}`, `${path}.port`, (other) => `${port} is the port of ${other} too: give each listener its own`)
-    const fault = guests === undefined ? undefined : agentRegionFault(regions, guests)
-    if (fault !== undefined) problems.push({ path: `${path}.guests`, message: fault })
+    const report = reporterOf(`${path}.`, problems)
+    if (guests !== undefined) report("guests", agentRegionFault(regions, guests))
     if (!protocols.includes(protocol)) {
       const message = `is ${protocol}, which its guests do not have in their own region: write ${protocols.join(" or ")}, or add a ${protocol} listener without \`guests\``
-      problems.push({ path: `${path}.protocol`, message })
+      report("protocol", message)
     }
     once(`guests ${guests} ${protocol}`, guests === undefined ? path : `${path}.guests`, (other) =>
       guests === undefined
@@ -177,14 +174,11 @@ export const checkedListeners = (
     )
     const filled = fillReferences(advertised ?? "", references)
     const address = "problem" in filled ? undefined : advertised === undefined ? {} : addressOf(filled.text)
-    if (address === undefined) {
-      const message =
-        "problem" in filled
-          ? filled.problem
-          : `${JSON.stringify(advertised)} is not an address: write "host", "host:port" or ":port"`
-      problems.push({ path: `${path}.advertised`, message })
+    if ("problem" in filled) report("advertised", filled.problem)
+    else if (address === undefined) {
+      report("advertised", `${JSON.stringify(advertised)} is not an address: write "host", "host:port" or ":port"`)
     }
-    return { name, port, protocol, advertised: address ?? {}, ...(guests === undefined ? {} : { guests }) }
+    return { name, port, protocol, advertised: address ?? {}, ...definedFields({ guests }) }
   })
 }
 
@@ -195,5 +189,5 @@ const addressOf = (text: string): TopologyListener["advertised"] | undefined => 
   const host = match[1] ?? match[2]
   const port = match[3] === undefined ? undefined : Number(match[3])
   if (port !== undefined && (port < 1 || port > PORT_MAX)) return undefined
-  return { ...(host === undefined ? {} : { host }), ...(port === undefined ? {} : { port }) }
+  return definedFields({ host, port })
 }

@@ -4,11 +4,12 @@
  *
  * All endpoints lead to the same database. An agent tries the endpoints of its own region first.
  */
-import { type Problem, didYouMean } from "#core/config/problem.ts"
-import { agentRegionFault, agentRegions, hasAgents, type NamedRegion } from "./agent-regions.ts"
+import { type Problem, type Report, reporterOf } from "#core/config/problem.ts"
+import { agentRegionFault, agentRegions, hasAgents, type NamedRegion, notAmong } from "./agent-regions.ts"
 import { isPostgresUrl, parsePostgresUrl, type PostgresLocation } from "./postgres-url.ts"
 import { type TopologyDocument } from "./schema.ts"
 import { parseMetadataUrl, type UrlPlace, type WrittenUrl } from "./url.ts"
+import { definedFields } from "#core/model/json.ts"
 
 /** One address of the database server. */
 export interface PostgresEndpoint extends PostgresLocation {
@@ -76,137 +77,96 @@ export const databaseRegions = (topology: {
   }
 }
 
+/** What the checks of the `metadata` section share. */
+interface Section {
+  readonly declaration: Declaration
+  readonly regions: ReadonlyArray<string>
+  readonly place: UrlPlace
+  readonly report: Report
+}
+
 export const checkedMetadata = (
   declaration: Declaration,
   regions: ReadonlyArray<NamedRegion>,
   place: UrlPlace,
   problems: Array<Problem>
 ): { readonly metadata: MetadataLocation; readonly home: string; readonly secondary?: string } => {
-  const names = regions.map(({ name }) => name)
-  const home = declaration.home ?? agentRegions(regions)[0] ?? ""
-  const fault = declaration.home === undefined ? undefined : agentRegionFault(regions, home)
-  if (fault !== undefined) problems.push({ path: "metadata.home", message: fault })
-  const secondary = checkedSecondary(declaration, regions, home, problems)
-  return { metadata: locationOf(declaration, names, place, problems), home, ...secondary }
+  const report = reporterOf("metadata.", problems)
+  const { home = agentRegions(regions)[0] ?? "", secondary } = declaration
+  if (declaration.home !== undefined) report("home", agentRegionFault(regions, home))
+  if (secondary === home) {
+    report(
+      "secondary",
+      `${JSON.stringify(home)} is the home region: name another region with agents, or remove the field`
+    )
+  } else if (secondary !== undefined) report("secondary", agentRegionFault(regions, secondary))
+  const metadata = locationOf({ declaration, regions: regions.map(({ name }) => name), place, report })
+  return { metadata, home, ...definedFields({ secondary }) }
 }
 
-const checkedSecondary = (
-  { secondary }: Declaration,
-  regions: ReadonlyArray<NamedRegion>,
-  home: string,
-  problems: Array<Problem>
-): { readonly secondary?: string } => {
-  if (secondary === undefined) return {}
-  const message =
-    secondary === home
-      ? `${JSON.stringify(secondary)} is the home region: name another region with agents, or remove the field`
-      : agentRegionFault(regions, secondary)
-  if (message !== undefined) problems.push({ path: "metadata.secondary", message })
-  return { secondary }
-}
-
-const notAmong = (name: string, names: ReadonlyArray<string>): string =>
-  `${JSON.stringify(name)} is not among the regions${didYouMean(name, names)}: they are ${names.join(", ")}`
-
-const locationOf = (
-  declaration: Declaration,
-  regions: ReadonlyArray<string>,
-  place: UrlPlace,
-  problems: Array<Problem>
-): MetadataLocation => {
-  const { url, migrate } = declaration
-  const endpoints = listedEndpoints(declaration, regions, place, problems)
-  const server = {
-    migrate: migrate ?? "auto",
-    regionNames: regionNames(declaration, regions, problems),
-    passwordCommand: declaration.passwordCommand
-  } as const
-  if (declaration.passwordCommand?.[0] === "" || declaration.passwordCommand?.length === 0) {
-    problems.push({
-      path: "metadata.passwordCommand",
-      message: 'names no program: write for example ["cat", "/run/secret"]'
-    })
+const locationOf = (section: Section): MetadataLocation => {
+  const { declaration, place, report } = section
+  const { url, migrate = "auto", passwordCommand } = declaration
+  const endpoints = listedEndpoints(section)
+  const server = { kind: "postgres", endpoints, migrate, regionNames: regionNames(section), passwordCommand } as const
+  if (passwordCommand?.[0] === "" || passwordCommand?.length === 0) {
+    report("passwordCommand", 'names no program: write for example ["cat", "/run/secret"]')
   }
   if (url === undefined) {
-    if (declaration.endpoints === undefined) {
-      problems.push({ path: "metadata.url", message: 'is missing: add `url: "sqlite:///absolute/file.db"`' })
-      return { kind: "memory" }
-    }
-    return { kind: "postgres", endpoints, ...server }
+    if (declaration.endpoints !== undefined) return server
+    report("url", 'is missing: add `url: "sqlite:///absolute/file.db"`')
+    return { kind: "memory" }
   }
   const location = place.read(url, parseMetadataUrl)
   if (typeof location === "string") {
-    problems.push({ path: "metadata.url", message: location })
+    report("url", location)
     return { kind: "memory" }
   }
   if (location.kind === "postgres") {
     const own = location.servers
       .filter((named) => !endpoints.some(({ host, port }) => host === named.host && port === named.port))
       .map((named) => ({ ...named, field: "metadata.url", region: undefined, written: place.written(url) }))
-    return { kind: "postgres", endpoints: [...endpoints, ...own], ...server }
+    return { ...server, endpoints: [...endpoints, ...own] }
   }
-  for (const [field, value] of Object.entries({
-    endpoints: declaration.endpoints,
-    regions: declaration.regions,
-    passwordCommand: declaration.passwordCommand,
-    migrate
-  })) {
-    if (value === undefined) continue
-    problems.push({
-      path: `metadata.${field}`,
-      message: `is for database servers, and metadata.url names none: leave it out, or write a postgres:// URL`
-    })
+  for (const field of ["endpoints", "regions", "passwordCommand", "migrate"] as const) {
+    if (declaration[field] === undefined) continue
+    report(field, "is for database servers, and metadata.url names none: leave it out, or write a postgres:// URL")
   }
   return location
 }
 
-const regionNames = (
-  declaration: Declaration,
-  regions: ReadonlyArray<string>,
-  problems: Array<Problem>
-): ReadonlyMap<string, string> => {
+const regionNames = ({ declaration, regions, report }: Section): ReadonlyMap<string, string> => {
   const names = new Map(Object.entries(declaration.regions ?? {}))
   for (const [region, name] of names) {
-    const path = `metadata.regions.${region}`
-    if (!regions.includes(region)) problems.push({ path, message: notAmong(region, regions) })
-    if (name === "") problems.push({ path, message: "is empty: write what the database calls this region" })
+    if (!regions.includes(region)) report(`regions.${region}`, notAmong("regions", region, regions))
+    if (name === "") report(`regions.${region}`, "is empty: write what the database calls this region")
   }
   return names
 }
 
-const listedEndpoints = (
-  declaration: Declaration,
-  regions: ReadonlyArray<string>,
-  place: UrlPlace,
-  problems: Array<Problem>
-): ReadonlyArray<PostgresEndpoint> => {
-  if (declaration.endpoints?.length === 0) {
-    problems.push({ path: "metadata.endpoints", message: "is empty: add at least one endpoint, or leave it out" })
-  }
+const listedEndpoints = ({ declaration, regions, place, report }: Section): ReadonlyArray<PostgresEndpoint> => {
+  if (declaration.endpoints?.length === 0) report("endpoints", "is empty: add at least one endpoint, or leave it out")
   const addresses = new Map<string, number>()
   return (declaration.endpoints ?? []).flatMap(({ region, url }, index) => {
-    const path = `metadata.endpoints[${index}]`
-    if (!regions.includes(region)) problems.push({ path: `${path}.region`, message: notAmong(region, regions) })
+    if (!regions.includes(region)) report(`endpoints[${index}].region`, notAmong("regions", region, regions))
+    const field = `endpoints[${index}].url`
     const locations = place.read(url, (filled, directory) =>
       isPostgresUrl(filled)
         ? parsePostgresUrl(filled, directory)
         : "is not the URL of a database server: write postgres://USER:PASSWORD@HOST:5432/DATABASE"
     )
     if (typeof locations === "string") {
-      problems.push({ path: `${path}.url`, message: locations })
+      report(field, locations)
       return []
     }
     return locations.map((location) => {
       const address = `${location.host}:${location.port}`
       const earlier = addresses.get(address)
       if (earlier !== undefined) {
-        problems.push({
-          path: `${path}.url`,
-          message: `leads to ${address}, as metadata.endpoints[${earlier}].url does: name each server once`
-        })
+        report(field, `leads to ${address}, as metadata.endpoints[${earlier}].url does: name each server once`)
       }
       addresses.set(address, index)
-      return { ...location, field: `${path}.url`, region, written: place.written(url) }
+      return { ...location, field: `metadata.${field}`, region, written: place.written(url) }
     })
   })
 }

@@ -33,6 +33,8 @@ const REFERENCE = /\$\{(env|file):([^}]*)\}/g
 /** Matches a reference in shell syntax, which is a mistake here. */
 const BARE_NAME = /\$\{([A-Z_][A-Z0-9_]*)\}/
 
+export const PLAIN_SECRET = 'is a secret in plain text: write "${env:NAME}" or "${file:/path}", and put the value there'
+
 export const hasReferences = (text: string): boolean => /\$\{(env|file):/.test(text)
 
 export const referencesIn = (text: string): ReadonlyArray<{ readonly kind: string; readonly name: string }> =>
@@ -107,9 +109,8 @@ const variable = (written: string, name: string, { environment }: ReferencePlace
   if (value !== undefined && value !== "") return { text: value }
   if (name === "") return { problem: `${written} names no variable: write \${env:NAME}` }
   if (value === "") return { problem: `${written}: the variable is set, but empty: give it a value` }
-  return {
-    problem: `${written}: there is no such variable${didYouMean(name, Object.keys(environment))}: set it where this program is started`
-  }
+  const hint = didYouMean(name, Object.keys(environment))
+  return { problem: `${written}: there is no such variable${hint}: set it where this program is started` }
 }
 
 const content = async (written: string, path: string, { directory }: ReferencePlace): Promise<Resolved> => {
@@ -135,20 +136,12 @@ const content = async (written: string, path: string, { directory }: ReferencePl
 /** Concurrent calls share one read, because each read of a file that hangs blocks a thread. */
 const readsUnderWay = new Map<string, Promise<Buffer>>()
 
-const bytesOf = (file: string): Promise<Buffer> => {
-  const underWay = readsUnderWay.get(file)
-  if (underWay !== undefined) return underWay
-  const reading = readBytes(file).finally(() => readsUnderWay.delete(file))
-  readsUnderWay.set(file, reading)
-  return reading
-}
+const bytesOf = (file: string): Promise<Buffer> =>
+  readsUnderWay.getOrInsertComputed(file, () => readBytes(file).finally(() => readsUnderWay.delete(file)))
 
-const readBytes = async (file: string): Promise<Buffer> => {
-  const pieces: Array<Buffer> = []
-  // Read one byte more than the limit, to detect a file that is too long.
-  for await (const piece of createReadStream(file, { end: limits.secretBytesMax })) pieces.push(piece as Buffer)
-  return Buffer.concat(pieces)
-}
+/** Reads one byte more than the limit, to detect a file that is too long. */
+const readBytes = async (file: string): Promise<Buffer> =>
+  Buffer.concat(await createReadStream(file, { end: limits.secretBytesMax }).toArray())
 
 const OTHER_FIX = "check the file and its disk"
 const FIXES: Readonly<Record<string, string>> = {

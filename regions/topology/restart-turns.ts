@@ -41,11 +41,10 @@ export class RestartTurns {
       serves || drainedRegions(state).has(region) ? (waits ? "waits" : "works") : "away"
     const observe = Effect.map(monotonicMs, (nowMs) => turn.observe(members(), nowMs))
     yield* startBackgroundTask({ work: observe, pauseMs: topologyLimits.topologyObserveMs })
-    const look = (agent: AgentRecord): Effect.Effect<void> =>
-      Effect.gen(function* () {
-        const { serves, waits } = yield* queryRestartState(links, agent)
-        turn.note(agent.name, conditionOf(agent.region, serves, waits), yield* monotonicMs)
-      })
+    const look = Effect.fnUntraced(function* (agent: AgentRecord) {
+      const { serves, waits } = yield* queryRestartState(links, agent)
+      turn.note(agent.name, conditionOf(agent.region, serves, waits), yield* monotonicMs)
+    })
     const before = Effect.map(monotonicMs, (nowMs) => turn.before(self.nodeId, nowMs))
     const ask = Effect.gen(function* () {
       yield* observe
@@ -55,10 +54,8 @@ export class RestartTurns {
       if (known !== undefined) {
         // First query only the agent that this agent was last waiting for. That saves requests, because many agents are
         // waiting, most of them for a long time.
-        yield* Effect.forEach(
-          others.filter(({ name }) => name === known.name),
-          look
-        )
+        const awaited = others.find(({ name }) => name === known.name)
+        if (awaited !== undefined) yield* look(awaited)
         if ((yield* before) !== undefined) return false
       }
       yield* Effect.forEach(others, look, { concurrency: topologyLimits.topologyRequestsAtOnce, discard: true })

@@ -16,11 +16,11 @@ import { parseYaml } from "./yaml-text.ts"
 
 /** The names of regions, zones, buckets and sets. They appear in object keys, metrics, flags and Kafka's rack. */
 const NAME_PATTERN = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,62}[A-Za-z0-9])?$/
-const NAME_RULE =
+export const nameRule =
   "a name of 1 to 64 letters, digits, dots, dashes or underscores that begins and ends with a letter or digit"
 
-const Name = Schema.String.annotate({ expected: NAME_RULE }).check(
-  Schema.isPattern(NAME_PATTERN, { expected: NAME_RULE })
+const Name = Schema.String.annotate({ expected: nameRule }).check(
+  Schema.isPattern(NAME_PATTERN, { expected: nameRule })
 )
 const Url = Schema.String.annotate({ expected: "a URL in quotes" })
 
@@ -198,7 +198,6 @@ const TopologyDocument = Schema.Struct({
 export type TopologyDocument = typeof TopologyDocument.Type
 
 export const isName = (value: string): boolean => NAME_PATTERN.test(value)
-export const nameRule = NAME_RULE
 
 const decode = SchemaParser.decodeUnknownResult(TopologyDocument, { errors: "all", onExcessProperty: "error" })
 
@@ -323,7 +322,7 @@ const withoutWrong = (document: unknown, problems: ReadonlyArray<FieldProblem>):
 const itemsOf = (value: unknown): ReadonlyArray<unknown> => (Array.isArray(value) ? value : [])
 
 const remove = (root: Fields, keys: ReadonlyArray<PropertyKey>): void => {
-  const parent = keys.slice(0, -1).reduce<unknown>((value, key) => (value as Fields | undefined)?.[String(key)], root)
+  const parent = valueAt(root, keys.slice(0, -1))
   if (typeof parent === "object" && parent !== null) delete (parent as Fields)[String(keys.at(-1))]
 }
 

@@ -4,14 +4,15 @@
  */
 import { isIP } from "node:net"
 import { resolve } from "node:path"
-import { type Problem } from "#core/config/problem.ts"
+import { type Problem, reporterOf } from "#core/config/problem.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { isNamePattern } from "#core/security/rules/certificate-names.ts"
 import { principalOf, userOf } from "#core/security/rules/principal.ts"
 import { hasSasl, hasTls } from "#core/model/security-protocol.ts"
 import { isMangledPem } from "./pem-text.ts"
-import { hasReferences } from "./references.ts"
+import { hasReferences, PLAIN_SECRET } from "./references.ts"
 import { type TopologyDocument } from "./schema.ts"
+import { definedFields } from "#core/model/json.ts"
 
 /**
  * The paths of PEM files, unresolved. A path may contain `${env:NAME}`, whose value may also be the PEM text itself.
@@ -125,10 +126,8 @@ const checkedPeers = (
 ): TopologyPeers => {
   const field = "security.peers"
   if (secret === undefined && tls === undefined && !problems.some(({ path }) => path.startsWith(field))) {
-    problems.push({
-      path: field,
-      message: 'has nothing to prove membership with: add `secret: "${file:/path}"`, or `tls`'
-    })
+    const message = 'has nothing to prove membership with: add `secret: "${file:/path}"`, or `tls`'
+    problems.push({ path: field, message })
   }
   if (tls !== undefined && (tls.names.length === 0 || !tls.names.every(isNamePattern))) {
     const message =
@@ -145,11 +144,9 @@ const checkedPeers = (
   }
 }
 
-const WRITTEN_OUT = 'is a secret in plain text: write "${env:NAME}" or "${file:/path}", and put the value there'
-
 const checkedSecret = (reference: SecretReference, problems: Array<Problem>): SecretReference => {
   if (!/^(\$\{(env|file):[^}]*\}\s*)+$/.test(reference.written))
-    problems.push({ path: reference.field, message: WRITTEN_OUT })
+    problems.push({ path: reference.field, message: PLAIN_SECRET })
   return { ...reference, directory: resolve(reference.directory) }
 }
 
@@ -159,7 +156,7 @@ const checkedTls = (
   { field, directory }: Pick<TlsFiles, "field" | "directory">,
   problems: Array<Problem>
 ): TlsFiles => {
-  const report = (name: string, message: string): void => void problems.push({ path: `${field}.${name}`, message })
+  const report = reporterOf(`${field}.`, problems)
   const { issuer, hosts, ca } = declared
   const { certificate, key, keyPassword } = issuer ?? declared
   const within = issuer === undefined ? "" : "issuer."
@@ -173,20 +170,17 @@ const checkedTls = (
   if (issuer === undefined && hosts !== undefined)
     report("hosts", "is used only with `issuer`: add that, or leave it out")
   for (const [index, host] of (hosts ?? []).entries()) {
-    const problem = hasReferences(host) ? undefined : hostNameProblem(host)
-    if (problem !== undefined) report(`hosts[${index}]`, problem)
+    if (!hasReferences(host)) report(`hosts[${index}]`, hostNameProblem(host))
   }
   for (const [name, path] of Object.entries({ [`${within}certificate`]: certificate, [`${within}key`]: key, ca })) {
     if (path === undefined || !(/^\s*$|\n|\$\{file:/.test(path) || isMangledPem(path))) continue
     report(name, 'is not a path: write the path of a PEM file or "${env:NAME}", not the text itself or a ${file:…}')
   }
-  if (keyPassword !== undefined && !hasReferences(keyPassword)) report(`${within}keyPassword`, WRITTEN_OUT)
+  if (keyPassword !== undefined && !hasReferences(keyPassword)) report(`${within}keyPassword`, PLAIN_SECRET)
   return {
     certificate: certificate ?? "",
     key: key ?? "",
-    ...(ca === undefined ? {} : { ca }),
-    ...(keyPassword === undefined ? {} : { keyPassword }),
-    ...(issuer === undefined ? {} : { issuesFor: hosts ?? [] }),
+    ...definedFields({ ca, keyPassword, issuesFor: issuer && (hosts ?? []) }),
     field,
     directory: resolve(directory)
   }

@@ -26,6 +26,7 @@ import type {
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { definedFields } from "#core/model/json.ts"
 
 export const STORE_SCHEMES = ["s3", "gs", "az"] as const
 
@@ -92,19 +93,16 @@ const partsOf = (url: string): OrProblem<UrlParts> => {
   }
   if (!address.startsWith("//")) return `${showValue(url)} has no // before the name: write for example ${example}`
   if (/[#%]/.test(address)) return `${showValue(url)} has a # or % in name or prefix: leave it out, no key has one`
-  const slash = address.indexOf("/", 2)
-  return {
-    name: address.slice(2, slash < 0 ? undefined : slash),
-    path: slash < 0 ? "" : address.slice(slash + 1),
-    parameters
-  }
+  const [name = "", ...below] = address.slice(2).split("/")
+  return { name, path: below.join("/"), parameters }
 }
 
 type Faults = Array<string>
 
 const s3 = (parts: UrlParts, faults: Faults): S3Location | S3ExpressLocation => {
   if (parts.name.endsWith(DIRECTORY_SUFFIX)) return s3Express(parts, faults)
-  note(faults, s3NameFault(parts.name))
+  const nameFault = s3NameFault(parts.name)
+  if (nameFault !== undefined) faults.push(nameFault)
   const values = parametersOf(parts, ["region", "endpoint", "path-style", "dual-stack"], faults)
   const place = s3Place(values, faults)
   const pathStyle = booleanOf(values, "path-style", faults) ?? place.endpoint !== undefined
@@ -128,10 +126,6 @@ const booleanOf = (values: ReadonlyMap<string, string>, key: string, faults: Fau
   if (value === undefined) return undefined
   if (value !== "true" && value !== "false") faults.push(`has ${key}=${value}: write ${key}=true or ${key}=false`)
   return value === "true"
-}
-
-const note = (faults: Faults, fault: string | undefined): void => {
-  if (fault !== undefined) faults.push(fault)
 }
 
 const DIRECTORY_SUFFIX = "--x-s3"
@@ -169,15 +163,8 @@ const s3Express = (parts: UrlParts, faults: Faults): S3ExpressLocation => {
       `has region=${place.region}, but ${zoneId} is a zone of ${known}: write region=${known} or leave it out`
     )
   }
-  const region = place.region ?? known
-  return {
-    kind: "s3-express",
-    bucket,
-    zoneId: zoneId ?? "",
-    prefix: prefixOf(parts.path, faults),
-    ...place,
-    ...(region === undefined ? {} : { region })
-  }
+  const prefix = prefixOf(parts.path, faults)
+  return { kind: "s3-express", bucket, zoneId: zoneId ?? "", prefix, ...definedFields({ region: known }), ...place }
 }
 
 const gcs = (parts: UrlParts, faults: Faults): GcsLocation => {
@@ -205,8 +192,7 @@ const azure = (parts: UrlParts, faults: Faults): AzureLocation => {
       `has the account ${showValue(account)}, which is not a valid name: write ${EXAMPLES.az} with an account of 3 to 24 lower-case letters and digits`
     )
   }
-  const slash = parts.path.indexOf("/")
-  const container = slash < 0 ? parts.path : parts.path.slice(0, slash)
+  const [container = "", ...below] = parts.path.split("/")
   if (container === "") {
     faults.push(`names no container: write az://${isAccount ? account : "account"}/container/prefix`)
   } else if (!/^[a-z0-9](-?[a-z0-9])*$/.test(container) || container.length < 3 || container.length > 63) {
@@ -215,7 +201,7 @@ const azure = (parts: UrlParts, faults: Faults): AzureLocation => {
     )
   }
   const place = placeParameters(parametersOf(parts, ["endpoint"], faults), faults, "path")
-  const prefix = prefixOf(slash < 0 ? "" : parts.path.slice(slash + 1), faults)
+  const prefix = prefixOf(below.join("/"), faults)
   return { kind: "azure", account, container, prefix, ...place }
 }
 
@@ -284,7 +270,7 @@ const placeParameters = (
   }
   const written = values.get("endpoint")
   const endpoint = written === undefined ? undefined : endpointOf(written, endpointPath, faults)
-  return { ...(region === undefined ? {} : { region }), ...(endpoint === undefined ? {} : { endpoint }) }
+  return definedFields({ region, endpoint })
 }
 
 /** Returns the endpoint without a trailing slash, so that endpoints can be compared. */

@@ -9,13 +9,13 @@
 import { dirname } from "node:path"
 import { Result, Schema } from "effect"
 import { type BucketClass, classOfAll } from "#core/config/bucket-class.ts"
-import { type Problem, didYouMean, formatProblems } from "#core/config/problem.ts"
+import { didYouMean, type Problem, problemText, type Report, reporterOf } from "#core/config/problem.ts"
 import { layeredSettings, type SettingOverride, type SettingSource } from "#core/config/setting-sources.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type Role, ROLES } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { bucketsOnlyText, hasAgents, type TopologyRegion } from "./agent-regions.ts"
+import { bucketsOnlyText, hasAgents, notAmong, type TopologyRegion } from "./agent-regions.ts"
 import { type BucketAccess, checkedAccess } from "./bucket-access.ts"
 import { bucketClassOf, type BucketLocation, parseBucketUrl, type UrlPlace, urlPlace } from "./url.ts"
 import { regionLimits } from "#regions/limits.ts"
@@ -25,6 +25,7 @@ import { type TopologyDocument, isName, nameRule, parseDocument } from "./schema
 import { checkedMetadata, type MetadataLocation } from "./metadata.ts"
 import { checkedSecurity, type TopologySecurity } from "./security.ts"
 import { placeOf } from "./store-url.ts"
+import { definedFields } from "#core/model/json.ts"
 
 export { type TopologyRegion }
 
@@ -107,10 +108,8 @@ export class TopologyError extends Schema.TaggedError<TopologyError>()("Topology
   problems: Schema.Array(Schema.Struct({ path: Schema.String, message: Schema.String }))
 }) {
   override get message(): string {
-    return `${this.fileName}:\n${formatProblems(this.problems)
-      .split("\n")
-      .map((line) => `  ${line}`)
-      .join("\n")}`
+    const lines = this.problems.flatMap((problem) => problemText(problem).split("\n"))
+    return [`${this.fileName}:`, ...lines].join("\n  ")
   }
 }
 
@@ -157,11 +156,6 @@ export const hasQuorum = (
   return countFailureDomains(members, set.failureDomain) >= set.writes
 }
 
-interface AgentPlace {
-  readonly region: string
-  readonly zone: string
-}
-
 export interface PlaceFlags {
   readonly region: string
   readonly zone?: string | undefined
@@ -170,15 +164,12 @@ export interface PlaceFlags {
 }
 
 /** Returns the agent's region and zone from its flags, or a problem. The default zone is the region's first. */
-export const agentPlace = (topology: Topology, flags: PlaceFlags): AgentPlace | Problem => {
+export const agentPlace = (topology: Topology, flags: PlaceFlags): Record<"region" | "zone", string> | Problem => {
   const names = topology.regions.map((region) => region.name)
   const region = topology.regions.find((candidate) => candidate.name === flags.region)
   if (region === undefined) {
-    const hint = didYouMean(flags.region, names)
-    return {
-      path: "--region",
-      message: `${quoted(flags.region)} is not in the topology${hint}: it has ${names.join(", ")}`
-    }
+    const message = `${quoted(flags.region)} is not in the topology${didYouMean(flags.region, names)}: it has ${names.join(", ")}`
+    return { path: "--region", message }
   }
   if (!hasAgents(region) && (flags.roles ?? ROLES).some((role) => role !== "background")) {
     const message = `${bucketsOnlyText(topology.regions, region.name)}. Only an agent with --roles background may run there`
@@ -187,10 +178,8 @@ export const agentPlace = (topology: Topology, flags: PlaceFlags): AgentPlace | 
   const zones = zonesOf(region)
   const zone = flags.zone ?? zones[0]!
   if (!zones.includes(zone)) {
-    return {
-      path: "--zone",
-      message: `${quoted(zone)} is not a zone of ${region.name}${didYouMean(zone, zones)}: it has ${zones.join(", ")}`
-    }
+    const message = `${quoted(zone)} is not a zone of ${region.name}${didYouMean(zone, zones)}: it has ${zones.join(", ")}`
+    return { path: "--zone", message }
   }
   return { region: region.name, zone }
 }
@@ -215,9 +204,10 @@ const checkedTopology = (
     agents === false ? { name, zones, agents } : { name, zones }
   )
   const buckets = checkedBuckets(document, place, problems)
-  checkRegions(regions, problems)
-  checkBuckets(buckets, regions, problems)
-  const bucketSets = checkedBucketSets(document, buckets, problems)
+  const report = reporterOf("", problems)
+  checkRegions(regions, report)
+  checkBuckets(buckets, regions, report)
+  const bucketSets = checkedBucketSets(document, buckets, report)
   const stores = { buckets, bucketSets, ...checkedEmulation(document, buckets, problems) }
   const checked = {
     cluster: document.cluster,
@@ -253,20 +243,17 @@ const checkedEmulation = (
   return { emulation }
 }
 
-const checkRegions = (regions: ReadonlyArray<TopologyRegion>, problems: Array<Problem>): void => {
-  if (regions.length === 0) problems.push({ path: "regions", message: "is empty: add at least one region" })
-  else if (!regions.some(hasAgents)) {
-    problems.push({ path: "regions", message: "all have `agents: false`: leave it out where agents run" })
-  }
-  checkUnique(
-    regions.map((region) => region.name),
-    (index) => `regions[${index}].name`,
-    problems
-  )
+const checkRegions = (regions: ReadonlyArray<TopologyRegion>, report: Report): void => {
+  if (regions.length === 0) report("regions", "is empty: add at least one region")
+  else if (!regions.some(hasAgents)) report("regions", "all have `agents: false`: leave it out where agents run")
+  checkUnique(namesOf(regions), (index) => `regions[${index}].name`, report)
   for (const [index, region] of regions.entries()) {
-    checkUnique(region.zones, (zone) => `regions[${index}].zones[${zone}]`, problems)
+    checkUnique(region.zones, (zone) => `regions[${index}].zones[${zone}]`, report)
   }
 }
+
+const namesOf = (items: ReadonlyArray<{ readonly name: string }>): ReadonlyArray<string> =>
+  items.map(({ name }) => name)
 
 const checkedBuckets = (
   document: TopologyDocument,
@@ -288,39 +275,24 @@ const checkedBuckets = (
 const checkBuckets = (
   buckets: ReadonlyArray<TopologyBucket>,
   regions: ReadonlyArray<TopologyRegion>,
-  problems: Array<Problem>
+  report: Report
 ): void => {
-  if (buckets.length === 0) problems.push({ path: "buckets", message: "is empty: add at least one bucket" })
-  checkUnique(
-    buckets.map((bucket) => bucket.name),
-    (index) => `buckets[${index}].name`,
-    problems
-  )
-  const regionNames = regions.map((region) => region.name)
+  if (buckets.length === 0) report("buckets", "is empty: add at least one bucket")
+  checkUnique(namesOf(buckets), (index) => `buckets[${index}].name`, report)
   const places = new Map<string, number>()
   for (const [index, bucket] of buckets.entries()) {
     const region = regions.find((candidate) => candidate.name === bucket.region)
-    if (region === undefined) {
-      problems.push({
-        path: `buckets[${index}].region`,
-        message: `${quoted(bucket.region)} is not among the regions${didYouMean(bucket.region, regionNames)}: they are ${regionNames.join(", ")}`
-      })
-    } else if (bucket.zone !== region.name && !region.zones.includes(bucket.zone)) {
-      problems.push({
-        path: `buckets[${index}].zone`,
-        message: `${quoted(bucket.zone)} is not a zone of ${region.name}${didYouMean(bucket.zone, region.zones)}: add it to the region's zones or leave it out for a regional bucket`
-      })
+    if (region === undefined) report(`buckets[${index}].region`, notAmong("regions", bucket.region, namesOf(regions)))
+    else if (bucket.zone !== region.name && !region.zones.includes(bucket.zone)) {
+      const fault = `${quoted(bucket.zone)} is not a zone of ${region.name}${didYouMean(bucket.zone, region.zones)}`
+      report(`buckets[${index}].zone`, `${fault}: add it to the region's zones or leave it out for a regional bucket`)
     }
     const place = placeOfBucket(bucket.location)
     if (place === undefined) continue
-    const other = places.get(place.name)
-    if (other === undefined) places.set(place.name, index)
-    else {
-      problems.push({
-        path: `buckets[${index}].url`,
-        message: `is the same ${place.what} as buckets[${other}].url: two copies in one place are lost together; give it a ${place.what} of its own`
-      })
-    }
+    const first = places.getOrInsert(place.name, index)
+    if (first === index) continue
+    const fault = `is the same ${place.what} as buckets[${first}].url: two copies in one place are lost together`
+    report(`buckets[${index}].url`, `${fault}; give it a ${place.what} of its own`)
   }
 }
 
@@ -336,103 +308,66 @@ export const placeOfBucket = (
 const checkedBucketSets = (
   document: TopologyDocument,
   buckets: ReadonlyArray<TopologyBucket>,
-  problems: Array<Problem>
+  report: Report
 ): ReadonlyMap<string, TopologyBucketSet> => {
   const declared = { [QUORUM_SET]: {}, ...document.bucketSets } as NonNullable<TopologyDocument["bucketSets"]>
   const sets = new Map<string, TopologyBucketSet>()
+  const known = namesOf(buckets)
   for (const [name, declaration] of Object.entries(declared)) {
     const path = `bucketSets.${name}`
-    if (!isName(name)) problems.push({ path, message: `${quoted(name)} cannot be a name: write ${nameRule}` })
-    const movesTo = declaration.movesTo ?? []
-    const names =
-      declaration.buckets ??
-      [...new Set(buckets.map((bucket) => bucket.name))].filter((each) => !movesTo.includes(each))
-    checkUnique(names, (index) => `${path}.buckets[${index}]`, problems)
-    const failureDomain = declaration.failureDomain ?? "region"
-    const members = membersOf(names, buckets, `${path}.buckets`, problems)
+    if (!isName(name)) report(path, `${quoted(name)} cannot be a name: write ${nameRule}`)
+    const { movesTo = [], failureDomain = "region" } = declaration
+    const names = declaration.buckets ?? [...new Set(known)].filter((each) => !movesTo.includes(each))
+    checkBucketList(names, known, `${path}.buckets`, report)
+    const members = names.flatMap((each) => buckets.find((bucket) => bucket.name === each) ?? [])
     const domains = countFailureDomains(members, failureDomain)
     const majority = Math.floor(domains / 2) + 1
     const writes = declaration.writes ?? majority
     if (declaration.buckets?.length === 0) {
-      problems.push({ path: `${path}.buckets`, message: "is empty: name at least one bucket, or leave it out for all" })
+      report(`${path}.buckets`, "is empty: name at least one bucket, or leave it out for all")
     } else if (names.length > 0 && members.length === names.length && (writes < majority || writes > domains)) {
-      problems.push({
-        path: `${path}.writes`,
-        message:
-          `${writes} is not a majority of the set's ${domains} distinct failure domains (${failureDomain}s): ` +
-          (majority === domains ? `write ${majority}` : `write ${majority} to ${domains}`) +
-          ", or leave it out"
-      })
+      const fault = `${writes} is not a majority of the set's ${domains} distinct failure domains (${failureDomain}s)`
+      const range = majority === domains ? majority : `${majority} to ${domains}`
+      report(`${path}.writes`, `${fault}: write ${range}, or leave it out`)
     }
-    const moves = checkedMoves(declaration, { names, buckets, path }, problems)
-    sets.set(name, { name, buckets: names, writes, failureDomain, ...(moves === undefined ? {} : { moves }) })
+    const moves = checkedMoves(declaration, { names, known, path }, report)
+    sets.set(name, { name, buckets: names, writes, failureDomain, ...definedFields({ moves }) })
   }
   return sets
 }
 
-type BucketSetDeclaration = NonNullable<TopologyDocument["bucketSets"]>[string]
-
 const checkedMoves = (
-  { movesTo, holdSeconds }: BucketSetDeclaration,
-  set: {
-    readonly names: ReadonlyArray<string>
-    readonly buckets: ReadonlyArray<TopologyBucket>
-    readonly path: string
-  },
-  problems: Array<Problem>
+  { movesTo, holdSeconds }: NonNullable<TopologyDocument["bucketSets"]>[string],
+  set: { readonly names: ReadonlyArray<string>; readonly known: ReadonlyArray<string>; readonly path: string },
+  report: Report
 ): BucketSetMoves | undefined => {
+  const [path, holdPath] = [`${set.path}.movesTo`, `${set.path}.holdSeconds`]
   const [leastSeconds, mostSeconds] = [limits.zoneHoldMsMin / 1_000, regionLimits.zoneHoldMsMax / 1_000]
   if (holdSeconds !== undefined && (holdSeconds < leastSeconds || holdSeconds > mostSeconds)) {
+    const range = `${leastSeconds} to ${mostSeconds} (default ${regionLimits.zoneHoldMs / 1_000})`
     const why = "a segment can move only when no other segment of the same age can still be committed"
-    problems.push({
-      path: `${set.path}.holdSeconds`,
-      message: `${holdSeconds} is out of range: write ${leastSeconds} to ${mostSeconds} (default ${regionLimits.zoneHoldMs / 1_000}); ${why}`
-    })
+    report(holdPath, `${holdSeconds} is out of range: write ${range}; ${why}`)
   }
   if (movesTo === undefined) {
-    if (holdSeconds === undefined) return undefined
-    problems.push({
-      path: `${set.path}.holdSeconds`,
-      message: "has no effect without movesTo: add it, or leave this out"
-    })
+    if (holdSeconds !== undefined) report(holdPath, "has no effect without movesTo: add it, or leave this out")
     return undefined
   }
-  const path = `${set.path}.movesTo`
-  if (movesTo.length === 0) {
-    problems.push({ path, message: "is empty: name at least one bucket, or leave it out: then segments stay" })
-  }
-  checkUnique(movesTo, (index) => `${path}[${index}]`, problems)
-  membersOf(movesTo, set.buckets, path, problems)
+  if (movesTo.length === 0) report(path, "is empty: name at least one bucket, or leave it out: then segments stay")
+  checkBucketList(movesTo, set.known, path, report)
   for (const [index, name] of movesTo.entries()) {
     if (!set.names.includes(name)) continue
-    problems.push({
-      path: `${path}[${index}]`,
-      message: `${quoted(name)} is among the set's buckets too: segments must move to buckets outside the set`
-    })
+    const fault = `${quoted(name)} is among the set's buckets too`
+    report(`${path}[${index}]`, `${fault}: segments must move to buckets outside the set`)
   }
   return { to: movesTo, holdMs: holdSeconds === undefined ? regionLimits.zoneHoldMs : holdSeconds * 1_000 }
 }
 
-/** `path` is the path of the list in the document. */
-const membersOf = (
-  names: ReadonlyArray<string>,
-  buckets: ReadonlyArray<TopologyBucket>,
-  path: string,
-  problems: Array<Problem>
-): ReadonlyArray<TopologyBucket> => {
-  const known = buckets.map((bucket) => bucket.name)
-  const members: Array<TopologyBucket> = []
+/** Checks that the list at `path` has only `known` buckets, each once. */
+const checkBucketList = (names: ReadonlyArray<string>, known: ReadonlyArray<string>, path: string, report: Report) => {
+  checkUnique(names, (index) => `${path}[${index}]`, report)
   for (const [index, name] of names.entries()) {
-    const bucket = buckets.find((candidate) => candidate.name === name)
-    if (bucket !== undefined) members.push(bucket)
-    else {
-      problems.push({
-        path: `${path}[${index}]`,
-        message: `${quoted(name)} is not among the buckets${didYouMean(name, known)}: they are ${known.join(", ")}`
-      })
-    }
+    if (!known.includes(name)) report(`${path}[${index}]`, notAmong("buckets", name, known))
   }
-  return members
 }
 
 /** Returns the class of the buckets that segments are written to. The defaults of the flush settings depend on it. */
@@ -442,19 +377,9 @@ export const classWritten = (topology: Pick<Topology, "buckets" | "bucketSets" |
   return classOfAll(written.map(({ location }) => bucketClassOf(location)))
 }
 
-const checkUnique = (
-  names: ReadonlyArray<string>,
-  pathOf: (index: number) => string,
-  problems: Array<Problem>
-): void => {
-  const first = new Map<string, number>()
+const checkUnique = (names: ReadonlyArray<string>, pathOf: (index: number) => string, report: Report): void => {
   for (const [index, name] of names.entries()) {
-    const earlier = first.get(name)
-    if (earlier === undefined) first.set(name, index)
-    else
-      problems.push({
-        path: pathOf(index),
-        message: `${quoted(name)} is already used (${pathOf(earlier)}): names must differ`
-      })
+    const first = names.indexOf(name)
+    if (first < index) report(pathOf(index), `${quoted(name)} is already used (${pathOf(first)}): names must differ`)
   }
 }

@@ -8,7 +8,7 @@
 
 export const bucketUrlExample = (written: string): string | undefined => {
   const arn = /^arn:([a-z-]+):(s3[a-z0-9-]*):([a-z0-9-]*):\d*:(.+)$/.exec(written)
-  if (arn !== null) return ofArn({ partition: arn[1]!, service: arn[2]!, region: arn[3]!, resource: arn[4]! })
+  if (arn !== null) return ofArn(arn)
   if (/^\/\S/.test(written)) return `file://${written}`
   const url = URL.parse(written)
   if (url === null) return undefined
@@ -51,14 +51,7 @@ export const metadataUrlExample = (written: string): string | undefined => {
 
 const serverUrl = (address: string, database: string): string => `postgres://USER:PASSWORD@${address}/${database}`
 
-interface Arn {
-  readonly partition: string
-  readonly service: string
-  readonly region: string
-  readonly resource: string
-}
-
-const ofArn = ({ partition, service, region, resource }: Arn): string | undefined => {
+const ofArn = ([, partition = "", service, region, resource = ""]: RegExpExecArray): string | undefined => {
   const inRegion = region === "" ? regionOfPartition(partition) : `region=${region}`
   if (service === "s3express") return s3Url(resource.replace(/^bucket\//, ""), inRegion)
   if (service !== "s3") return undefined

@@ -166,15 +166,6 @@ const pathUrl = (scheme: string, path: string, fsync: "fsync" | "no-fsync"): str
 
 /** Derives a bucket's class from its location. core/config/bucket-class.ts defines what each class implies. */
 export const bucketClassOf = ({ kind }: BucketLocation): BucketClass => {
-  switch (kind) {
-    case "s3":
-    case "gcs":
-    case "azure":
-      return "regional"
-    case "s3-express":
-      return "express"
-    case "file":
-    case "memory":
-      return "local"
-  }
+  if (kind === "file" || kind === "memory") return "local"
+  return kind === "s3-express" ? "express" : "regional"
 }

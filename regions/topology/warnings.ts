@@ -10,49 +10,25 @@ import { countFailureDomains, type Topology, type TopologyBucketSet } from "./to
 export const topologyWarnings = (topology: Topology): ReadonlyArray<string> => [
   ...[...topology.bucketSets.values()].flatMap((set) => warningOf(set, topology) ?? []),
   ...[...topology.bucketSets.values()].flatMap((set) => movesWarningOf(set, topology) ?? []),
-  ...unusedClientAuth(topology),
-  ...ignoredSuperUsers(topology),
-  ...firstUserWithoutRights(topology),
-  ...tokensWithoutAudience(topology),
-  ...keysInClear(topology)
+  ...securityWarnings(topology)
 ]
 
-const ignoredSuperUsers = ({ settings }: Topology): ReadonlyArray<string> =>
-  settings.aclMode === "off" && settings.superUsers !== ""
-    ? ["super.users: has no effect, and every client may do everything: set acl.mode to shadow, then to enforce"]
-    : []
-
-const firstUserWithoutRights = ({ settings, security: { firstUser } }: Topology): ReadonlyArray<string> =>
-  firstUser !== undefined &&
-  settings.aclMode === "enforce" &&
-  !principalItems(settings.superUsers).includes(principalOf(firstUser.name))
-    ? [
-        `security.firstUser: can authenticate, but has no permissions: add ${principalOf(firstUser.name)} to super.users`
-      ]
-    : []
-
-const tokensWithoutAudience = ({ settings }: Topology): ReadonlyArray<string> =>
-  settings.saslMechanisms.includes("OAUTHBEARER") &&
-  listItems(settings.tokenAudiences).join("") === "" &&
-  settings.aclMode !== "enforce"
-    ? [
-        "sasl.oauthbearer.expected.audience: is not set, so any token of the issuer without an aud claim has full access: set it, or set acl.mode to enforce"
-      ]
-    : []
-
-const keysInClear = ({ settings }: Topology): ReadonlyArray<string> => {
-  const url = URL.parse(settings.jwksUrl)
-  return url?.protocol === "http:" && !isLoopback(url.hostname)
-    ? [
-        "sasl.oauthbearer.jwks.endpoint.url: an attacker who can alter its responses in transit can authenticate as any user: use https://"
-      ]
-    : []
+const securityWarnings = function* ({ listeners, settings, security }: Topology): Generator<string> {
+  const { aclMode, superUsers } = settings
+  if (settings.sslClientAuth !== "none" && !listeners.some(({ protocol }) => protocol === "SSL"))
+    yield "ssl.client.auth: no client is asked for a certificate: the setting applies only to listeners with protocol SSL"
+  if (aclMode === "off" && superUsers !== "")
+    yield "super.users: has no effect, and every client may do everything: set acl.mode to shadow, then to enforce"
+  const firstUser = security.firstUser && principalOf(security.firstUser.name)
+  if (firstUser !== undefined && aclMode === "enforce" && !principalItems(superUsers).includes(firstUser))
+    yield `security.firstUser: can authenticate, but has no permissions: add ${firstUser} to super.users`
+  const lacksAudience = listItems(settings.tokenAudiences).join("") === ""
+  if (settings.saslMechanisms.includes("OAUTHBEARER") && lacksAudience && aclMode !== "enforce")
+    yield "sasl.oauthbearer.expected.audience: is not set, so any token of the issuer without an aud claim has full access: set it, or set acl.mode to enforce"
+  const jwksUrl = URL.parse(settings.jwksUrl)
+  if (jwksUrl?.protocol === "http:" && !isLoopback(jwksUrl.hostname))
+    yield "sasl.oauthbearer.jwks.endpoint.url: an attacker who can alter its responses in transit can authenticate as any user: use https://"
 }
-
-const unusedClientAuth = ({ listeners, settings }: Topology): ReadonlyArray<string> =>
-  settings.sslClientAuth === "none" || listeners.some(({ protocol }) => protocol === "SSL")
-    ? []
-    : ["ssl.client.auth: no client is asked for a certificate: the setting applies only to listeners with protocol SSL"]
 
 /** Returns the number of regions that these buckets are in. */
 export const regionCountOf = ({ buckets }: Pick<Topology, "buckets">, names: ReadonlyArray<string>): number =>

@@ -119,21 +119,14 @@ export class TopologyWatch {
     const nowMs = yield* monotonicMs
     const failed = this.#failed !== undefined && nowMs < this.#failed.retryAtMs ? this.#failed : undefined
     const known = { used, failed, place, hasWorked: hasWorked(), lackedBy: buckets.lackedBy }
-    return yield* Effect.match(read, {
-      onSuccess: (file) => judge(known, file),
-      onFailure: ({ message }) => judge(known, message)
-    })
+    return judge(known, yield* Effect.catch(read, ({ message }) => Effect.succeed(message)))
   })
 
   #noteRefusal(verdict: Verdict): Effect.Effect<void> {
     const why = verdict.kind === "refused" ? verdict.why : undefined
     if (why === this.#refusedWhy) return Effect.void
     this.#refusedWhy = why
-    if (why !== undefined) {
-      return logEvent("topology.rejected", {
-        why
-      })
-    }
+    if (why !== undefined) return logEvent("topology.rejected", { why })
     const isRetry = verdict.kind === "changed" && verdict.file.form === this.#failed?.form
     return logEvent(isRetry ? "topology.retrying" : "topology.valid_again")
   }

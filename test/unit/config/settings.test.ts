@@ -4,12 +4,12 @@
  */
 import { assert, describe, it } from "vitest"
 import { type BucketClass, classOfAll } from "#core/config/bucket-class.ts"
-import { didYouMean, formatProblems, showValue } from "#core/config/problem.ts"
+import { didYouMean, problemText, showValue } from "#core/config/problem.ts"
 import { defaultSettings, parseSettings, settingsTable } from "#core/config/settings.ts"
 
 const problemOf = (written: Record<string, unknown>): string => {
   const result = parseSettings(written)
-  return result.ok ? "none" : formatProblems(result.problems)
+  return result.ok ? "none" : result.problems.map(problemText).join("\n")
 }
 
 describe("settings", () => {
@@ -41,7 +41,7 @@ describe("settings", () => {
   it("take known words in any case, and lists of them as text or as such", () => {
     const assignors = (written: unknown) => {
       const result = parseSettings({ "group.consumer.assignors": written })
-      return result.ok ? result.settings.groupConsumerAssignors : formatProblems(result.problems)
+      return result.ok ? result.settings.groupConsumerAssignors : result.problems.map(problemText).join("\n")
     }
     assert.deepStrictEqual(assignors("Range , uniform"), ["range", "uniform"])
     assert.deepStrictEqual(assignors(["range"]), ["range"])
