@@ -71,15 +71,10 @@ export const withRetries = <A>(call: Effect.Effect<A, MetadataError>): Effect.Ef
   call.pipe(
     Effect.timeoutOrElse({
       duration: limits.metadataTimeoutMs,
-      orElse: () =>
-        Effect.fail(
-          new MetadataError({
-            reason: "TimedOut",
-            outcome: "indefinite",
-            operation: "register",
-            cause: new Error(`no response in ${limits.metadataTimeoutMs} ms`)
-          })
-        )
+      orElse: () => {
+        const cause = new Error(`no response in ${limits.metadataTimeoutMs} ms`)
+        return new MetadataError({ reason: "TimedOut", outcome: "indefinite", operation: "register", cause })
+      }
     }),
     Effect.tapError((error) => logEvent("agent.registration_failed", { why: error.message })),
     Effect.retry({

@@ -17,7 +17,7 @@
  * client-view.ts chooses which of these ids and addresses each client sees. Some producers also see aliases of these ids,
  * which need no rows (core/model/broker-aliases.ts).
  */
-import { createHash } from "node:crypto"
+import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { type AgentRegistration, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -82,7 +82,7 @@ export const lookUpNodeIds = Effect.fnUntraced(function* (
 const TEMPORARY_IDS = 500_000_000
 
 const temporaryIdOf = (rowName: string): number =>
-  TEMPORARY_IDS + (createHash("sha256").update(rowName).digest().readUInt32BE() % TEMPORARY_IDS)
+  TEMPORARY_IDS + (hash("sha256", rowName, "buffer").readUInt32BE() % TEMPORARY_IDS)
 
 const ownAddressOf = ({ region, host, port }: AgentRegistration): AdvertisedAddress => ({
   clientsOf: region,
@@ -95,7 +95,7 @@ const ownAddressOf = ({ region, host, port }: AgentRegistration): AdvertisedAddr
  * The name of an address's row is a hash, because the length of names in the `agents` table is limited and a hostname
  * alone may reach that limit. Plaintext addresses keep the row names that older versions gave them.
  */
-const rowNameOf = (agent: AgentRegistration, { clientsOf, protocol, host, port }: AdvertisedAddress): string =>
-  `address ${createHash("sha256")
-    .update(JSON.stringify([agent.name, clientsOf, host, port, ...(protocol === "PLAINTEXT" ? [] : [protocol])]))
-    .digest("hex")}`
+const rowNameOf = (agent: AgentRegistration, { clientsOf, protocol, host, port }: AdvertisedAddress): string => {
+  const parts = [agent.name, clientsOf, host, port, ...(protocol === "PLAINTEXT" ? [] : [protocol])]
+  return `address ${hash("sha256", JSON.stringify(parts))}`
+}

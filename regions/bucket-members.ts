@@ -20,7 +20,7 @@ import {
 } from "#core/log/features/placement/quorum-members.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { type Topology, type TopologyBucketSet, failureDomainOf } from "./topology/topology.ts"
+import { countFailureDomains, failureDomainOf, type Topology, type TopologyBucketSet } from "./topology/topology.ts"
 
 export { type BucketMember, type BucketMembers, bucketMembersIn }
 
@@ -81,14 +81,11 @@ export const activeBucketSets = (
       }
       // The set is new in the topology file, so the log lists no members for it yet.
       if (counting.length === 0) return [name, set]
-      const declared = new Set(
-        buckets
-          .filter((bucket) => set.buckets.includes(bucket.name))
-          .map((bucket) => failureDomainOf(bucket, set.failureDomain))
-      )
-      const domains = new Set(counting.map(([, member]) => failureDomainOf(member, set.failureDomain)))
+      const inFile = buckets.filter((bucket) => set.buckets.includes(bucket.name))
+      const declared = countFailureDomains(inFile, set.failureDomain)
+      const domains = domainCountOf(counting, set)
       // If the topology file requires more acknowledgements than a majority, keep that surplus for the current members.
-      const writes = Math.min(domains.size, majorityOf(domains.size) + set.writes - majorityOf(declared.size))
+      const writes = Math.min(domains, majorityOf(domains) + set.writes - majorityOf(declared))
       return [name, { ...set, buckets: counting.map(([bucket]) => bucket), writes, leaving, evacuated }]
     })
   )
@@ -105,6 +102,9 @@ const hasLeftWithRegion = ({ name, buckets, moves }: TopologyBucketSet, members:
   (moves?.to ?? []).every((bucket) => members.has(bucket))
 
 const isArchive = ({ moves }: TopologyBucketSet, bucket: string): boolean => moves?.to.includes(bucket) === true
+
+const domainCountOf = (members: ReadonlyArray<[string, BucketMember]>, set: TopologyBucketSet): number =>
+  new Set(members.map(([, member]) => failureDomainOf(member, set.failureDomain))).size
 
 const majorityOf = (domains: number): number => Math.floor(domains / 2) + 1
 
@@ -166,7 +166,7 @@ interface Evacuation {
 
 /** Returns the members after the region's buckets have left the quorum, or the reason why that is refused. */
 export const evacuatedMembers = (before: BucketMembers, evacuation: Evacuation): OrProblem<BucketMembers> => {
-  const { region, topology, nowMs, takesWrites } = evacuation
+  const { region, topology, nowMs } = evacuation
   const members = before.size === 0 ? declaredMembers(topology) : before
   const after = new Map(
     [...members].map(([name, member]) =>
@@ -189,8 +189,7 @@ export const evacuatedMembers = (before: BucketMembers, evacuation: Evacuation):
   }
   for (const set of remainingSets) {
     if (!leaving.some(([, { sets }]) => sets.includes(set.name))) continue
-    const { writes } = activeBucketSets(topology, after).get(set.name)!
-    const refused = shortage(set, { before: members, after, takesWrites, writes })
+    const refused = shortage(set, { before: members, after }, evacuation)
     if (refused !== undefined) return refused
   }
   return after
@@ -199,18 +198,11 @@ export const evacuatedMembers = (before: BucketMembers, evacuation: Evacuation):
 /** Returns the reason why the remaining buckets would not be enough for a set, or undefined if they would. */
 const shortage = (
   set: TopologyBucketSet,
-  members: {
-    readonly before: BucketMembers
-    readonly after: BucketMembers
-    readonly takesWrites: Evacuation["takesWrites"]
-    /** The number of acknowledgements that a segment will need. */
-    readonly writes: number
-  }
+  members: Readonly<Record<"before" | "after", BucketMembers>>,
+  { topology, takesWrites }: Evacuation
 ): string | undefined => {
   const counting = [...members.after].filter(([, { state, sets }]) => state === "counts" && sets.includes(set.name))
-  const domainsOf = (some: typeof counting): number =>
-    new Set(some.map(([, member]) => failureDomainOf(member, set.failureDomain))).size
-  const left = domainsOf(counting)
+  const left = domainCountOf(counting, set)
   const things = left === 1 ? set.failureDomain : `${set.failureDomain}s`
   if (left < set.writes) {
     const gone = [...members.before].filter(([, { state, sets }]) => state !== "counts" && sets.includes(set.name))
@@ -221,9 +213,10 @@ const shortage = (
         : `${others} is already evacuated: restore it, or remove it from the topology first`
     return `segments of bucket set ${set.name} would have copies in ${left} ${things}, and need ${set.writes}: ${fix}`
   }
-  const writing = domainsOf(counting.filter(([name]) => members.takesWrites(name)))
-  if (writing >= members.writes) return undefined
-  const away = counting.filter(([name]) => !members.takesWrites(name)).map(([name]) => name)
+  const working = counting.filter(([name]) => takesWrites(name))
+  const writing = domainCountOf(working, set)
+  if (writing >= activeBucketSets(topology, members.after).get(set.name)!.writes) return undefined
+  const away = counting.filter(([name]) => !takesWrites(name)).map(([name]) => name)
   return `writes would stop, because these remaining buckets do not accept writes now: ${away.join(", ")}. Wait until they do`
 }
 

@@ -66,7 +66,7 @@ export const makeRoutes = (
     const replicas = candidates.replicasOf(topicId, partition, assigned, leader)
     return brokerIds === 1
       ? replicas
-      : withAliasedLeader(replicas, choiceNow().nearOf(candidates), { topicId, partition, brokerIds })
+      : withAliasedLeader(replicas, choiceNow().nearOf(candidates), { topicId, partition }, brokerIds)
   }
 
   return {
@@ -134,11 +134,8 @@ const brokersWithAliases = (
 const withAliasedLeader = (
   replicas: Replicas,
   candidates: ReadonlyArray<Broker>,
-  {
-    topicId,
-    partition,
-    brokerIds
-  }: { readonly topicId: string; readonly partition: number; readonly brokerIds: number }
+  { topicId, partition }: { readonly topicId: string; readonly partition: number },
+  brokerIds: number
 ): Replicas => {
   // Consecutive partitions take turns, which is more even than a hash. The seed separates topics with few partitions.
   const index = (seedOf(topicId) + partition) % idCountOf(replicas.leader, candidates, brokerIds)

@@ -125,17 +125,13 @@ export const clientViewOf = (options: ClientViewOptions): ClientView => {
 const pinnedBrokersOf = (
   options: ClientViewOptions,
   isServing: (agent: AgentRecord) => boolean
-): ReadonlyArray<{ readonly region: string; readonly brokers: ReadonlyArray<Broker> }> =>
-  Array.from(
-    Map.groupBy(
-      options.pinnedAgents?.filter((agent) => brokerOf(options, agent).length > 0) ?? [],
-      ({ region }) => region
-    ),
-    ([region, there]) => ({
-      region,
-      brokers: byNodeId(preferring(there, isServing).flatMap((agent) => brokerOf(options, agent)))
-    })
-  )
+): ReadonlyArray<{ readonly region: string; readonly brokers: ReadonlyArray<Broker> }> => {
+  const reached = options.pinnedAgents?.filter((agent) => brokerOf(options, agent).length > 0) ?? []
+  return [...Map.groupBy(reached, ({ region }) => region)].map(([region, there]) => ({
+    region,
+    brokers: byNodeId(preferring(there, isServing).flatMap((agent) => brokerOf(options, agent)))
+  }))
+}
 
 /**
  * Returns the broker entry under which these clients see the agent, or an empty list if they cannot reach the agent.
@@ -148,12 +144,10 @@ const brokerOf = (
 ): ReadonlyArray<Broker> => {
   const { nodeId: agentId, host, port, zone: rack } = agent
   const address = addressFor(addressesOf(agent), { clientsOf, protocol })
-  if (address !== undefined) return [{ ...brokerAt(address), agentId, rack }]
+  if (address !== undefined) return [{ nodeId: address.nodeId, host: address.host, port: address.port, agentId, rack }]
   const isRowTheirs = agent.region === clientsOf && protocol === "PLAINTEXT" && port !== NO_PLAINTEXT_PORT
   return always || isRowTheirs ? [{ nodeId: agentId, agentId, host, port, rack }] : []
 }
-
-const brokerAt = ({ nodeId, host, port }: ClientAddress) => ({ nodeId, host, port })
 
 /**
  * Selects the few brokers of another region that are listed in the metadata. For given clients, every agent selects the
@@ -190,12 +184,9 @@ const leadersByZone = (
   isOverloaded: (broker: Broker) => boolean
 ): ReadonlyMap<string, ZoneLeaders> =>
   new Map(
-    Array.from(
-      Map.groupBy(brokers, ({ rack }) => rack),
-      ([zone, own]) => {
-        const needsRelief = own.filter(isOverloaded).length * 2 > own.length
-        const relieved = needsRelief ? brokers.filter((broker) => broker.rack === zone || !isOverloaded(broker)) : own
-        return [zone, { own, isOverloaded: needsRelief, relieved }]
-      }
-    )
+    [...Map.groupBy(brokers, ({ rack }) => rack)].map(([zone, own]) => {
+      const needsRelief = own.filter(isOverloaded).length * 2 > own.length
+      const relieved = needsRelief ? brokers.filter((broker) => broker.rack === zone || !isOverloaded(broker)) : own
+      return [zone, { own, isOverloaded: needsRelief, relieved }]
+    })
   )

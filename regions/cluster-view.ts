@@ -10,8 +10,7 @@
  * for `clientsHomeAfterMs`. Some clients retry a failed broker only every ten seconds. If they were sent back sooner,
  * they would stall until their next retry.
  */
-import { Effect, Layer, type Scope } from "effect"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { Effect, Layer } from "effect"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { hasRole } from "#core/model/agent-profile.ts"
 import { withoutAlias } from "#core/model/broker-aliases.ts"
@@ -51,19 +50,12 @@ export const layer = (
   options: ClusterViewOptions
 ): Layer.Layer<ClusterView, never, PeerDirectory | PeerLinks | FollowedLog> => Layer.effect(ClusterView, make(options))
 
-const make = Effect.fnUntraced(function* ({
-  regions,
-  listeners
-}: ClusterViewOptions): Effect.fn.Return<
-  ClusterView["Service"],
-  never,
-  PeerDirectory | PeerLinks | FollowedLog | Scope.Scope
-> {
+const make = Effect.fnUntraced(function* ({ regions, listeners }: ClusterViewOptions) {
   const directory = yield* PeerDirectory
   const { state } = (yield* FollowedLog).tail
   const { self } = directory
-  const asked = yield* followAddresses(directory, yield* PeerLinks)
-  const viewFor = clientViews({ regions, directory, asked, state, outage: yield* DatabaseOutage })
+  const asked = yield* followAddresses
+  const viewFor = yield* makeClientViews(regions, asked)
   const audiences = new Map<string, Viewer>(listeners.map((listener) => [listener.name, listener]))
   const audienceOf = (listener: string): Viewer => audiences.get(listener) ?? listeners[0]!
   const viewOf = (listener: string): ClientView => viewFor(audienceOf(listener))
@@ -109,10 +101,8 @@ const make = Effect.fnUntraced(function* ({
 })
 
 /** Requests the addresses of the other agents now, and those of later agents until the scope closes. */
-const followAddresses = Effect.fnUntraced(function* (
-  directory: PeerDirectory["Service"],
-  links: PeerLinks["Service"]
-): Effect.fn.Return<AskedAgents, never, Scope.Scope> {
+const followAddresses = Effect.gen(function* () {
+  const [directory, links] = [yield* PeerDirectory, yield* PeerLinks]
   const { self, addresses, risingEpoch } = directory
   const policy = yield* LeaderPolicy
   const own = { ...policy.report(), addresses, risingEpoch: risingEpoch.current }
@@ -171,24 +161,14 @@ const followAddresses = Effect.fnUntraced(function* (
  * Returns a function that gives the view for a region and protocol. A view is recomputed only after something has
  * changed.
  */
-const clientViews = ({
-  regions,
-  directory,
-  asked,
-  state,
-  outage
-}: {
-  readonly outage: DatabaseOutage
-  readonly regions: ReadonlyArray<string>
-  readonly directory: PeerDirectory["Service"]
-  readonly asked: AskedAgents
-  readonly state: Pick<LogState, "configsOf" | "topics" | "usedLocalSets">
-}): ((viewer: Viewer) => ClientView) => {
+const makeClientViews = Effect.fnUntraced(function* (regions: ReadonlyArray<string>, asked: AskedAgents) {
+  const [directory, outage] = [yield* PeerDirectory, yield* DatabaseOutage]
+  const { state } = (yield* FollowedLog).tail
   const { self } = directory
   const views = new Map<string, Partial<Record<Audience["protocol"], ClientView>>>()
   const pinnedRegions = followPinnedRegions(state)
   let madeOf: ReadonlyArray<unknown> = []
-  return ({ clientsOf, protocol, pretended }) => {
+  return ({ clientsOf, protocol, pretended }: Viewer): ClientView => {
     const members = directory.members()
     const fenced = directory.fenced()
     const silent = directory.silentRegions()
@@ -240,7 +220,7 @@ const clientViews = ({
     views.set(key, { ...views.get(key), [protocol]: view })
     return view
   }
-}
+})
 
 /** The client addresses of each agent process. This agent requests them until that process has responded. */
 class AskedAgents {

@@ -131,11 +131,6 @@ const EVENTS: Readonly<Record<Sent, EventName>> = {
   nobody: "agent.unfenced_as_last_resort"
 }
 
-const RETURNS = {
-  drained: "region.undrained",
-  other: "agent.unfenced"
-} as const
-
 /** `helpers` finds out where other agents can work. `silentRegions` returns the regions in which its last search found none. */
 const makeHelperSearch = Effect.gen(function* () {
   const { self, members } = yield* PeerDirectory
@@ -163,7 +158,7 @@ const makeHelperSearch = Effect.gen(function* () {
     const found = new Set(asked.map(({ region }) => region).filter((region) => !responding.has(region)))
     // Keep the same `silent` set while its contents are unchanged, because a new object causes the broker lists for
     // clients to be recomputed.
-    if (found.size !== silent.size || [...found].some((region) => !silent.has(region))) silent = found
+    if (found.symmetricDifference(silent).size > 0) silent = found
     return able.size > 0 ? "elsewhere" : "nobody"
   })
   return { helpers, silentRegions: (): ReadonlySet<string> => silent }
@@ -196,16 +191,13 @@ const startWatching = Effect.gen(function* () {
   })
   const check = Effect.gen(function* () {
     const nowMs = yield* monotonicMs
-    state = observed(
-      state,
-      writes.isWriting() && Math.max(silentMs(), writeOverdueMs()) < regionLimits.logSilentMs,
-      nowMs
-    )
+    const isLogResponding = Math.max(silentMs(), writeOverdueMs()) < regionLimits.logSilentMs
+    state = observed(state, writes.isWriting() && isLogResponding, nowMs)
     // A short outage can end while this agent makes its first check of the others, which would then find them working.
     if (outage.isConfirmed()) state = { ...state, aloneAtMs: nowMs }
     const isDrained = drainedRegions(log.state).has(self.region)
     const intent = isDrained ? "leave" : intentOf(state, nowMs)
-    if (intent === "return") yield* send("nobody", RETURNS[sent === "drained" ? sent : "other"])
+    if (intent === "return") yield* send("nobody", sent === "drained" ? "region.undrained" : "agent.unfenced")
     if (intent === "leave") {
       // Check again whether this agent can work, because its last check may be older than the other agents' responses.
       // Otherwise it could be fenced at the very moment when an outage of all agents ends.

@@ -28,54 +28,32 @@ export const layer = (options: {
   readonly membershipTtlMs: number
 }): Layer.Layer<never, never, Agent | Membership | ClusterView | SequencerView> =>
   Layer.effectDiscard(
-    Effect.gen(function* () {
-      const parts: Parts = {
-        agent: yield* Agent,
-        membership: yield* Membership,
-        cluster: yield* ClusterView,
-        sequencer: yield* SequencerView,
-        ...options
-      }
-      yield* Effect.addFinalizer((exit) =>
-        // Leave gracefully only after an interruption. An agent that has lost its name or its log must stop
-        // immediately.
-        Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause) ? leave(parts) : Effect.void
-      )
-    })
+    Effect.addFinalizer((exit) =>
+      // Leave gracefully only after an interruption. An agent that has lost its name or its log must stop immediately.
+      Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause) ? leave(options.membershipTtlMs) : Effect.void
+    )
   )
 
-interface Parts {
-  readonly agent: Agent["Service"]
-  readonly membership: Membership["Service"]
-  readonly cluster: ClusterView["Service"]
-  readonly sequencer: SequencerView["Service"]
-  readonly membershipTtlMs: number
-}
-
-const leave = Effect.fnUntraced(function* (parts: Parts) {
-  const { membership } = parts
+const leave = Effect.fnUntraced(function* (membershipTtlMs: number) {
+  const [agent, membership] = [yield* Agent, yield* Membership]
   const startedAtMs = yield* monotonicMs
-  const redirected = yield* Effect.timeoutOption(redirectClients(parts), regionLimits.leaveMs)
+  const redirected = yield* Effect.timeoutOption(redirectClients(membershipTtlMs), regionLimits.leaveMs)
   membership.refuseClients()
   const tookMs = Math.round((yield* monotonicMs) - startedAtMs)
-  const left = parts.agent.connectionCount()
-  if (redirected._tag === "None")
-    yield* logEvent("agent.clients_disconnected", {
-      connections: left,
-      tookMs
-    })
-  else yield* logEvent("agent.clients_left", { tookMs })
+  if (redirected._tag === "Some") return yield* logEvent("agent.clients_left", { tookMs })
+  yield* logEvent("agent.clients_disconnected", { connections: agent.connectionCount(), tookMs })
 })
 
-const redirectClients = Effect.fnUntraced(function* (parts: Parts) {
-  const { membership, cluster, sequencer, membershipTtlMs } = parts
+const redirectClients = Effect.fnUntraced(function* (membershipTtlMs: number) {
+  const [agent, membership] = [yield* Agent, yield* Membership]
+  const [cluster, sequencer] = [yield* ClusterView, yield* SequencerView]
   const { self } = membership
   const known = new Set(cluster.brokers("").map(({ agentId }) => agentId))
   /** Whether there is no other agent that could take over the clients. */
   const isAlone = Effect.map(membership.others, (others) =>
     others.every(({ region, nodeId }) => region !== self.region && !known.has(nodeId))
   )
-  yield* Effect.timeoutOption(parts.agent.drainShares, regionLimits.leaveSharesMs)
+  yield* Effect.timeoutOption(agent.drainShares, regionLimits.leaveSharesMs)
   // If all agents stop at once, the other agents have left by the end of this pause. So the pause keeps the sequencer
   // role from being handed from one stopping agent to the next.
   if (sequencer.isActing()) yield* Effect.sleep(regionLimits.leaveCheckMs)
@@ -88,20 +66,21 @@ const redirectClients = Effect.fnUntraced(function* (parts: Parts) {
     areAllGone = yield* isAlone
   }
   membership.refuseClients()
-  const finishAlone = Effect.timeoutOption(endConnections(parts, 0), regionLimits.leaveAloneMs)
+  const finishAlone = Effect.timeoutOption(endConnections(0), regionLimits.leaveAloneMs)
   // The other agents may still stop. Without a sequencer, the requests in flight could then never complete.
   const allGone = Effect.repeat(Effect.delay(isAlone, regionLimits.leaveCheckMs), { until: (isGone) => isGone })
   if (areAllGone) yield* finishAlone
-  else yield* Effect.raceFirst(awaitClientsMoved(parts), Effect.andThen(allGone, finishAlone))
+  else yield* Effect.raceFirst(awaitClientsMoved, Effect.andThen(allGone, finishAlone))
 })
 
 /** Most clients move by themselves. Clients that keep sending requests are disconnected between two requests. */
-const awaitClientsMoved = Effect.fnUntraced(function* (parts: Parts) {
-  yield* Effect.timeoutOption(endConnections(parts, regionLimits.leaveQuietMs), regionLimits.leavePatienceMs)
-  yield* endConnections(parts, 0)
+const awaitClientsMoved = Effect.gen(function* () {
+  yield* Effect.timeoutOption(endConnections(regionLimits.leaveQuietMs), regionLimits.leavePatienceMs)
+  yield* endConnections(0)
 })
 
-const endConnections = Effect.fnUntraced(function* ({ agent }: Parts, quietMs: number) {
+const endConnections = Effect.fnUntraced(function* (quietMs: number) {
+  const agent = yield* Agent
   while (agent.connectionCount() > 0) {
     yield* agent.endQuiet(quietMs)
     yield* Effect.sleep(regionLimits.leaveCheckMs)

@@ -29,7 +29,7 @@ import {
   type MetadataError,
   MetadataStore
 } from "#core/ports/metadata-store.ts"
-import { type Fenced, PeerDirectory } from "#core/ports/peer-directory.ts"
+import { type ClientAddress, type Fenced, PeerDirectory } from "#core/ports/peer-directory.ts"
 import { RENEWAL_STEP, WriteTimes } from "#core/produce/write-times.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -97,27 +97,30 @@ export const make = Effect.fnUntraced(function* (
   MetadataError | NameTaken,
   MetadataStore | Entropy | Scope.Scope
 > {
+  const { ttlMs } = options
   const store = yield* MetadataStore
   const entropy = yield* Entropy
   const session = sessionWith(entropy.uuid(), options.profile)
   const registration: AgentRegistration = { ...options.agent, session }
   // The finalizer is added first, so that an interruption right after the registration also deregisters the agent.
   const left = { isDone: false }
-  yield* Effect.addFinalizer(() => (left.isDone ? Effect.void : leave(store, registration, options.ttlMs)))
+  yield* Effect.addFinalizer(() => (left.isDone ? Effect.void : leave(store, registration, ttlMs)))
   const own = yield* registerOwnAddress(store, registration)
   const enteredAtMs = yield* monotonicMs
-  const self: AgentRecord = { ...registration, nodeId: yield* registerAgent(store, registration, options.ttlMs) }
+  const self: AgentRecord = { ...registration, nodeId: yield* registerAgent(store, registration, ttlMs) }
   const others = yield* Effect.forEach(options.addresses ?? [], (address) =>
     registerAddress(store, registration, address)
   )
   const addresses = own === undefined ? others : [own, ...others]
   const state: State = {
     self,
+    store,
+    ttlMs,
     fenced: "no",
     silentRegions: NO_REGIONS,
     stage: "member",
     left,
-    memberUntilMs: enteredAtMs + options.ttlMs,
+    memberUntilMs: enteredAtMs + ttlMs,
     writingSinceMs: undefined,
     agents: [self],
     canServePinned: () => false,
@@ -134,8 +137,8 @@ export const make = Effect.fnUntraced(function* (
   }
   const superseded = yield* Deferred.make<void>()
   // Read the list of agents now. Otherwise a restarted agent would list only itself during its first second.
-  yield* refresh(store, state, options.ttlMs)
-  yield* keepAlive({ ...options, store, state, superseded }).pipe(Effect.forkScoped)
+  yield* refresh(state)
+  yield* keepAlive(state, superseded, options).pipe(Effect.forkScoped)
   const membership = Membership.of({
     self,
     agents: () => state.agents,
@@ -147,10 +150,9 @@ export const make = Effect.fnUntraced(function* (
     servePinnedWhile: (canServePinned) => {
       state.canServePinned = canServePinned
     },
-    ...departureOf(store, state, options.ttlMs)
+    ...departureOf(state)
   })
-  const [risingEpoch, clock] = [yield* startRisingEpoch, yield* Clock.Clock]
-  const directory = directoryOf(store, state, { addresses, risingEpoch, clock, ttlMs: options.ttlMs })
+  const directory = yield* makeDirectory(state, addresses)
   return Context.add(Context.make(Membership, membership), PeerDirectory, directory)
 })
 
@@ -162,6 +164,8 @@ const NO_REGIONS: ReadonlySet<string> = new Set()
 
 interface State {
   readonly self: AgentRecord
+  readonly store: Store
+  readonly ttlMs: number
   fenced: "no" | "agent" | "region"
   silentRegions: ReadonlySet<string>
   /**
@@ -221,21 +225,12 @@ const fencedOf = ({ fenced, stage }: State): Fenced => {
 const withoutMembers = (leased: ReadonlyArray<AgentRecord>, members: ReadonlyArray<AgentRecord>): Array<AgentRecord> =>
   leased.filter(({ nodeId }) => !members.some((agent) => agent.nodeId === nodeId))
 
-const directoryOf = (
-  store: Store,
-  state: State,
-  {
-    ttlMs,
-    clock,
-    ...own
-  }: Pick<PeerDirectory["Service"], "addresses" | "risingEpoch"> & {
-    readonly ttlMs: number
-    readonly clock: Clock.Clock
-  }
-): PeerDirectory["Service"] =>
-  PeerDirectory.of({
+const makeDirectory = Effect.fnUntraced(function* (state: State, addresses: ReadonlyArray<ClientAddress>) {
+  const clock = yield* Clock.Clock
+  return PeerDirectory.of({
     self: state.self,
-    ...own,
+    addresses,
+    risingEpoch: yield* startRisingEpoch,
     pinnedOnly: () => state.pinnedOnly,
     allAgents: () => [...state.agents, ...withoutMembers(state.leased, state.agents)],
     isPinnedOnly: () => isPinnedOnly(state),
@@ -244,44 +239,37 @@ const directoryOf = (
     askedAtMs: () => state.askedAtMs,
     memberUntilMs: () => state.memberUntilMs,
     writeOverdueMs: () => writeOverdueMs(state, monotonicMsOf(clock)),
-    ...meetingsOf(state),
-    readMembers: Effect.asVoid(Effect.timeoutOption(refresh(store, state, ttlMs), regionLimits.meetingMs)),
+    met: (session) => {
+      if (state.metBy.has(session)) return
+      state.metBy.add(session)
+      state.meeting.openUnsafe()
+      noteKnown(state)
+    },
+    meeting: Effect.tap(state.meeting.await, () => Effect.sync(() => state.meeting.closeUnsafe())),
+    knownToAll: Effect.suspend(() => {
+      noteKnown(state)
+      return state.known.await
+    }),
+    readMembers: Effect.asVoid(Effect.timeoutOption(refresh(state), regionLimits.meetingMs)),
     isFenced: () => isAway(state),
     fenced: () => fencedOf(state),
     silentRegions: () => state.silentRegions
   })
+})
 
-const departureOf = (
-  store: Store,
-  state: State,
-  ttlMs: number
-): Pick<Membership["Service"], "others" | "leave" | "refuseClients"> => ({
-  others: Effect.map(Effect.timeoutOption(refresh(store, state, ttlMs), regionLimits.leaveQueryMs), () =>
+const departureOf = (state: State): Pick<Membership["Service"], "others" | "leave" | "refuseClients"> => ({
+  others: Effect.map(Effect.timeoutOption(refresh(state), regionLimits.leaveQueryMs), () =>
     state.members.filter(({ name }) => name !== state.self.name)
   ),
   leave: Effect.suspend(() => {
     const row = isPinnedOnly(state) ? pinnedLeaseOf(state.self) : state.self
     state.stage = "leaving"
     state.left.isDone = true
-    return leave(store, row, regionLimits.leaveQueryMs)
+    return leave(state.store, row, regionLimits.leaveQueryMs)
   }),
   refuseClients: () => {
     state.stage = "left"
   }
-})
-
-const meetingsOf = (state: State): Pick<PeerDirectory["Service"], "met" | "meeting" | "knownToAll"> => ({
-  met: (session) => {
-    if (state.metBy.has(session)) return
-    state.metBy.add(session)
-    state.meeting.openUnsafe()
-    noteKnown(state)
-  },
-  meeting: Effect.tap(state.meeting.await, () => Effect.sync(() => state.meeting.closeUnsafe())),
-  knownToAll: Effect.suspend(() => {
-    noteKnown(state)
-    return state.known.await
-  })
 })
 
 const noteKnown = ({ members, self, metBy, known }: State): void => {
@@ -298,20 +286,18 @@ const leave = (store: Store, agent: AgentRegistration, timeoutMs: number): Effec
     Effect.catch((error) => logEvent("agent.deregistration_failed", { why: error.message }))
   )
 
-const keepAlive = Effect.fnUntraced(function* (membership: {
-  readonly store: Store
-  readonly state: State
-  readonly superseded: Deferred.Deferred<void>
-  readonly ttlMs: number
-  readonly alignsReads?: boolean
-}) {
-  const { store, state, superseded, ttlMs, alignsReads = false } = membership
+const keepAlive = Effect.fnUntraced(function* (
+  state: State,
+  superseded: Deferred.Deferred<void>,
+  { alignsReads = false }: MembershipOptions
+) {
+  const { self, store, ttlMs } = state
   const [clock, intervalMs] = [yield* Clock.Clock, intervalMsOf(ttlMs)]
   const taken = yield* Deferred.make<void>()
   // Allow at most two renewals at a time, so that one can proceed while another hangs. Each renewal may hold a database
   // connection long after its timeout.
   const renewals = yield* Semaphore.make(2)
-  const renewal = renew(store, state, ttlMs).pipe(
+  const renewal = renew(state).pipe(
     Effect.flatMap((response) =>
       response === "superseded" && state.stage === "member" ? Deferred.succeed(taken, undefined) : Effect.void
     ),
@@ -332,16 +318,12 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
     pausesFirst: true
   })
   yield* startBackgroundTask({
-    work: refresh(store, state, ttlMs),
+    work: refresh(state),
     pauseMs: () => intervalMs - (alignsReads ? clock.currentTimeMillisUnsafe() % intervalMs : 0),
     pausesFirst: true
   })
   yield* Deferred.await(taken)
-  yield* logEvent("agent.name_taken_over", {
-    agent: state.self.name,
-    nodeId: state.self.nodeId,
-    session: state.self.session
-  })
+  yield* logEvent("agent.name_taken_over", { agent: self.name, nodeId: self.nodeId, session: self.session })
   yield* Deferred.succeed(superseded, undefined)
 }, Effect.scoped)
 
@@ -357,7 +339,8 @@ const timedWrite = Effect.fnUntraced(function* <A>(state: State, write: Effect.E
 
 const writeOverdueMs = ({ writingSinceMs }: State, nowMs: number): number => nowMs - (writingSinceMs ?? nowMs)
 
-const renew = Effect.fnUntraced(function* (store: Store, state: State, ttlMs: number) {
+const renew = Effect.fnUntraced(function* (state: State) {
+  const { store, ttlMs } = state
   const askedAtMs = yield* monotonicMs
   const response = yield* Effect.result(Effect.timeoutOption(timedWrite(state, store.renew(state.self, ttlMs)), ttlMs))
   if (response._tag === "Failure") return yield* noteFailure(state, "renew", response.failure.message)
@@ -369,43 +352,40 @@ const renew = Effect.fnUntraced(function* (store: Store, state: State, ttlMs: nu
   return response.success.value
 })
 
-const refresh = (store: Store, state: State, ttlMs: number): Effect.Effect<void> =>
-  Effect.flatMap(monotonicMs, (askedAtMs) => refreshAsked(store, state, { ttlMs, askedAtMs }))
-
-const refreshAsked = (
-  store: Store,
-  state: State,
-  { ttlMs, askedAtMs }: { readonly ttlMs: number; readonly askedAtMs: number }
-): Effect.Effect<void> =>
-  store.agents.pipe(
-    Effect.timeoutOption(ttlMs),
-    Effect.flatMap((response) => {
-      if (response._tag === "None") return noteFailure(state, "agents", "no response in time")
-      // Several reads may be in flight, and an older one may finish last.
-      if (askedAtMs < state.askedAtMs) return Effect.void
-      const { members, leased } = splitRows(response.value)
-      awaitMissing(state, members, { ttlMs, askedAtMs })
-      state.askedAtMs = askedAtMs
-      state.listed = members
-      const known = [...members, ...state.awaited.map(({ agent }) => agent)]
-      const others = known.filter((agent) => agent.name !== state.self.name)
-      const agents = [...others, state.self].toSorted((left, right) => left.nodeId - right.nodeId)
-      // An unchanged list keeps its objects, so that values derived from it are not recomputed every second.
-      if (!isEqualList(state.agents, agents)) state.agents = agents
-      const isInOwnGroup = (agent: AgentRecord): boolean => agentGroupOf(agent)?.name === agentGroupOf(state.self)?.name
-      const pinnedOnly = withoutMembers(leased, agents).filter(isInOwnGroup)
-      state.leased = leased
-      if (!isEqualList(state.pinnedOnly, pinnedOnly)) state.pinnedOnly = pinnedOnly
-      const ownGroup = state.agents.filter(isInOwnGroup)
-      if (!isEqualList(state.members, ownGroup)) state.members = ownGroup
-      if (state.metBy.size > regionLimits.metMax) {
-        state.metBy = new Set(agents.flatMap(({ session }) => (state.metBy.has(session) ? [session] : [])))
-      }
-      noteKnown(state)
-      return noteSuccess(state, "agents")
-    }),
-    Effect.catch((error) => noteFailure(state, "agents", error.message))
+const refresh = (state: State): Effect.Effect<void> =>
+  Effect.flatMap(monotonicMs, (askedAtMs) =>
+    state.store.agents.pipe(
+      Effect.timeoutOption(state.ttlMs),
+      Effect.flatMap((rows) =>
+        rows._tag === "None"
+          ? noteFailure(state, "agents", "no response in time")
+          : noteRows(state, rows.value, askedAtMs)
+      ),
+      Effect.catch((error) => noteFailure(state, "agents", error.message))
+    )
   )
+
+const noteRows = (state: State, rows: ReadonlyArray<AgentRecord>, askedAtMs: number): Effect.Effect<void> => {
+  // Several reads may be in flight, and an older one may finish last.
+  if (askedAtMs < state.askedAtMs) return Effect.void
+  const { members, leased } = splitRows(rows)
+  awaitMissing(state, members, askedAtMs)
+  state.askedAtMs = askedAtMs
+  state.listed = members
+  state.leased = leased
+  const known = [...members, ...state.awaited.map(({ agent }) => agent)]
+  const others = known.filter((agent) => agent.name !== state.self.name)
+  const agents = [...others, state.self].toSorted((left, right) => left.nodeId - right.nodeId)
+  const isInOwnGroup = (agent: AgentRecord): boolean => agentGroupOf(agent)?.name === agentGroupOf(state.self)?.name
+  state.agents = updatedList(state.agents, agents)
+  state.pinnedOnly = updatedList(state.pinnedOnly, withoutMembers(leased, agents).filter(isInOwnGroup))
+  state.members = updatedList(state.members, state.agents.filter(isInOwnGroup))
+  if (state.metBy.size > regionLimits.metMax) {
+    state.metBy = new Set(agents.flatMap(({ session }) => (state.metBy.has(session) ? [session] : [])))
+  }
+  noteKnown(state)
+  return noteSuccess(state, "agents")
+}
 
 /**
  * The first list of agents after a database outage is almost empty, because the other agents renew a moment later.
@@ -414,11 +394,8 @@ const refreshAsked = (
  * A database may also serve reads while it commits nothing, for example while its disk is full. All memberships
  * then expire. The wait does not end while this agent's renewals are overdue and no other agent has renewed either.
  */
-const awaitMissing = (
-  state: State,
-  listed: ReadonlyArray<AgentRecord>,
-  { ttlMs, askedAtMs }: { readonly ttlMs: number; readonly askedAtMs: number }
-): void => {
+const awaitMissing = (state: State, listed: ReadonlyArray<AgentRecord>, askedAtMs: number): void => {
+  const { ttlMs } = state
   // The other agents may have last renewed one interval before the previous list was read, so their memberships can
   // expire that much sooner than one TTL after that read.
   const isAfterOutage = askedAtMs - state.askedAtMs > ttlMs - intervalMsOf(ttlMs)
@@ -444,18 +421,11 @@ const noteSuccess = ({ failing, agents }: State, call: "renew" | "agents"): Effe
   return logEvent("agent.list_available", { agents: agents.length })
 }
 
-const isEqualList = (left: ReadonlyArray<AgentRecord>, right: ReadonlyArray<AgentRecord>): boolean =>
-  left.length === right.length &&
-  left.every((agent, index) => {
-    const other = right[index]!
-    return (
-      agent.nodeId === other.nodeId &&
-      agent.session === other.session &&
-      agent.region === other.region &&
-      agent.zone === other.zone &&
-      agent.host === other.host &&
-      agent.port === other.port &&
-      agent.peerHost === other.peerHost &&
-      agent.peerPort === other.peerPort
-    )
-  })
+const COMPARED_FIELDS = ["nodeId", "session", "region", "zone", "host", "port", "peerHost", "peerPort"] as const
+
+/** An unchanged list keeps its objects, so that values derived from it are not recomputed every second. */
+const updatedList = (old: ReadonlyArray<AgentRecord>, read: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> => {
+  const isSame = (agent: AgentRecord, index: number) =>
+    COMPARED_FIELDS.every((field) => agent[field] === read[index]![field])
+  return old.length === read.length && old.every(isSame) ? old : read
+}

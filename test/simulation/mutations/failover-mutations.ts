@@ -9,8 +9,8 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "regions/leaving.ts",
-        find: "  yield* endConnections(parts, 0)\n",
-        replace: "  yield* endConnections(parts, regionLimits.leaveQuietMs)\n"
+        find: "  yield* endConnections(0)\n",
+        replace: "  yield* endConnections(regionLimits.leaveQuietMs)\n"
       },
       // No connection is idle for this long before the agent's deadline.
       amplifier({ file: "regions/limits.ts", find: "leaveQuietMs: 500", replace: "leaveQuietMs: 10_000" }),
