@@ -96,12 +96,7 @@ export class CredentialLookup {
     const salt = hasTextSalt ? textSaltOf(derive("salt", 17)) : derive("salt", model.salt.length)
     // A stored key is a hash, and it is infeasible to find an input that hashes to zeros.
     const key = Buffer.alloc(SCRAM[mechanism].keyBytes)
-    return {
-      mechanism,
-      salt,
-      iterations: model?.iterations ?? saslLimits.iterationsMin,
-      storedKey: key,
-      serverKey: key
-    }
+    const iterations = model?.iterations ?? saslLimits.iterationsMin
+    return { mechanism, salt, iterations, storedKey: key, serverKey: key }
   }
 }

@@ -13,7 +13,7 @@ import { AclIndex, type Client } from "#core/security/rules/acl-index.ts"
 import { type AclPolicy, allowedOperations, hasSubstitute, permits } from "#core/security/rules/acl-policy.ts"
 import { type Operation, type Resource, topicResource } from "#core/security/rules/acl.ts"
 import { hasOperation, type OperationSet, SUPPORTED_OPERATIONS } from "#core/security/rules/operation-set.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { observeAll } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { hostOfPeer } from "#core/model/host.ts"
@@ -54,6 +54,7 @@ export class Authorizer {
 }
 
 const AUDIT_EVENTS = { shadow: "acl.would_be_denied", enforce: "acl.denied" } as const
+const AUDITED_TYPES = ["Topic", "Group", "Cluster", "TransactionalId"] as const
 
 /** Creates the authorizer, which follows the log until the scope closes. */
 export const makeAuthorizer = Effect.fnUntraced(function* (
@@ -62,17 +63,14 @@ export const makeAuthorizer = Effect.fnUntraced(function* (
 ) {
   const { aclMode: mode, allowsWithoutAcl } = settings
   const { rows } = log.state.security.acls
-  const metrics = yield* Metrics
-  yield* metrics.observe("meridian_acls", () => [{ value: rows.size }])
+  yield* observeAll({ meridian_acls: () => rows.size })
   if (mode === "off") {
     if (rows.size > 0) yield* logEvent("acl.not_enforced", { fix: "set acl.mode" })
     return undefined
   }
   const superUsers = new Set(principalItems(settings.superUsers))
   if (mode === "enforce" && rows.size === 0 && superUsers.size === 0 && !allowsWithoutAcl) {
-    yield* logEvent("acl.everyone_denied", {
-      fix: "name an administrator in super.users"
-    })
+    yield* logEvent("acl.everyone_denied", { fix: "name an administrator in super.users" })
   }
   const index = new AclIndex()
   yield* Effect.acquireRelease(
@@ -86,13 +84,14 @@ export const makeAuthorizer = Effect.fnUntraced(function* (
     monotonicMs: () => monotonicMsOf(clock),
     log: (event) => void fork(logEvent(AUDIT_EVENTS[mode], event))
   })
-  yield* metrics.observe("meridian_acl_denials", () =>
-    (["Topic", "Group", "Cluster", "TransactionalId"] as const).map((resource) => ({
-      value: audit.countByType.get(resource) ?? 0,
-      attributes: { mode, resource }
-    }))
-  )
-  yield* metrics.observe("meridian_acl_audit_events_dropped", () => [{ value: audit.droppedEventCount }])
+  yield* observeAll({
+    meridian_acl_denials: () =>
+      AUDITED_TYPES.map((resource) => ({
+        value: audit.countByType.get(resource) ?? 0,
+        attributes: { mode, resource }
+      })),
+    meridian_acl_audit_events_dropped: () => audit.droppedEventCount
+  })
   return new Authorizer(mode, { index, superUsers, allowsWithoutAcl }, audit)
 })
 

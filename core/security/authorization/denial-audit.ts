@@ -53,12 +53,8 @@ export class DenialAudit {
     this.sinceMs = options.wallMs()
   }
 
-  record(unshortened: Denial): void {
-    const denial = {
-      ...unshortened,
-      resourceName: shorten(unshortened.resourceName),
-      clientId: shorten(unshortened.clientId)
-    }
+  record(whole: Denial): void {
+    const denial = { ...whole, resourceName: shorten(whole.resourceName), clientId: shorten(whole.clientId) }
     const { principal, host, operation, resourceType, resourceName } = denial
     this.countByType.set(resourceType, (this.countByType.get(resourceType) ?? 0) + 1)
     const own = this.#byPrincipal.get(principal) ?? new Map<string, Entry>()

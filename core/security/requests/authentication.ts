@@ -17,7 +17,7 @@ import { type SaslOptions, SaslSession } from "#core/server/sasl-session.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { type ServerTls } from "#core/ports/network.ts"
 import { principalOf } from "#core/security/rules/principal.ts"
-import { parseMappingRules } from "#core/security/rules/principal-mapping.ts"
+import { parseMappingRules, type PrincipalMapping } from "#core/security/rules/principal-mapping.ts"
 
 interface LoginOptions {
   readonly listeners: ReadonlyArray<{ readonly protocol: SecurityProtocol }>
@@ -67,10 +67,8 @@ export const serverTlsOf = (
 }
 
 /** See `ConnectionPolicy.principalOfSubject`. */
-export const subjectPrincipals = ({
-  sslPrincipalMappingRules
-}: Settings): ((subject: string) => string | undefined) => {
-  const mapping = parseMappingRules(sslPrincipalMappingRules)
+export const subjectPrincipals = (settings: Settings): PrincipalMapping => {
+  const mapping = parseMappingRules(settings.sslPrincipalMappingRules)
   assert(typeof mapping !== "string", "the settings were checked")
   return (subject) => {
     const user = mapping(subject)

@@ -94,10 +94,7 @@ export const storeUsers = Effect.fnUntraced(function* (
 })
 
 const currentRows = (log: SecurityLog) =>
-  Effect.mapBoth(log.barrier, {
-    onFailure: unavailable,
-    onSuccess: () => log.state.security.credentials.rows
-  })
+  Effect.mapBoth(log.barrier, { onFailure: unavailable, onSuccess: () => log.state.security.credentials.rows })
 
 /** Returns one row for each SCRAM mechanism, including deletions, so that no old password remains valid. */
 const rowsOf = ({ user, credentials }: StoredUser) =>

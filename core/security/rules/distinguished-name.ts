@@ -6,16 +6,17 @@
  * encoded in DER (X.690) with tags of one byte.
  */
 
-const TAG = {
-  utf8String: 0x0c,
-  printableString: 0x13,
-  t61String: 0x14,
-  ia5String: 0x16,
-  generalString: 0x1b,
-  bmpString: 0x1e,
-  /** The first context-specific tag of a field that holds elements. */
-  explicit: 0xa0
-} as const
+/** The first context-specific tag of a field that holds elements. */
+const EXPLICIT_TAG = 0xa0
+const BMP_STRING_TAG = 0x1e
+/** The encodings of the other string types, by tag. */
+const ENCODINGS: Readonly<Partial<Record<number, BufferEncoding>>> = {
+  0x0c: "utf8", // UTF8String
+  0x13: "latin1", // PrintableString
+  0x14: "latin1", // T61String
+  0x16: "latin1", // IA5String
+  0x1b: "latin1" // GeneralString
+}
 
 /** A parsed element. Its buffers are views of the input. */
 interface DerElement {
@@ -82,7 +83,7 @@ const SUBJECT_INDEX = 4
 /** Returns the DER encoding of the subject. Throws if the input is not a DER certificate. */
 export const subjectOf = (certificate: Buffer): Buffer => {
   const [signed] = parseElements(parseElements(certificate)[0]!.content)
-  return parseElements(signed!.content).filter(({ tag }) => tag !== TAG.explicit)[SUBJECT_INDEX]!.whole
+  return parseElements(signed!.content).filter(({ tag }) => tag !== EXPLICIT_TAG)[SUBJECT_INDEX]!.whole
 }
 
 export const distinguishedName = (name: Buffer): string =>
@@ -104,19 +105,8 @@ const attributeText = ({ content }: DerElement): string => {
  * different users the same name.
  */
 const stringOf = ({ tag, content }: DerElement): string | undefined => {
-  switch (tag) {
-    case TAG.utf8String:
-      return content.toString("utf8")
-    case TAG.printableString:
-    case TAG.t61String:
-    case TAG.ia5String:
-    case TAG.generalString:
-      return content.toString("latin1")
-    case TAG.bmpString:
-      return Buffer.from(content).swap16().toString("utf16le")
-    default:
-      return undefined
-  }
+  if (tag === BMP_STRING_TAG) return Buffer.from(content).swap16().toString("utf16le")
+  return ENCODINGS[tag] && content.toString(ENCODINGS[tag])
 }
 
 const escaped = (text: string): string =>

@@ -33,11 +33,8 @@ export const parseMappingRules = (text: string): OrProblem<PrincipalMapping> => 
   return (subject) => rules.map((rule) => rule(subject)).find((name) => name !== undefined)
 }
 
-const buildRule = ({
-  pattern,
-  replacement = "",
-  letters
-}: Record<string, string | undefined>): OrProblem<PrincipalMapping> => {
+const buildRule = (groups: Partial<Record<string, string>>): OrProblem<PrincipalMapping> => {
+  const { pattern, replacement = "", letters } = groups
   if (pattern === undefined) return (subject) => subject
   let compiled: RE2JS
   try {
@@ -52,7 +49,7 @@ const buildRule = ({
   if (unknown !== undefined) return `has no group for ${unknown[0]}: name one with (?<name>…)`
   return (subject) => {
     if (!compiled.matches(subject)) return undefined
-    const name = replaceAll(compiled, { subject, replacement })
+    const name = replaceAll(compiled, subject, replacement)
     return letters === "L" ? name.toLowerCase() : letters === "U" ? name.toUpperCase() : name
   }
 }
@@ -64,10 +61,7 @@ const PLACEHOLDER = /\\(.)|\$\{(\w+)\}|\$(\d+)/g
  * Applies a rule's replacement. As in Java, a group reference uses as many digits as still form a valid group number.
  * As in Kafka, a reference to a group that does not exist is literal text.
  */
-const replaceAll = (
-  pattern: RE2JS,
-  { subject, replacement }: { readonly subject: string; readonly replacement: string }
-): string => {
+const replaceAll = (pattern: RE2JS, subject: string, replacement: string): string => {
   const matcher = pattern.matcher(subject)
   const fill = (written: string, character?: string, name?: string, digits = ""): string => {
     if (character !== undefined) return character

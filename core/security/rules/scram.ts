@@ -9,7 +9,7 @@
  *
  * Kafka uses the UTF-8 bytes of names and passwords, without SASLprep.
  */
-import { createHash, createHmac, pbkdf2Sync, timingSafeEqual } from "node:crypto"
+import { createHmac, hash, pbkdf2Sync, timingSafeEqual } from "node:crypto"
 
 /** `id` is the mechanism's number in Kafka's APIs and metadata log (KIP-554). */
 export const SCRAM = {
@@ -83,7 +83,6 @@ const clientKeyOf = (mechanism: ScramMechanism, saltedPassword: Buffer): Buffer 
 const hmac = (mechanism: ScramMechanism, key: Buffer, text: string): Buffer =>
   createHmac(SCRAM[mechanism].hash, key).update(text).digest()
 
-const digest = (mechanism: ScramMechanism, bytes: Buffer): Buffer =>
-  createHash(SCRAM[mechanism].hash).update(bytes).digest()
+const digest = (mechanism: ScramMechanism, bytes: Buffer): Buffer => hash(SCRAM[mechanism].hash, bytes, "buffer")
 
 const xor = (left: Buffer, right: Buffer): Buffer => Buffer.from(left.map((byte, index) => byte ^ right[index]!))
