@@ -47,37 +47,9 @@ const USAGE = `usage: node bin/run.mjs COMMAND [ARGUMENTS]
 export const main = (args) => exitCodeOf(dispatch(args))
 
 const dispatch = async ([command, ...rest]) => {
-  switch (command) {
-    case "meridian":
-      return await meridian(rest)
-    case "bundle":
-      return await bundle()
-    case "prepare":
-      return await prepare()
-    case "test":
-      return await test(rest)
-    case "test:system":
-      return await script("test/system/run.ts", rest, COMPILE_CACHE)
-    case "test:release":
-      return await script("test/release/run.ts", rest, COMPILE_CACHE)
-    case "test:compat":
-      return await script("test/compat/run.ts", rest)
-    case "test:replay":
-      return await script("test/compat/differential/run.ts", rest)
-    case "bench":
-      return await script("test/bench/run.ts", rest)
-    case "screenshot":
-      return await script("test/screenshot/run.ts", rest)
-    case "check":
-      return await check()
-    case "format":
-      return await tools([["oxfmt", ["."]]])
-    case "simulate":
-      return await script("test/simulation/run.ts", rest, COMPILE_CACHE)
-    default:
-      process.stderr.write(USAGE)
-      return command === "--help" || command === "help" ? 0 : 2
-  }
+  if (Object.hasOwn(COMMANDS, command)) return await COMMANDS[command](rest)
+  process.stderr.write(USAGE)
+  return command === "--help" || command === "help" ? 0 : 2
 }
 
 const meridian = async (args) => {
@@ -171,6 +143,22 @@ const tools = async (commands) => {
   }
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`)
   return failed.length === 0 ? 0 : 1
+}
+
+const COMMANDS = {
+  meridian,
+  bundle,
+  prepare,
+  test,
+  "test:system": (args) => script("test/system/run.ts", args, COMPILE_CACHE),
+  "test:release": (args) => script("test/release/run.ts", args, COMPILE_CACHE),
+  "test:compat": (args) => script("test/compat/run.ts", args),
+  "test:replay": (args) => script("test/compat/differential/run.ts", args),
+  check,
+  format: () => tools([["oxfmt", ["."]]]),
+  bench: (args) => script("test/bench/run.ts", args),
+  screenshot: (args) => script("test/screenshot/run.ts", args),
+  simulate: (args) => script("test/simulation/run.ts", args, COMPILE_CACHE)
 }
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {

@@ -32,8 +32,6 @@ export interface AgentFlags extends HostFlags {
   readonly portOffset: number
   /** The port for the clients of each other region. */
   readonly guestPorts: ReadonlyMap<string, number>
-  readonly httpHost: string | undefined
-  readonly httpPort: number
   readonly logFormat: LogFormat
   /** True if a supervisor process listens on the IPC channel. */
   readonly supervised: boolean
@@ -63,13 +61,12 @@ export const planAgent = (flags: AgentFlags, file: TopologyFile): OrProblem<Agen
   }
   const regions = new Set(agentRegions(topology.regions))
   const guestPorts = new Map([...flags.guestPorts].filter(([region]) => regions.has(region)))
-  const advertised = advertisedHost(flags)
   const [own, ...others] = listenersOf(topology.listeners, {
     ...flags,
     ...place,
     guestPorts,
     guestRegions: automaticGuestRegions(topology),
-    advertisedHost: advertised
+    advertisedHost: advertisedHost(flags)
   })
   // An agent in a region with `agents: false` opens no guest listeners, so that no client is ever sent to it.
   const isOpened = ({ clientsOf }: ClientListener): boolean => regions.has(place.region) || clientsOf === place.region
@@ -79,13 +76,6 @@ export const planAgent = (flags: AgentFlags, file: TopologyFile): OrProblem<Agen
     protectionProblem(topology) ??
     automaticGuestProblem(listeners)
   if (problem !== undefined) return problem
-  return {
-    ...flags,
-    ...place,
-    guestPorts,
-    file,
-    topology,
-    listeners,
-    unknownGuests: [...flags.guestPorts.keys()].filter((region) => !regions.has(region))
-  }
+  const unknownGuests = [...flags.guestPorts.keys()].filter((region) => !regions.has(region))
+  return { ...flags, ...place, guestPorts, file, topology, listeners, unknownGuests }
 }

@@ -42,28 +42,22 @@ import { type AgentParts, andThen, custodyOf, membershipOptionsOf, SHARD, viewOp
 
 export type ReaderParts = Omit<AgentParts, "process" | "changes">
 
-export interface ArchiveReader {
-  /** The reader runs from a call with `true` to a call with `false`, which returns when its ports are closed. */
-  readonly setNeeded: (isNeeded: boolean) => Effect.Effect<void>
-  /** Returns what the reader is doing, for `/ready`, or undefined if it is not running. */
-  readonly describe: () => string | undefined
-}
-
 export const makeArchiveReader = Effect.fnUntraced(function* (parts: ReaderParts) {
   const fiber = yield* FiberHandle.make<never, never>()
-  const state: { text: string | undefined } = { text: undefined }
-  const reading = Effect.scoped(read(parts, (text) => (state.text = text))).pipe(
-    Effect.ensuring(Effect.sync(() => (state.text = undefined)))
+  let activity: string | undefined
+  const reading = Effect.scoped(read(parts, (text) => (activity = text))).pipe(
+    Effect.ensuring(Effect.sync(() => (activity = undefined)))
   )
   const start = FiberHandle.run(fiber, reading, { onlyIfMissing: true })
   const context = yield* Effect.context<Exclude<Effect.Services<typeof start>, Scope.Scope>>()
   const isWanted = parts.roles.includes("serve")
-  const reader: ArchiveReader = {
-    setNeeded: (isNeeded) =>
+  return {
+    /** The reader runs from a call with `true` to a call with `false`, which returns when its ports are closed. */
+    setNeeded: (isNeeded: boolean): Effect.Effect<void> =>
       isNeeded && isWanted ? Effect.asVoid(Effect.provideContext(start, context)) : FiberHandle.clear(fiber),
-    describe: () => state.text
+    /** Returns what the reader is doing, for `/ready`, or undefined if it is not running. */
+    describe: () => activity
   }
-  return reader
 })
 
 const WAITING = `the agent will serve reads from the archive once no agent has written to it for ${archiveLimits.stillMs / 1_000} s`

@@ -70,7 +70,6 @@ import * as Rewriter from "#replication/rewrite/rewriter.ts"
 import * as Scrub from "#replication/copies/scrub/background-scrub.ts"
 import { scrubLimits } from "#replication/copies/limits.ts"
 import * as AgentStatus from "#reports/status/agent-status.ts"
-import { MoveStatus } from "#replication/copies/tiering/tiering.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
 import { IndexPageCacheBytes } from "#core/fetch/index-pages.ts"
 import * as AgentGroupJoin from "#regions/agent-group-join.ts"
@@ -78,7 +77,6 @@ import * as Tiering from "#replication/copies/tiering/tiering.ts"
 import { makeControlPlaneGate } from "./control-plane.ts"
 import { followPrimary } from "#core/log/sequencer/region-preference.ts"
 import { type WrittenSegments } from "#core/fetch/cache/written-segments.ts"
-import { type RepairStatus } from "#replication/copies/repair/repairer.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 
 export const SHARD = 0
@@ -114,7 +112,7 @@ export interface AgentParts extends AgentStatus.StatusParts {
   /** A test that counts or fails bucket requests replaces the layers that would add such requests, or avoid them. */
   readonly overrides?: {
     readonly writeCache?: Layer.Layer<WrittenSegments>
-    readonly repair?: Layer.Layer<RepairStatus>
+    readonly repair?: Layer.Layer<Repair.RepairStatus>
   }
 }
 
@@ -143,6 +141,7 @@ export const dataPlaneLayer = (given: AgentParts & { readonly hasBackgroundWork:
 const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
   const { topology, settings, stores, copies, listeners, overrides } = parts
   const { buckets, bucketSets } = stores
+  const { logPollIntervalMs: pollIntervalMs, clockWarmupEnabled: hasClockWarmup } = settings
   const measurements = Layer.merge(
     Layer.sync(LimitUsage, () => new LimitUsages()),
     Layer.sync(WriteTimes, () => new RecentWriteTimes())
@@ -155,7 +154,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
   )
   return Layer.provideMerge(Quorum.layer({ ...stores, settings }), measurements).pipe(
     andThen(LeaderPolicy.layer(parts)),
-    andThen(followedLog(parts)),
+    andThen(FollowedLog.layer({ shard: SHARD, pollIntervalMs, hasClockWarmup })),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
     andThen(
       Layer.provide(
@@ -240,13 +239,6 @@ const regionBlocks = ({ topology, settings, stores: { region, bucketSets } }: Pa
     hasBucketOf: (bucketSet) => own.some(({ name }) => bucketSets.get(bucketSet)?.buckets.includes(name))
   })
 }
-
-const followedLog = ({ settings }: Parts) =>
-  FollowedLog.layer({
-    shard: SHARD,
-    pollIntervalMs: settings.logPollIntervalMs,
-    hasClockWarmup: settings.clockWarmupEnabled
-  })
 
 /**
  * Runs before the agent joins the cluster. This layer determines which buckets belong to the cluster, and checks that
@@ -337,14 +329,7 @@ const hasLatches = ({ durability }: Pick<Parts, "durability">): boolean => durab
 const commitsSerially = ({ metadata, emulation }: Parts["topology"]): boolean =>
   metadata.kind === "sqlite" && emulation === undefined
 
-const backgroundWork = ({
-  topology,
-  settings,
-  stores,
-  copies,
-  checkPlacement,
-  scrubCheckMs = scrubLimits.scrubScanMs
-}: Parts) =>
+const backgroundWork = ({ topology, settings, stores, copies, checkPlacement, scrubCheckMs }: Parts) =>
   Layer.mergeAll(
     Scrub.layer({
       ...copies,
@@ -353,7 +338,7 @@ const backgroundWork = ({
       verifyIntervalMs: settings.scrubVerifyIntervalMs,
       deletesOrphans: settings.scrubDeletesOrphans,
       isGcEnabled: settings.freeEnabled,
-      lookMs: scrubCheckMs
+      lookMs: scrubCheckMs ?? scrubLimits.scrubScanMs
     }),
     GarbageCollector.layer({
       ...copies,
@@ -381,7 +366,7 @@ const kafkaListeners = ({ relay, gate, ...parts }: Parts) =>
 const attachTopologyChanges = ({ topology, stores, changes }: Parts) =>
   Layer.effectDiscard(
     Effect.gen(function* () {
-      yield* changes.knownBuckets.attach(topology, (yield* MoveStatus).completeBuckets, stores.bucketSets)
+      yield* changes.knownBuckets.attach(topology, (yield* Tiering.MoveStatus).completeBuckets, stores.bucketSets)
       yield* changes.peerRollout.attach(topology.security.peers)
       yield* changes.restartTurns.attach((yield* AgentStatus.AgentStatus).notReady)
     })

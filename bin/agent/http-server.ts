@@ -72,13 +72,13 @@ interface ServerContext extends HttpOptions {
 }
 
 /** Listens until the scope closes, and returns the port. */
-export const listen = (options: HttpOptions): Effect.Effect<number, ListenError, Scope.Scope> =>
-  Effect.gen(function* () {
-    const run = yield* FiberSet.makeRuntime<never, void, never>()
-    const context: ServerContext = { ...options, run: (effect) => void run(effect) }
-    const server = yield* Effect.acquireRelease(open(context), close)
-    return (server.address() as AddressInfo).port
-  })
+export const listen = Effect.fnUntraced(function* (
+  options: HttpOptions
+): Effect.fn.Return<number, ListenError, Scope.Scope> {
+  const run = yield* FiberSet.makeRuntime<never, void, never>()
+  const server = yield* Effect.acquireRelease(open({ ...options, run }), close)
+  return (server.address() as AddressInfo).port
+})
 
 const open = (options: ServerContext): Effect.Effect<Server, ListenError> =>
   Effect.callback((resume) => {
@@ -254,12 +254,8 @@ const CHALLENGES = ['Basic realm="Meridian"', 'Bearer realm="Meridian"']
 const hasToken = (authorization: string | undefined, tokens: ReadonlyArray<string>): boolean => {
   const [, scheme, value] = /^(bearer|basic) +(\S+)$/i.exec(authorization ?? "") ?? []
   if (scheme === undefined || value === undefined) return false
-  const given =
-    scheme.toLowerCase() === "bearer"
-      ? value
-      : Buffer.from(value, "base64")
-          .toString()
-          .replace(/^[^:]*:/, "")
+  const isBearer = scheme.toLowerCase() === "bearer"
+  const given = isBearer ? value : String(Buffer.from(value, "base64")).replace(/^[^:]*:/, "")
   // Hashes are compared instead of the tokens themselves. All hashes have the same length, so the timing does not
   // reveal the token's length.
   return tokens.some((token) => timingSafeEqual(hash("sha256", given, "buffer"), hash("sha256", token, "buffer")))

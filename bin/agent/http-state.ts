@@ -8,10 +8,17 @@ import { type ReadStatus } from "./http-server.ts"
 
 const STARTING = "the agent is starting"
 
+/** The callbacks of `HttpOptions` that change with the agent's phase. */
+interface Phase {
+  readonly notReady: () => ReadonlyArray<string>
+  readonly degraded: () => ReadonlyArray<string>
+  readonly status: ReadStatus
+}
+
+const NO_AGENT: Phase = { notReady: () => [STARTING], degraded: () => [], status: () => Effect.undefined }
+
 export class HttpState {
-  #notReady: () => ReadonlyArray<string> = () => [STARTING]
-  #degraded: () => ReadonlyArray<string> = () => []
-  #status: ReadStatus = () => Effect.undefined
+  #phase = NO_AGENT
   #serveMetrics: RequestListener = (_request, response) => void response.writeHead(503).end()
   #isRestarting = false
   #hasStarted = false
@@ -32,20 +39,18 @@ export class HttpState {
   }
 
   /** The reasons of `notReady`, without the prefix that explains a restart. */
-  readonly reasons = (): ReadonlyArray<string> => this.#notReady()
+  readonly reasons = (): ReadonlyArray<string> => this.#phase.notReady()
 
   readonly hasStarted = (): boolean => this.#hasStarted
-  readonly degraded = (): ReadonlyArray<string> => this.#degraded()
-  readonly status: ReadStatus = (topic) => this.#status(topic)
+  readonly degraded = (): ReadonlyArray<string> => this.#phase.degraded()
+  readonly status: ReadStatus = (topic) => this.#phase.status(topic)
   readonly serveMetrics: RequestListener = (request, response) => this.#serveMetrics(request, response)
 
   /** Resets the state when the agent starts or restarts. */
   begin(serveMetrics: RequestListener): void {
     this.#serveMetrics = serveMetrics
     // Drop all references to the previous agent, so that its memory can be reclaimed.
-    this.#status = () => Effect.undefined
-    this.#degraded = () => []
-    this.starting()
+    this.#phase = NO_AGENT
   }
 
   starting(detail?: () => string | undefined): void {
@@ -54,17 +59,11 @@ export class HttpState {
 
   /** Reports that the agent cannot serve clients for this reason. `detail` may add what it does meanwhile. */
   waiting(reason: string, detail?: () => string | undefined): void {
-    this.#notReady = () => [reason, detail?.()].filter((text) => text !== undefined)
+    this.#phase = { ...this.#phase, notReady: () => [reason, detail?.()].filter((text) => text !== undefined) }
   }
 
-  running(parts: {
-    readonly notReady: () => ReadonlyArray<string>
-    readonly degraded: () => ReadonlyArray<string>
-    readonly status: ReadStatus
-  }): void {
-    this.#status = parts.status
-    this.#notReady = parts.notReady
-    this.#degraded = parts.degraded
+  running(phase: Phase): void {
+    this.#phase = phase
   }
 
   /**

@@ -3,10 +3,8 @@ import { Clock, Effect, Exit } from "effect"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { decorated, type Operation } from "#backends/metadata/store-calls.ts"
 
-type Store = MetadataStore["Service"]
-
 export interface InstrumentedMetadata {
-  readonly store: Store
+  readonly store: MetadataStore["Service"]
   /** The counts, with keys of the form `operation outcome`. */
   readonly calls: ReadonlyMap<string, number>
   /** The duration of the latest query for the end of the log. The agent makes that query every second. */
@@ -14,7 +12,7 @@ export interface InstrumentedMetadata {
 }
 
 export const instrument = (
-  inner: Store,
+  inner: MetadataStore["Service"],
   onEnded: (operation: string, exit: Exit.Exit<unknown, unknown>) => Effect.Effect<void>
 ): InstrumentedMetadata => {
   const calls = new Map<string, number>()

@@ -9,18 +9,11 @@ import { type Topology, classWritten } from "#regions/topology/topology.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { programLimits } from "../limits.ts"
 import { stopRequest } from "../process/process-end.ts"
-import { sourceName, type TopologySource } from "../process/topology-source.ts"
-
-interface AgentLife {
-  readonly version: string
-  readonly config: TopologySource
-  readonly zone: string
-  readonly roles: ReadonlyArray<string>
-  readonly topology: Topology
-}
+import { sourceName } from "../process/topology-source.ts"
+import { type AgentPlan } from "./agent-plan.ts"
 
 /** Logs the start now, and an orderly stop when the scope closes. The caller reports failures. */
-export const logLifecycle = Effect.fnUntraced(function* ({ version, config, zone, roles, topology }: AgentLife) {
+export const logLifecycle = Effect.fnUntraced(function* ({ version, config, zone, roles, topology }: AgentPlan) {
   const startedAtMs = yield* monotonicMs
   yield* logEvent("agent.starting", {
     version,

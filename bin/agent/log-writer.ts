@@ -28,12 +28,8 @@ export const makeLogWriter = (fd = 2): LogWriter => {
     if (writing !== undefined) return
     if (waiting.length === 0) return onDrained?.()
     if (droppedUnreported > 0) {
-      waiting.push(
-        errorLine(
-          `${droppedUnreported} log lines dropped: standard error was not read fast enough`,
-          "process.log_lines_dropped"
-        )
-      )
+      const message = `${droppedUnreported} log lines dropped: standard error was not read fast enough`
+      waiting.push(errorLine(message, "process.log_lines_dropped"))
       droppedUnreported = 0
     }
     writing = Buffer.from(waiting.join(""))

@@ -43,25 +43,23 @@ import { clientSubnetsOf, placeBySubnets } from "./subnets.ts"
 import { reportToSupervisor } from "./supervisor-message.ts"
 import { TopologyWatch } from "#regions/topology/watch.ts"
 import { openExports } from "./telemetry.ts"
+import { type OrProblem } from "#core/model/problem.ts"
 
 /** Runs until interrupted. */
 export const run = (
   given: Omit<AgentFlags, "roles" | "agentGroup"> & GroupFlags & { readonly roles: string | undefined }
 ): Effect.Effect<void, CommandFailed> =>
   Effect.gen(function* () {
-    const agentGroup = parseAgentGroup(given, process.env)
-    if (typeof agentGroup === "string") return yield* invalid(agentGroup)
+    const agentGroup = yield* orInvalid(parseAgentGroup(given, process.env))
     const parse = agentGroup === undefined ? parseRoles : parseAgentGroupRoles
-    const roles = parse(given.roles, process.env[ROLES_VARIABLE])
-    if (typeof roles === "string") return yield* invalid(roles)
+    const roles = yield* orInvalid(parse(given.roles, process.env[ROLES_VARIABLE]))
     const written = { ...given, roles, agentGroup }
     const file = yield* readTopologyFile(written.config, written.settings)
-    const place = placeBySubnets(written, file.topology, written.subnets.length === 0 ? [] : ownAddresses())
-    if (typeof place === "string") return yield* invalid(place)
-    const clientSubnets = clientSubnetsOf(written, file.topology, process.env)
-    if (typeof clientSubnets === "string") return yield* invalid(clientSubnets)
+    const addresses = written.subnets.length === 0 ? [] : ownAddresses()
+    const place = yield* orInvalid(placeBySubnets(written, file.topology, addresses))
+    const clientSubnets = yield* orInvalid(clientSubnetsOf(written, file.topology, process.env))
     const flags = { ...written, ...place, clientSubnets }
-    const plan = yield* planned(flags, file)
+    const plan = yield* orInvalid(planAgent(flags, file))
     const [unknown] = plan.unknownGuests
     if (unknown !== undefined)
       return yield* invalid(`--guest-port ${unknown}: the topology has no such region with agents`)
@@ -87,11 +85,8 @@ export const run = (
 const ownAddresses = (): ReadonlyArray<string> =>
   Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ address }) => address))
 
-const planned = (flags: AgentFlags, file: TopologyFile): Effect.Effect<AgentPlan, CommandFailed> =>
-  Effect.suspend(() => {
-    const plan = planAgent(flags, file)
-    return typeof plan === "string" ? invalid(plan) : Effect.succeed(plan)
-  })
+const orInvalid = <Value extends object | undefined>(value: OrProblem<Value>): Effect.Effect<Value, CommandFailed> =>
+  typeof value === "string" ? invalid(value) : Effect.succeed(value)
 
 /** Runs the agent, and restarts it whenever the topology file changes. */
 const keepRunning = Effect.fnUntraced(function* (
@@ -149,7 +144,7 @@ const keepRunning = Effect.fnUntraced(function* (
       worked === undefined || isReady() ? running : Effect.raceFirst(running, notReadyInTime(isReady, http)),
       Effect.tap(watch.changed(present.file), () => announceRestart(http))
     ).pipe(Effect.result)
-    if (outcome._tag === "Success") plan = yield* planned(flags, outcome.success)
+    if (outcome._tag === "Success") plan = yield* orInvalid(planAgent(flags, outcome.success))
     else {
       if (worked === undefined || isReady()) return yield* Effect.fail(outcome.failure)
       yield* logEvent("topology.rolled_back", { why: outcome.failure.message })
@@ -176,32 +171,28 @@ const readUsable = Effect.fnUntraced(function* (
   // The watch has its own explanation for a removed region or zone.
   else if (!("path" in agentPlace(file.topology, flags))) return yield* invalid(plan)
   const { tls } = file.topology.security
-  if (tls !== undefined && file.form !== present.file.form) yield* loadCertificate(tls)
-  if (file.form !== present.file.form) yield* Effect.scoped(openKeySet(file.topology.settings))
-  if (file.form !== present.file.form) yield* checkCredentials(file.topology.security)
+  if (file.form !== present.file.form) {
+    if (tls !== undefined) yield* loadCertificate(tls)
+    yield* Effect.scoped(openKeySet(file.topology.settings))
+    yield* checkCredentials(file.topology.security)
+  }
   const problem = rollout.problemOf(file.topology.security.peers)
   if (problem !== undefined) return yield* invalid(problem)
   return file
 })
 
 /** Logs the restart before the agent stops. The HTTP port reports the restart until the agent is ready again. */
-const announceRestart = (http: HttpState): Effect.Effect<void> =>
-  Effect.andThen(
-    Effect.sync(() => http.restarting()),
-    logEvent("topology.changed")
-  )
+const announceRestart = (http: HttpState): Effect.Effect<void> => {
+  http.restarting()
+  return logEvent("topology.changed")
+}
 
 /** Checks the ports first, because the new topology may have changed them. */
 const runAgain: typeof runAgent = (plan, process) => Effect.andThen(requireFreePorts(plan), runAgent(plan, process))
 
 /** Fails if the agent does not become ready in time. */
-const notReadyInTime = (isReady: () => boolean, { reasons }: HttpState): Effect.Effect<never, CommandFailed> =>
-  Effect.sleep(programLimits.topologyStartMs).pipe(
-    Effect.andThen(
-      Effect.suspend(() =>
-        isReady()
-          ? Effect.never
-          : failed(`it was not ready within ${programLimits.topologyStartMs / 1_000} s: ${reasons().join("; ")}`)
-      )
-    )
-  )
+const notReadyInTime = Effect.fnUntraced(function* (isReady: () => boolean, { reasons }: HttpState) {
+  yield* Effect.sleep(programLimits.topologyStartMs)
+  if (isReady()) return yield* Effect.never
+  return yield* failed(`it was not ready within ${programLimits.topologyStartMs / 1_000} s: ${reasons().join("; ")}`)
+})

@@ -23,16 +23,17 @@ export interface HostFlags {
   readonly peerHost: string | undefined
   readonly peerPort: number
   readonly advertisedPeerHost: string | undefined
+  readonly httpHost: string | undefined
+  readonly httpPort: number
 }
 
 interface PortOptions extends HostFlags {
   readonly region: string
   /** Whether a playground has started this agent. */
   readonly supervised: boolean
-  readonly httpPort: number
   /** The port for the clients of each other region. */
   readonly guestPorts: ReadonlyMap<string, number>
-  readonly topology: Pick<Topology, "listeners">
+  readonly topology: Pick<Topology, "listeners" | "settings">
   /** The client listeners. Those for the agent's own region come first. */
   readonly listeners: ReadonlyArray<ClientListener>
 }
@@ -41,13 +42,10 @@ interface PortOptions extends HostFlags {
 export const peerListenHost = ({ peerHost, host }: HostFlags): string => peerHost ?? host
 
 /** Returns the address that the HTTP port listens on. */
-export const httpListenHost = (flags: { readonly httpHost: string | undefined; readonly host: string }): string =>
-  flags.httpHost ?? flags.host
+export const httpListenHost = ({ httpHost, host }: HostFlags): string => httpHost ?? host
 
 /** Returns the address under which a browser reaches the HTTP port, unless other machines reach only the other ports. */
-export const httpAddressOf = (
-  flags: HostFlags & { readonly httpHost: string | undefined; readonly httpPort: number }
-): string | undefined => {
+export const httpAddressOf = (flags: HostFlags): string | undefined => {
   const [listening, own] = [httpListenHost(flags), flags.advertisedPeerHost ?? advertisedHost(flags)]
   if (isLoopback(listening) && !isLoopback(own)) return undefined
   return addressText({ host: isEverywhere(listening) ? own : listening, port: flags.httpPort })
@@ -57,9 +55,7 @@ export const httpAddressOf = (
  * Returns the names of an HTTP port on loopback, or undefined if the port accepts any name. A web page can point its own
  * name at loopback (DNS rebinding), and would then be allowed to read the responses.
  */
-export const httpHostNames = (
-  plan: HostFlags & { readonly httpHost: string | undefined; readonly topology: Pick<Topology, "settings"> }
-): ReadonlyArray<string> | undefined =>
+export const httpHostNames = (plan: PortOptions): ReadonlyArray<string> | undefined =>
   isLoopback(httpListenHost(plan)) && !plan.topology.settings.allowsAnonymousHttp
     ? ["localhost", hostname(), advertisedHost(plan)]
     : undefined
@@ -76,23 +72,8 @@ export const requireFreePorts = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, CommandFailed> {
   const clash = portClash(options)
   if (clash !== undefined) return yield* invalid(clash)
-  const { host, peerPort } = options
-  const listeners = [
-    ...options.listeners.map((listener) => {
-      const advertised = options.advertisedHost
-      const source = portSource(options, listener)
-      return { host, port: listener.port, source, advertisedFlag: "--advertised-host", advertised }
-    }),
-    {
-      host: peerListenHost(options),
-      port: peerPort,
-      source: portFlag(options, "--peer-port"),
-      advertisedFlag: "--advertised-peer-host",
-      advertised: options.advertisedPeerHost
-    }
-  ]
-  for (const listener of listeners) {
-    const { advertised, advertisedFlag } = listener
+  for (const use of [...options.listeners.map((listener) => clientPortOf(options, listener)), peerPortOf(options)]) {
+    const { advertised, advertisedFlag } = use
     const problem = advertised === undefined ? undefined : hostProblem(advertised)
     const why = `${advertisedFlag} ${advertised} ${problem}`
     // An unspecified address, such as 0.0.0.0, only causes a warning. It works if everything runs on one machine, and
@@ -100,32 +81,40 @@ export const requireFreePorts = Effect.fnUntraced(function* (
     if (advertised !== undefined && isEverywhere(advertised))
       yield* logEvent("agent.advertised_address_unspecified", { why })
     else if (problem !== undefined) return yield* invalid(why)
-    yield* requireFree(listener)
+    yield* requireFree(use)
   }
 })
 
 /** Checks the ports that a new topology adds, before the agent closes its current ports to restart. */
 export const requireFreeNewPorts = Effect.fnUntraced(function* (
   options: PortOptions,
-  held: Pick<PortOptions, "listeners">
+  held: PortOptions
 ): Effect.fn.Return<void, CommandFailed> {
   const clash = portClash(options)
   if (clash !== undefined) return yield* invalid(clash)
-  const heldPorts = new Set(held.listeners.map(({ port }) => port))
-  for (const listener of options.listeners) {
-    if (heldPorts.has(listener.port)) continue
-    const source = portSource(options, listener)
-    yield* requireFree({ host: options.host, port: listener.port, source, advertisedFlag: "--advertised-host" })
-  }
+  const added = options.listeners.filter(({ port }) => !held.listeners.some((each) => each.port === port))
+  for (const listener of added) yield* requireFree(clientPortOf(options, listener))
 })
 
-const requireFree = Effect.fnUntraced(function* (listener: {
-  readonly host: string
-  readonly port: number
-  readonly source: string
-  readonly advertisedFlag: string
-}): Effect.fn.Return<void, CommandFailed> {
-  const { host, port, source, advertisedFlag } = listener
+const clientPortOf = (options: PortOptions, listener: ClientListener) => ({
+  host: options.host,
+  port: listener.port,
+  source: portSource(options, listener),
+  advertisedFlag: "--advertised-host",
+  advertised: options.advertisedHost
+})
+
+type PortUse = ReturnType<typeof clientPortOf>
+
+const peerPortOf = (options: PortOptions): PortUse => ({
+  host: peerListenHost(options),
+  port: options.peerPort,
+  source: portFlag(options, "--peer-port"),
+  advertisedFlag: "--advertised-peer-host",
+  advertised: options.advertisedPeerHost
+})
+
+const requireFree = Effect.fnUntraced(function* ({ host, port, source, advertisedFlag }: PortUse) {
   const state = port === 0 ? "free" : yield* checkPort(host, port)
   if (NO_ADDRESS.has(state))
     return yield* invalid(

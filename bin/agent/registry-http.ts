@@ -4,13 +4,10 @@ import { errorCodeOf, makeAgent, requestText } from "#backends/http-request.ts"
 import { definedFields } from "#core/model/json.ts"
 import { schemaLimits } from "#replication/mirror/schemas/limits.ts"
 import { type ConnectRegistry, type SendRequest } from "#replication/mirror/schemas/registry-client.ts"
-import { resolveText } from "../stores/resolve-text.ts"
+import { resolveFields } from "../stores/resolve-text.ts"
 
 export const connectRegistry: ConnectRegistry = Effect.fnUntraced(function* ({ url: base, ...access }) {
-  const texts: Record<string, string> = {}
-  for (const [field, written] of Object.entries(access))
-    texts[field] = yield* resolveText({ field, written, directory: process.cwd() })
-  const { username, password, token, ca } = texts
+  const { username, password, token, ca } = yield* resolveFields(Object.entries(access))
   const basic =
     password === undefined ? undefined : `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`
   const login = definedFields({ authorization: token === undefined ? basic : `Bearer ${token.trim()}` })

@@ -109,16 +109,15 @@ export const runAgent = (plan: AgentPlan, process: AgentProcess): Effect.Effect<
   }).pipe(Effect.scoped, Effect.provide(threadsLayer(plan.topology.settings)))
 
 const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<never, CommandFailed, Scope.Scope> {
-  const { name, region, zone, version, topology, http } = options
+  const { name, region, zone, version, topology, http, roles, agentGroup, file } = options
   const telemetry = yield* Telemetry.make({ agent: name, region, zone, version }, options.exports)
   http.begin(telemetry.serveMetrics)
   yield* logLifecycle(options)
-  yield* logTopologyWarnings(options)
+  for (const why of topologyWarnings(topology)) yield* logEvent("topology.weakness", { why })
   const emulation = emulationOf(topology, region)
   const openedBuckets = yield* openBuckets(topology.buckets, emulation.bucket)
   const ownership = BucketOwnership.make(openedBuckets, (bucket) => !isInMemory(topology, bucket))
   const { buckets } = ownership
-  const { roles, agentGroup, file } = options
   const agentParts = { ...listenerParts(options), roles, agentGroup, file, ownership }
   const services = yield* Layer.build(processServices(options, telemetry))
   const reader = yield* makeArchiveReader(agentParts).pipe(Effect.provide(TcpConnector.layer), Effect.provide(services))
@@ -184,15 +183,10 @@ const processServices = ({ credentials }: Options, { provider, series }: Telemet
     Tcp.layer
   )
 
-const createFirstUser = ({ security: { firstUser } }: Topology) =>
-  firstUser === undefined
-    ? Effect.void
-    : Effect.flatMap(CommitLog, (log) =>
-        makeFirstUser(log, { ...firstUser, readPassword: readFirstPassword(firstUser) })
-      )
-
-const logTopologyWarnings = (options: Options): Effect.Effect<void> =>
-  Effect.forEach(topologyWarnings(options.topology), (why) => logEvent("topology.weakness", { why }), { discard: true })
+const createFirstUser = Effect.fnUntraced(function* ({ security: { firstUser } }: Topology) {
+  if (firstUser === undefined) return
+  yield* makeFirstUser(yield* CommitLog, { ...firstUser, readPassword: readFirstPassword(firstUser) })
+})
 
 const processFactsOf = (
   options: Options,
@@ -254,34 +248,24 @@ const reportReady = Effect.fnUntraced(function* (
 const READY_POLL_MS = 20
 const READY_LOG_MS = 5_000
 
+/** The refusals whose message already tells the operator what to change. */
+type StartRefused = NameTaken | OldAgentsRunning | AclModeMissing | ArchiveUnprotected | MirrorsWouldStop
+
 const explain = (
   plan: AgentPlan,
-  error:
-    | CommandFailed
-    | MetadataError
-    | NameTaken
-    | OldAgentsRunning
-    | AclModeMissing
-    | ArchiveUnprotected
-    | MirrorsWouldStop
-    | CommitLogError
-    | ListenError
+  error: CommandFailed | MetadataError | CommitLogError | ListenError | StartRefused
 ): CommandFailed => {
   switch (error._tag) {
     case "CommandFailed":
       return error
     case "ListenError":
       return explainListenError(plan, error)
-    case "NameTaken":
-    case "OldAgentsRunning":
-    case "AclModeMissing":
-    case "ArchiveUnprotected":
-    case "MirrorsWouldStop":
-      return invalid(error.message)
     case "MetadataError":
       return explainMetadata(error)
     case "CommitLogError":
       return failed(`the commit log cannot be read: ${causeText(error.cause)}`)
+    default:
+      return invalid(error.message)
   }
 }
 
@@ -327,6 +311,7 @@ const databaseReport = (
 ): ReturnType<ProcessFacts["database"]> => {
   const survival = opened.survival()
   const durability = opened.durability()
+  const postgres = durability.kind === "postgres" ? durability : undefined
   const { isRequired } = durabilityPolicyOf(topology)
   return definedFields({
     latencyMs: metadata.latencyMs(),
@@ -334,12 +319,9 @@ const databaseReport = (
     server: opened.inUse(),
     primaryRegion: opened.primaryRegion(),
     refusedWhy: opened.refusal(),
-    hasStandby:
-      durability.kind === "postgres" && durability.survives !== "unknown"
-        ? durability.survives === "region"
-        : undefined,
-    needsStandby: durability.kind === "postgres" ? isRequired : undefined,
-    failover: durability.kind === "postgres" ? durability.failover : undefined,
+    hasStandby: postgres && postgres.survives !== "unknown" ? postgres.survives === "region" : undefined,
+    needsStandby: postgres && isRequired,
+    failover: postgres?.failover,
     survival: survival && survivalReport({ ...survival, isRegionGoalExpected: isRequired })
   })
 }

@@ -15,27 +15,22 @@ import { type BearerToken, type LoginSource } from "#core/ports/login-source.ts"
 import { type MirrorSecurity, textFieldsOf } from "#replication/mirror/document/mirror-security.ts"
 import { RegistryHttp } from "#replication/mirror/schemas/registry-client.ts"
 import { type ResolveSecurity, SourceSecurity } from "#replication/mirror/source/mirror-source.ts"
-import { resolveText } from "../stores/resolve-text.ts"
+import { resolveFields, resolveText } from "../stores/resolve-text.ts"
 import { connectRegistry } from "./registry-http.ts"
 
 type Texts = { readonly [Field in keyof MirrorSecurity]?: string }
 
-export const sourceSecurity: ResolveSecurity = (security) =>
-  Effect.gen(function* () {
-    const { protocol, mechanism, verify } = security
-    const texts: Record<string, string> = {}
-    for (const [field, written] of textFieldsOf(security)) {
-      // A token file changes often, so it is read again for each authentication instead of here.
-      if (field !== "token") texts[field] = yield* resolved(field, written)
-    }
-    const { ca, certificate: cert, key, passphrase, serverName }: Texts = texts
-    const tls = { ca, cert, key, passphrase, serverName, verify }
-    return {
-      protocol,
-      ...(protocol.endsWith("SSL") ? { tls: definedFields(tls) } : {}),
-      ...(mechanism === undefined ? {} : { sasl: loginOf(mechanism, texts, security) })
-    } satisfies ClientSecurity
-  })
+export const sourceSecurity: ResolveSecurity = Effect.fnUntraced(function* (security) {
+  const { protocol, mechanism, verify } = security
+  // A token file changes often, so it is read again for each authentication instead of here.
+  const texts: Texts = yield* resolveFields(textFieldsOf(security).filter(([field]) => field !== "token"))
+  const { ca, certificate: cert, key, passphrase, serverName } = texts
+  return {
+    protocol,
+    ...(protocol.endsWith("SSL") ? { tls: definedFields({ ca, cert, key, passphrase, serverName, verify }) } : {}),
+    ...(mechanism === undefined ? {} : { sasl: loginOf(mechanism, texts, security) })
+  } satisfies ClientSecurity
+})
 
 export const mirrorAdapters = Layer.merge(
   Layer.succeed(SourceSecurity, sourceSecurity),
@@ -69,11 +64,7 @@ const tokensOfProvider = (texts: Texts): LoginSource<BearerToken> => {
 }
 
 const tokensOfReference = (reference: string): LoginSource<BearerToken> =>
-  Effect.mapBoth(resolved("token", reference), {
+  Effect.mapBoth(resolveText({ field: "token", written: reference, directory: process.cwd() }), {
     onFailure: (problem) => new LoginSourceFailed({ message: problem }),
     onSuccess: (value) => ({ value: value.trim() })
   })
-
-/** Relative paths are resolved against the agent's working directory. */
-const resolved = (field: string, written: string): Effect.Effect<string, string> =>
-  resolveText({ field, written, directory: process.cwd() })

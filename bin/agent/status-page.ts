@@ -5,7 +5,7 @@
  * The page is loaded on the first request. It is read from the bundle's directory (bin/launcher/page.mjs), or built
  * from the sources.
  */
-import { createHash } from "node:crypto"
+import { hash } from "node:crypto"
 import { readFile } from "node:fs/promises"
 import { fileURLToPath } from "node:url"
 
@@ -19,20 +19,13 @@ export interface WebFile {
 let reading: Promise<WebFile> | undefined
 
 export const statusPage = (): Promise<WebFile> => {
-  reading ??= read().catch((error: unknown) => {
+  reading ??= readHtml().then(htmlFile, (error: unknown) => {
     // The next request tries again.
     reading = undefined
     throw error
   })
   return reading
 }
-
-const read = async (): Promise<WebFile> =>
-  htmlFile(
-    import.meta.url.endsWith(".ts")
-      ? await fromSources()
-      : await readFile(new URL("./status-page.html", import.meta.url), "utf8")
-  )
 
 export const htmlFile = (body: string): WebFile => ({ type: "text/html; charset=utf-8", body, policy: policyOf(body) })
 
@@ -41,7 +34,8 @@ interface Builder {
 }
 
 /** The import path is computed, so that the bundler does not include itself in the bundle. */
-const fromSources = async (): Promise<string> => {
+const readHtml = async (): Promise<string> => {
+  if (!import.meta.url.endsWith(".ts")) return await readFile(new URL("./status-page.html", import.meta.url), "utf8")
   const builder = new URL("../launcher/page.mjs", import.meta.url).href
   const { buildPage } = (await import(builder)) as Builder
   return (await buildPage(fileURLToPath(new URL("../..", import.meta.url))))!.html
@@ -50,7 +44,7 @@ const fromSources = async (): Promise<string> => {
 const policyOf = (html: string): string => {
   const hashOf = (element: "style" | "script"): string => {
     const text = new RegExp(`<${element}[^>]*>(.*?)</${element}>`, "s").exec(html)?.[1] ?? ""
-    return `'sha256-${createHash("sha256").update(text).digest("base64")}'`
+    return `'sha256-${hash("sha256", text, "base64")}'`
   }
   return [
     "default-src 'none'",

@@ -57,10 +57,9 @@ export const clientSubnetsOf = (
   topology: Topology,
   environment: NodeJS.ProcessEnv
 ): OrProblem<ReadonlyArray<string>> => {
-  const { source, list = "" } =
-    flags.clientSubnets.length > 0
-      ? { source: "--client-subnet", list: flags.clientSubnets.join() }
-      : { source: CLIENT_SUBNETS_VARIABLE, list: environment[CLIENT_SUBNETS_VARIABLE] }
+  const isFlag = flags.clientSubnets.length > 0
+  const source = isFlag ? "--client-subnet" : CLIENT_SUBNETS_VARIABLE
+  const list = isFlag ? flags.clientSubnets.join() : (environment[CLIENT_SUBNETS_VARIABLE] ?? "")
   const values = [...new Set(list.match(/[^\s,]+/g))]
   const subnets = parseSubnets({ source, values }, flags, topology)
   if (typeof subnets === "string") return subnets

@@ -26,8 +26,8 @@ import {
   type MetricReader
 } from "@opentelemetry/sdk-metrics"
 import { Effect, type Scope } from "effect"
-import { ValueType } from "@opentelemetry/api"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { type HrTime, ValueType } from "@opentelemetry/api"
+import { type Metrics, observeAll } from "#core/telemetry/metrics.ts"
 import { Series, type SeriesRead, byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
@@ -59,30 +59,25 @@ export const resourceOf = ({ agent, region, zone, version }: AgentIdentity): Res
 }
 
 /** The provider shuts down when the scope closes. */
-export const make = (identity: AgentIdentity, { makeReader }: Exports): Effect.Effect<Telemetry, never, Scope.Scope> =>
-  Effect.map(
-    Effect.acquireRelease(
-      Effect.sync(() => {
-        const series = new Series()
-        const exporter = new PrometheusExporter({
-          preventServerStart: true,
-          metricProducers: [producerOf(series)],
-          withoutScopeInfo: true,
-          // Every metric has these labels, so that dashboards need no join with target_info.
-          withResourceConstantLabels: /^(region|zone|agent)$/
-        })
-        const resource = resourceOf(identity)
-        const readers = makeReader === undefined ? [exporter] : [exporter, makeReader(producerOf(series))]
-        return { exporter, series, provider: new MeterProvider({ readers, resource }) }
-      }),
-      ({ provider }) => Effect.ignore(Effect.tryPromise(() => provider.shutdown()))
-    ),
-    ({ exporter, provider, series }) => ({
-      provider,
-      series,
-      serveMetrics: (request, response) => exporter.getMetricsRequestHandler(request, response)
-    })
+export const make = Effect.fnUntraced(function* (
+  identity: AgentIdentity,
+  { makeReader }: Exports
+): Effect.fn.Return<Telemetry, never, Scope.Scope> {
+  const series = new Series()
+  const exporter = new PrometheusExporter({
+    preventServerStart: true,
+    metricProducers: [producerOf(series)],
+    withoutScopeInfo: true,
+    // Every metric has these labels, so that dashboards need no join with target_info.
+    withResourceConstantLabels: /^(region|zone|agent)$/
+  })
+  const readers = makeReader === undefined ? [exporter] : [exporter, makeReader(producerOf(series))]
+  const provider = yield* Effect.acquireRelease(
+    Effect.sync(() => new MeterProvider({ readers, resource: resourceOf(identity) })),
+    (opened) => Effect.ignore(Effect.tryPromise(() => opened.shutdown()))
   )
+  return { provider, series, serveMetrics: (request, response) => exporter.getMetricsRequestHandler(request, response) }
+})
 
 /**
  * The interval at which Node samples the event loop delay. Each recorded value is the whole time between two samples,
@@ -106,23 +101,11 @@ export const trackProcessLimits = Effect.fnUntraced(function* (memoryBytes: numb
 
 /** Registers the metrics of this process: memory, CPU time and event loop delay. */
 export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> = Effect.gen(function* () {
-  const metrics = yield* Metrics
-  const delay = yield* Effect.acquireRelease(
-    Effect.sync(() => {
-      const histogram = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS })
-      histogram.enable()
-      return histogram
-    }),
-    (histogram) => Effect.sync(() => histogram.disable())
+  const delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS })
+  yield* Effect.acquireRelease(
+    Effect.sync(() => delay.enable()),
+    () => Effect.sync(() => delay.disable())
   )
-  yield* metrics.observe("meridian_process_memory_bytes", () => {
-    const memory = process.memoryUsage()
-    return byLabel("type", { resident: memory.rss, heap: memory.heapUsed, external: memory.external })
-  })
-  yield* metrics.observe("meridian_process_cpu_seconds", () => {
-    const cpu = process.cpuUsage()
-    return byLabel("mode", { user: cpu.user / 1e6, system: cpu.system / 1e6 })
-  })
   // Reading the histogram resets it, so both event loop metrics share one reading per collection.
   let readAtMs = -Infinity
   let last: ReadonlyArray<{ readonly quantile: string; readonly statistic: string; readonly ms: number }> = []
@@ -138,12 +121,19 @@ export const observeProcess: Effect.Effect<void, never, Metrics | Scope.Scope> =
     delay.reset()
     return last
   }
-  yield* metrics.observe("meridian_event_loop_delay_ms", () =>
-    read().map(({ quantile, ms }) => ({ value: ms, attributes: { quantile } }))
-  )
-  yield* metrics.observe("meridian_event_loop_delay_seconds", () =>
-    read().map(({ statistic, ms }) => ({ value: ms / 1_000, attributes: { statistic } }))
-  )
+  yield* observeAll({
+    meridian_process_memory_bytes: () => {
+      const { rss, heapUsed, external } = process.memoryUsage()
+      return byLabel("type", { resident: rss, heap: heapUsed, external })
+    },
+    meridian_process_cpu_seconds: () => {
+      const { user, system } = process.cpuUsage()
+      return byLabel("mode", { user: user / 1e6, system: system / 1e6 })
+    },
+    meridian_event_loop_delay_ms: () => read().map(({ quantile, ms }) => ({ value: ms, attributes: { quantile } })),
+    meridian_event_loop_delay_seconds: () =>
+      read().map(({ statistic, ms }) => ({ value: ms / 1_000, attributes: { statistic } }))
+  })
 })
 
 /**
@@ -162,14 +152,9 @@ export const producerOf = (series: Series): MetricProducer => {
   }
 }
 
-type Time = [seconds: number, nanoseconds: number]
+const timeOf = (ms: number): HrTime => [Math.floor(ms / 1_000), (ms % 1_000) * 1e6]
 
-const timeOf = (ms: number): Time => [Math.floor(ms / 1_000), (ms % 1_000) * 1e6]
-
-const metricData = (
-  { spec, observations }: SeriesRead,
-  times: { readonly startTime: Time; readonly endTime: Time }
-): MetricData => {
+const metricData = ({ spec, observations }: SeriesRead, times: Record<"startTime" | "endTime", HrTime>): MetricData => {
   const { name, unit, doc, kind } = spec
   const common = {
     descriptor: { name, unit, description: doc, valueType: ValueType.DOUBLE },

@@ -11,8 +11,9 @@ import { backgroundThreadsOf } from "#core/config/thread-settings.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { observeAll } from "#core/telemetry/metrics.ts"
 import { threadProgram } from "../stores/thread-program.ts"
+import { byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 
 export const threadsLayer = ({ workerThreads }: Settings): Layer.Layer<never> =>
   Threads.layer({
@@ -23,24 +24,16 @@ export const threadsLayer = ({ workerThreads }: Settings): Layer.Layer<never> =>
 export const observeThreads = Effect.fnUntraced(function* ({ workerThreads }: Settings) {
   const pool = yield* Threads.Threads
   if (pool === undefined) return
-  const metrics = yield* Metrics
   const byPriority = (valueOf: (usage: ThreadUsage) => number) => () =>
-    (["foreground", "background"] as const).map((priority) => ({
-      value: valueOf(pool.usageOf(priority)),
-      attributes: { priority }
-    }))
-  yield* metrics.observe(
-    "meridian_worker_threads",
-    byPriority(({ threadCount }) => threadCount)
-  )
-  yield* metrics.observe(
-    "meridian_worker_thread_busy_seconds",
-    byPriority(({ busyMs }) => busyMs / 1_000)
-  )
-  yield* metrics.observe(
-    "meridian_worker_threads_lost",
-    byPriority(({ lostCount }) => lostCount)
-  )
+    byLabel("priority", {
+      foreground: valueOf(pool.usageOf("foreground")),
+      background: valueOf(pool.usageOf("background"))
+    })
+  yield* observeAll({
+    meridian_worker_threads: byPriority(({ threadCount }) => threadCount),
+    meridian_worker_thread_busy_seconds: byPriority(({ busyMs }) => busyMs / 1_000),
+    meridian_worker_threads_lost: byPriority(({ lostCount }) => lostCount)
+  })
   yield* trackLimit("worker_threads", workerThreads === 0 ? () => 0 : makeBusyShare(pool, workerThreads))
 })
 
@@ -82,13 +75,9 @@ const callersOf = (stack = ""): string =>
     .slice(3, 6)
     .join(" < ")
 
-export const observeBufferPool = Effect.gen(function* () {
-  const metrics = yield* Metrics
-  const { counters } = bufferPool
-  yield* metrics.observe("meridian_buffer_pool_bytes", () => [
-    { value: counters.allocatedBytes, attributes: { type: "leased" } },
-    { value: bufferPool.residentBytes, attributes: { type: "resident" } }
-  ])
-  yield* metrics.observe("meridian_buffer_pool_overflows", () => [{ value: counters.overflows }])
-  yield* metrics.observe("meridian_buffer_pool_leaks", () => [{ value: counters.leaks }])
+export const observeBufferPool = observeAll({
+  meridian_buffer_pool_bytes: () =>
+    byLabel("type", { leased: bufferPool.counters.allocatedBytes, resident: bufferPool.residentBytes }),
+  meridian_buffer_pool_overflows: () => bufferPool.counters.overflows,
+  meridian_buffer_pool_leaks: () => bufferPool.counters.leaks
 })

@@ -7,6 +7,7 @@
  * that makes them exit (`leash: "preload"`).
  */
 import { spawn } from "node:child_process"
+import { once } from "node:events"
 import { constants } from "node:os"
 import { delimiter, dirname } from "node:path"
 import { SetupFailed } from "./setup-failed.mjs"
@@ -17,21 +18,17 @@ const LEASH = `data:text/javascript,${encodeURIComponent(
 )}`
 
 /** Resolves to the child's exit code, or to 128 plus the signal number if a signal killed the child. */
-export const runChild = ({ node, args, cwd, env, leash }) =>
-  new Promise((resolve, reject) => {
-    const child = spawn(
-      node,
-      ["--disable-warning=ExperimentalWarning", ...(leash === "preload" ? ["--import", LEASH] : []), ...args],
-      { cwd, env: withRuntimeFirst(env, node), stdio: ["inherit", "inherit", "inherit", "ipc"] }
-    )
-    const endRequests = onStopRequest((signal) => child.kill(signal))
-    const settle = (end) => {
-      endRequests()
-      end()
-    }
-    child.once("error", (error) => settle(() => reject(new SetupFailed(`cannot start ${node}: ${error.message}`))))
-    child.once("exit", (code, signal) => settle(() => resolve(code ?? 128 + (constants.signals[signal] ?? 0))))
-  })
+export const runChild = async ({ node, args, cwd, env, leash }) => {
+  const child = spawn(
+    node,
+    ["--disable-warning=ExperimentalWarning", ...(leash === "preload" ? ["--import", LEASH] : []), ...args],
+    { cwd, env: withRuntimeFirst(env, node), stdio: ["inherit", "inherit", "inherit", "ipc"] }
+  )
+  const [code, signal] = await once(child, "exit")
+    .catch((error) => Promise.reject(new SetupFailed(`cannot start ${node}: ${error.message}`)))
+    .finally(onStopRequest((name) => child.kill(name)))
+  return code ?? 128 + (constants.signals[signal] ?? 0)
+}
 
 /** Programs that the child starts through `#!/usr/bin/env node` must find the same Node. */
 const withRuntimeFirst = (env, node) => ({ ...env, PATH: `${dirname(node)}${delimiter}${env.PATH ?? ""}` })

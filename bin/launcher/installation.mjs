@@ -99,7 +99,7 @@ const lock = async (directory) => {
   }
   const touching = setInterval(() => {
     // The lock may be gone if this process was paused for a long time, for example on a suspended machine.
-    if (modifiedAtMs(path) !== undefined) touch(path)
+    if (modifiedAtMs(path) !== undefined) utimesSync(path, new Date(), new Date())
   }, SILENT_MS / 5)
   return () => {
     clearInterval(touching)
@@ -119,9 +119,4 @@ const takeLock = (directory, path) => {
       2
     )
   }
-}
-
-const touch = (path) => {
-  const now = new Date()
-  utimesSync(path, now, now)
 }

@@ -7,7 +7,7 @@ import { type TopologyFile } from "#regions/topology/change.ts"
 import { topologyForm } from "#regions/topology/form.ts"
 import { readReferences, type ReferenceValues } from "#regions/topology/references.ts"
 import { missingReferences, parseDocument } from "#regions/topology/schema.ts"
-import { parseTopology, type Topology, type TopologyError } from "#regions/topology/topology.ts"
+import { parseTopology, type Topology } from "#regions/topology/topology.ts"
 import { programLimits } from "../limits.ts"
 import { type CommandFailed, invalid } from "./command-failed.ts"
 import { readSource, sourceName, type TopologySource } from "./topology-source.ts"
@@ -24,18 +24,13 @@ export const readTopologyFile = Effect.fnUntraced(function* (
   // The modification time is read before the text. If the file is written in between, the text appears older than it
   // is, and never newer.
   const changedAtMs = source === undefined ? undefined : yield* modifiedAtMs(source)
-  const { file, text, references } = yield* readText(source)
-  const topology = yield* parse({ file, text, references }, readAgentOverrides(settingFlags))
-  return { topology, form: topologyForm(parseDocument(text).document!), changedAtMs }
+  const read = yield* readText(source)
+  const topology = yield* parse(read, readAgentOverrides(settingFlags))
+  return { topology, form: topologyForm(parseDocument(read.text).document!), changedAtMs }
 })
 
 const modifiedAtMs = (file: string): Effect.Effect<number> =>
-  Effect.promise(() =>
-    stat(file).then(
-      ({ mtimeMs }) => mtimeMs,
-      () => 0
-    )
-  )
+  Effect.promise(async () => (await stat(file).catch(() => undefined))?.mtimeMs ?? 0)
 
 /** Fails with all problems of the file at once, each with its field, its value and the fix. */
 export const readTopology = (source: TopologySource): Effect.Effect<Topology, CommandFailed> =>
@@ -87,7 +82,7 @@ const withReferences = Effect.fnUntraced(function* (file: string, text: string) 
   return { file, text, references }
 })
 
-const problemsText = (file: string, problems: TopologyError["problems"]): string => {
+const problemsText = (file: string, problems: ReadonlyArray<Problem>): string => {
   const lines = problems.map(problemText)
   return lines.length === 1 ? `${file}: ${lines[0]}` : `${file} has ${lines.length} problems:\n  ${lines.join("\n  ")}`
 }
@@ -109,13 +104,12 @@ export const readTopologyStrictly = Effect.fnUntraced(function* (
  * Reads the settings of this process: its environment and flags, which override the topology, and its resources. Each
  * item of `flags` has the form `NAME=VALUE`. The error lists all problems at once.
  */
-export const readOverrides = (
+export const readOverrides = Effect.fnUntraced(function* (
   flags: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<SettingOverride>, CommandFailed> =>
-  Effect.suspend(() => {
-    const { overrides, problems } = overridesOf(process.env, flags)
-    return problems.length === 0 ? Effect.succeed(overrides) : wrongSettings(problems)
-  })
+): Effect.fn.Return<ReadonlyArray<SettingOverride>, CommandFailed> {
+  const { overrides, problems } = overridesOf(process.env, flags)
+  return problems.length === 0 ? overrides : yield* wrongSettings(problems)
+})
 
 /**
  * Like `readOverrides`, but includes the memory and the cores of this process. Commands that only read a topology must

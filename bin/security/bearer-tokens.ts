@@ -10,7 +10,7 @@ import { SASL_SETTINGS, type SaslSettings } from "#core/config/security-settings
 import { type VerifyToken } from "#core/ports/token-verifier.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { type Metrics, observeAll } from "#core/telemetry/metrics.ts"
 import { type CommandFailed, invalid } from "../process/command-failed.ts"
 
 export interface BearerTokens {
@@ -24,16 +24,10 @@ export const watchBearerTokens = Effect.fnUntraced(function* (
 ): Effect.fn.Return<BearerTokens | undefined, CommandFailed, Scope.Scope> {
   const keySet = yield* openKeySet(settings)
   if (keySet === undefined) return undefined
-  const refresh = Effect.flatMap(
-    Effect.promise(() => keySet.reload()),
-    (error) =>
-      error === undefined
-        ? Effect.void
-        : logEvent("login.provider_keys_unavailable", {
-            url: settings.jwksUrl,
-            error
-          })
-  )
+  const refresh = Effect.gen(function* () {
+    const error = yield* Effect.promise(() => keySet.reload())
+    if (error !== undefined) yield* logEvent("login.provider_keys_unavailable", { url: settings.jwksUrl, error })
+  })
   yield* startBackgroundTask({ work: refresh, pauseMs: settings.jwksRefreshMs })
   const { makeJwtVerifier } = yield* Effect.promise(() => import("#backends/logins/jwt-verifier.ts"))
   return {
@@ -43,9 +37,7 @@ export const watchBearerTokens = Effect.fnUntraced(function* (
       subjectClaim: settings.tokenSubjectClaim,
       clockSkewSeconds: settings.tokenClockSkewSeconds
     }),
-    observe: Effect.flatMap(Metrics, (metrics) =>
-      metrics.observe("meridian_jwks_age_seconds", () => [{ value: keySet.ageMs / 1_000 }])
-    )
+    observe: observeAll({ meridian_jwks_age_seconds: () => keySet.ageMs / 1_000 })
   }
 })
 

@@ -109,10 +109,8 @@ export const validityProblem = ({ files, leaf, issuer }: CheckedCertificate, now
 export const expiryWarnings = ({ expiring }: CheckedCertificate, nowMs: number): ReadonlyArray<string> =>
   expiring.flatMap(({ file, certificate }) => {
     const [fromMs, toMs] = [certificate.validFromDate.getTime(), certificate.validToDate.getTime()]
-    const warnsMs = Math.min(
-      programLimits.certificateWarningMs,
-      (toMs - fromMs) * programLimits.certificateWarningShare
-    )
+    const { certificateWarningMs, certificateWarningShare } = programLimits
+    const warnsMs = Math.min(certificateWarningMs, (toMs - fromMs) * certificateWarningShare)
     return toMs - nowMs < warnsMs ? [expiryText(file, certificate, nowMs)] : []
   })
 

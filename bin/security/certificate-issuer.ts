@@ -31,12 +31,10 @@ export interface Issuer {
  */
 export const pathOf = (authority: X509Certificate, others: ReadonlyArray<X509Certificate>): Issuer["path"] => {
   const path: [X509Certificate, ...Array<X509Certificate>] = [authority]
-  for (let last = authority; !isSignedBy(last, last);) {
-    const below = last
-    const above = others.findLast((other) => !path.includes(other) && isSignedBy(below, other))
+  for (let last = authority; !isSignedBy(last, last); last = path.at(-1)!) {
+    const above = others.findLast((other) => !path.includes(other) && isSignedBy(last, other))
     if (above === undefined) break
     path.push(above)
-    last = above
   }
   return path
 }

@@ -17,7 +17,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { hasTls } from "#core/model/security-protocol.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
+import { observeAll } from "#core/telemetry/metrics.ts"
 import { type TlsFiles } from "#regions/topology/security.ts"
 import { type AgentPlan } from "../agent/agent-plan.ts"
 import { programLimits } from "../limits.ts"
@@ -115,22 +115,19 @@ export class CertificateWatch {
   /** Returns the problems that need an operator, for `/ready` and the status. */
   warnings(): ReadonlyArray<string> {
     const refusal = this.#refusedWhy === undefined ? [] : [`the earlier certificate stays in use: ${this.#refusedWhy}`]
-    return [...refusal, ...expiryWarnings(this.#inUse, this.#options.clock.currentTimeMillisUnsafe())]
+    return [...refusal, ...expiryWarnings(this.#inUse, this.#nowMs())]
   }
 
   /** Reports the certificate's metrics until the scope closes. */
-  readonly observe: Effect.Effect<void, never, Metrics | Scope.Scope> = Effect.gen({ self: this }, function* () {
-    const metrics = yield* Metrics
-    const { files, clock } = this.#options
-    yield* metrics.observe("meridian_certificate_expiry_seconds", () =>
+  readonly observe = observeAll({
+    meridian_certificate_expiry_seconds: () =>
       this.#inUse.expiring.map(({ file, certificate }) => ({
-        value: (certificate.validToDate.getTime() - clock.currentTimeMillisUnsafe()) / 1_000,
+        value: (certificate.validToDate.getTime() - this.#nowMs()) / 1_000,
         attributes: { field: file.field }
-      }))
-    )
-    yield* metrics.observe("meridian_certificate_renewal_refused", () => [
-      { value: this.#refusedWhy === undefined ? 0 : 1, attributes: { field: files.field } }
-    ])
+      })),
+    meridian_certificate_renewal_refused: () => [
+      { value: this.#refusedWhy === undefined ? 0 : 1, attributes: { field: this.#options.files.field } }
+    ]
   })
 
   /** Reads the files once. */
@@ -140,9 +137,7 @@ export class CertificateWatch {
     if (isDeepStrictEqual(Result.merge(read), Result.merge(this.#lastRead))) yield* this.#takeCandidate()
     else {
       this.#lastRead = read
-      this.#candidate = Result.flatMap(read, (files) =>
-        checkCertificate(files, this.#options.clock.currentTimeMillisUnsafe())
-      )
+      this.#candidate = Result.flatMap(read, (files) => checkCertificate(files, this.#nowMs()))
     }
     for (const why of this.warnings()) {
       if (this.#limiter.admit(why, yield* monotonicMs) === undefined) continue
@@ -152,7 +147,7 @@ export class CertificateWatch {
 
   /** Issues the next certificate if the current one is due for renewal. */
   readonly renew: Effect.Effect<void> = Effect.suspend(() => {
-    const nowMs = this.#options.clock.currentTimeMillisUnsafe()
+    const nowMs = this.#nowMs()
     const renewed = (old: CheckedCertificate): CheckedCertificate =>
       old.issuer !== undefined && isDue(old.leaf, nowMs) ? Result.getOrThrow(checkCertificate(old.files, nowMs)) : old
     const [before, after] = [this.#inUse, renewed(this.#inUse)]
@@ -160,6 +155,8 @@ export class CertificateWatch {
     this.#candidate = Result.map(this.#candidate, (candidate) => (candidate === before ? after : renewed(candidate)))
     return after === before ? Effect.void : this.#logInUse("certificate.renewed")
   })
+
+  readonly #nowMs = (): number => this.#options.clock.currentTimeMillisUnsafe()
 
   #takeCandidate(): Effect.Effect<void> {
     const candidate = Result.merge(this.#candidate)
@@ -181,10 +178,9 @@ export class CertificateWatch {
   }
 
   #problemOf(candidate: CheckedCertificate): string | undefined {
-    const { hosts, clock } = this.#options
-    const nowMs = clock.currentTimeMillisUnsafe()
+    const nowMs = this.#nowMs()
     const isWorking = validityProblem(this.#inUse, nowMs) === undefined
-    const served = hosts.filter((host) => isWorking && hostProblem(this.#inUse, host) === undefined)
+    const served = this.#options.hosts.filter((host) => isWorking && hostProblem(this.#inUse, host) === undefined)
     return (
       validityProblem(candidate, nowMs) ??
       this.#options.problemOf?.(candidate) ??

@@ -50,19 +50,14 @@ export const watchReverseNames = Effect.fnUntraced(function* (
       Effect.timeoutOrElse({ duration: programLimits.reverseLookupMs, orElse: () => Effect.fail("timeout") }),
       Effect.map((names) => {
         const accepted = names.filter(isPlainName).toSorted().slice(0, programLimits.reverseNamesMax)
-        known.set(
-          address,
-          accepted.flatMap((name) => [name, ...namesInOtherRegions(name, regions)])
-        )
+        const withOthers = accepted.flatMap((name) => [name, ...namesInOtherRegions(name, regions)])
+        known.set(address, withOthers)
         failing.delete(address)
       }),
       Effect.catch((cause) => {
         if (failing.has(address)) return Effect.void
         failing.add(address)
-        return logEvent("certificate.reverse_lookup_failed", {
-          address,
-          cause
-        })
+        return logEvent("certificate.reverse_lookup_failed", { address, cause })
       })
     )
   const refreshAll = Effect.forEach(addresses, refresh, { concurrency: "unbounded", discard: true })

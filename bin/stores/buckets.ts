@@ -79,9 +79,7 @@ const keepOpening = Effect.fnUntraced(function* (
       const waitedMs = (yield* monotonicMs) - startedAtMs
       if (yield* Deferred.isDone(first)) yield* logEvent("bucket.opened", { bucket: declared.name, waitedMs })
       yield* Deferred.succeed(first, undefined)
-      return yield* followSecrets(declared, { ...attempt.success, scope }, (store) => {
-        opening.store = store
-      })
+      return yield* followSecrets(declared, { ...attempt.success, scope }, opening)
     }
     yield* Scope.close(scope, Exit.void)
     const { failure } = attempt
@@ -119,7 +117,7 @@ const needsOperator = ({ reason }: ObjectStoreError, { location }: TopologyBucke
 const followSecrets = Effect.fnUntraced(function* (
   bucket: TopologyBucket,
   opened: OpenedStore & { readonly scope: Scope.Closeable },
-  use: (store: ObjectStore) => void
+  opening: Opening
 ): Effect.fn.Return<void, never, Scope.Scope> {
   const { access, name } = bucket
   if (access === undefined || !hasFiles([...Object.values(access.credentials), access.proxy ?? ""])) return
@@ -141,7 +139,7 @@ const followSecrets = Effect.fnUntraced(function* (
       yield* Scope.close(scope, Exit.void)
       return yield* logOnce(causeText(attempt.failure.cause))
     }
-    use(attempt.success.store)
+    opening.store = attempt.success.store
     logged = undefined
     yield* logEvent("bucket.secrets_reloaded", { bucket: name })
     const old = held.scope

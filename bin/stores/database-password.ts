@@ -37,15 +37,12 @@ const readPassword = async ({ url, directory }: WrittenUrl): Promise<Redacted.Re
 /** Connections that are opened at about the same time share one invocation of the command. */
 const passwordFromCommand = (command: ReadonlyArray<string>, endpoint: PostgresEndpoint): PasswordSource => {
   let printed: Promise<Redacted.Redacted<string>> | undefined
+  const forget = (): void => void (printed = undefined)
   return () => {
     if (printed !== undefined) return printed
-    const running = run(command, endpoint)
-    printed = running
-    const forget = (): void => {
-      if (printed === running) printed = undefined
-    }
-    running.then(() => setTimeout(forget, programLimits.passwordKeptMs).unref(), forget)
-    return running
+    printed = run(command, endpoint)
+    printed.then(() => setTimeout(forget, programLimits.passwordKeptMs).unref(), forget)
+    return printed
   }
 }
 
@@ -57,24 +54,14 @@ const run = (
     const env = { ...process.env, PGHOST: host, PGPORT: String(port), PGUSER: user, PGDATABASE: database }
     // The command is killed with SIGKILL because it may ignore SIGTERM, and other connections would wait for the
     // password until it exits.
-    const killSignal = "SIGKILL"
-    const options = {
-      env,
-      timeout: programLimits.passwordCommandMs,
-      killSignal,
-      maxBuffer: limits.secretBytesMax
-    } as const
+    const timeout = programLimits.passwordCommandMs
+    const options = { env, timeout, killSignal: "SIGKILL", maxBuffer: limits.secretBytesMax } as const
     execFile(program, args, options, (error, stdout, stderr) => {
       const fail = (why: string): void => reject(new Error(`metadata.passwordCommand: ${program} ${why}`))
-      if (error?.killed === true) return fail(`did not exit within ${programLimits.passwordCommandMs} ms`)
-      if (error !== null) {
-        const lastLine = stderr.trim().split("\n").at(-1)?.slice(0, 200) ?? ""
-        return fail(
-          typeof error.code === "number"
-            ? `exited with code ${error.code}: ${lastLine}`
-            : `cannot be run: ${error.code}`
-        )
-      }
+      if (error?.killed === true) return fail(`did not exit within ${timeout} ms`)
+      const lastLine = stderr.trim().split("\n").at(-1)?.slice(0, 200) ?? ""
+      if (typeof error?.code === "number") return fail(`exited with code ${error.code}: ${lastLine}`)
+      if (error !== null) return fail(`cannot be run: ${error.code}`)
       const password = stdout.replace(/[\r\n]+$/, "")
       return password === "" ? fail("printed nothing") : resolve(Redacted.make(password))
     })

@@ -13,13 +13,12 @@ import { Effect, Schedule, type Scope } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import { type DurabilityPolicy } from "#backends/metadata/postgres/durability-rule.ts"
 import { UnverifiedServer } from "#backends/metadata/postgres/failure.ts"
-import { type Postgres } from "#backends/metadata/postgres/store.ts"
+import { type DurabilityWatch, type Postgres } from "#backends/metadata/postgres/store.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
-import { type DatabaseServer } from "#core/ports/database-servers.ts"
-import { type DatabaseDurability, type DatabaseSurvival, LOCAL_DATABASE } from "#core/ports/database-survival.ts"
+import { type DatabaseDurability, LOCAL_DATABASE } from "#core/ports/database-survival.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { databaseRegions, endpointsFor, type MetadataLocation } from "#regions/topology/metadata.ts"
@@ -33,22 +32,11 @@ import { threadProgram } from "./thread-program.ts"
 
 const OPEN_BACKOFF = { firstMs: programLimits.metadataOpenMs, maxMs: programLimits.metadataOpenMaxMs }
 
-export interface OpenedMetadata {
-  readonly store: MetadataStore["Service"]
-  /** Returns the servers that are unreachable or replaced, each with the reason. It does not query the database. */
-  readonly outOfUse: () => ReadonlyArray<string>
-  /** Returns the host and port of the server in use, if there is one. */
-  readonly inUse: () => string | undefined
-  /** Returns the last known state of each server, without doing I/O. */
-  readonly servers: () => ReadonlyArray<DatabaseServer>
-  /** Returns the region of the PostgreSQL primary in use. It is undefined if unknown, and for other databases. */
-  readonly primaryRegion: () => string | undefined
-  /** Returns the last known survival goal, or undefined unless the database is CockroachDB. */
-  readonly survival: () => DatabaseSurvival | undefined
+type ServerFacts = Pick<Postgres, "store" | "outOfUse" | "inUse" | "servers" | "primaryRegion">
+
+export interface OpenedMetadata extends ServerFacts, Omit<DurabilityWatch, "durability"> {
   /** Returns the last known facts about the copies of a row. */
   readonly durability: () => DatabaseDurability
-  /** Returns why the agent refuses to write to the database, with the fix. */
-  readonly refusal: () => string | undefined
   /** Returns the used part of the server's connections, or undefined if it is unknown. */
   readonly connectionUsage: () => number | undefined
 }
@@ -164,10 +152,11 @@ const openServer = Effect.fnUntraced(function* (
   migrate: "auto" | "manual"
 ): Effect.fn.Return<OpenedMetadata, CommandFailed, Scope.Scope> {
   const postgres = yield* openPostgres(topology, region, name)
-  const onNew = (isStillNew: Effect.Effect<boolean, MetadataError>): Effect.Effect<void, MetadataError> =>
-    refuseNewDatabase(buckets, isStillNew)
   const prepare = Effect.gen(function* () {
-    const { applied } = yield* postgres.prepare({ migrate, onNew })
+    const { applied } = yield* postgres.prepare({
+      migrate,
+      onNew: (isStillNew) => refuseNewDatabase(buckets, isStillNew)
+    })
     if (applied.length > 0) yield* logEvent("database.migrated", { migrations: applied })
     return yield* postgres.watchDurability(durabilityPolicyOf(topology), migrate)
   })

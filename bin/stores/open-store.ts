@@ -9,12 +9,12 @@ import { Effect, type Scope } from "effect"
 import { type BucketOpening } from "#backends/object/directory/bucket.ts"
 import * as FileStore from "#backends/object/directory/store.ts"
 import * as MemoryStore from "#backends/object/memory.ts"
-import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/object/store-access.ts"
+import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 import { definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { type BucketAccess } from "#regions/topology/bucket-access.ts"
 import { threadProgram } from "./thread-program.ts"
-import { resolveText } from "./resolve-text.ts"
+import { resolveFields, resolveText } from "./resolve-text.ts"
 
 export interface OpenedStore {
   readonly store: ObjectStore
@@ -44,44 +44,33 @@ export const openWithSecrets = Effect.fnUntraced(function* (
   return { store: yield* open(bucket, opening, access), access }
 })
 
-const open = (
+const open = Effect.fnUntraced(function* (
   { name, location }: TopologyBucket,
   opening: BucketOpening,
   access: StoreAccess
-): Effect.Effect<ObjectStore, ObjectStoreError, Scope.Scope> => {
+): Effect.fn.Return<ObjectStore, ObjectStoreError, Scope.Scope> {
   switch (location.kind) {
     case "memory":
-      return Effect.succeed(MemoryStore.make({ bucket: name }))
-    case "file":
-      return Effect.andThen(
-        requireDirectory(name, location.directory),
-        FileStore.make({
-          bucket: name,
-          directory: location.directory,
-          fsync: location.fsync,
-          opening,
-          ...threadProgram("fs-worker")
-        })
-      )
+      return MemoryStore.make({ bucket: name })
+    case "file": {
+      const { directory, fsync } = location
+      yield* requireDirectory(name, directory)
+      return yield* FileStore.make({ bucket: name, directory, fsync, opening, ...threadProgram("fs-worker") })
+    }
     case "s3":
     case "s3-express":
-      // The SDKs are large, so an adapter is loaded only if a bucket needs it.
-      return Effect.flatMap(
-        Effect.promise(() => import("#backends/object/s3/store.ts")),
-        (s3) => s3.make({ name, location, access })
-      )
+      return yield* (yield* loadS3).make({ name, location, access })
     case "gcs":
-      return Effect.flatMap(
-        Effect.promise(() => import("#backends/object/gcs/store.ts")),
-        (gcs) => gcs.make({ bucket: name, location, access })
-      )
+      return yield* (yield* loadGcs).make({ bucket: name, location, access })
     case "azure":
-      return Effect.flatMap(
-        Effect.promise(() => import("#backends/object/azure/store.ts")),
-        (azure) => azure.make({ bucket: name, location, environment: process.env, access })
-      )
+      return yield* (yield* loadAzure).make({ bucket: name, location, environment: process.env, access })
   }
-}
+})
+
+// The SDKs are large, so an adapter is loaded only if a bucket needs it.
+const loadS3 = Effect.promise(() => import("#backends/object/s3/store.ts"))
+const loadGcs = Effect.promise(() => import("#backends/object/gcs/store.ts"))
+const loadAzure = Effect.promise(() => import("#backends/object/azure/store.ts"))
 
 const notOpened = (bucket: string, reason: ObjectStoreError["reason"], why: string): ObjectStoreError =>
   definiteError(reason, { operation: "head", bucket, key: "" }, why)
@@ -125,26 +114,18 @@ const requireDirectory = (bucket: string, directory: string): Effect.Effect<void
  *
  * Fails with a message that starts with the field's name.
  */
-export const resolveStoreAccess = (access: BucketAccess): Effect.Effect<StoreAccess, string> =>
-  Effect.gen(function* () {
-    const { directory } = access
-    const credentials: Record<string, string> = {}
-    for (const [field, text] of Object.entries(access.credentials)) {
-      credentials[field] = yield* resolveText({ field: `credentials.${field}`, written: text, directory })
-    }
-    const proxy =
-      access.proxy === undefined
-        ? undefined
-        : yield* resolveText({ field: "proxy", written: access.proxy, directory, form: "url" })
-    const { encryptionKey, requesterPays } = access
-    return { credentials, encryptionKey, requesterPays, proxy: yield* proxyVariables(proxy) }
-  })
+export const resolveStoreAccess = Effect.fnUntraced(function* (
+  access: BucketAccess
+): Effect.fn.Return<StoreAccess, string> {
+  const { directory, encryptionKey, requesterPays } = access
+  const credentials = yield* resolveFields(Object.entries(access.credentials), { prefix: "credentials.", directory })
+  const proxy = access.proxy === undefined ? undefined : yield* resolveProxy(access.proxy, directory)
+  return { credentials, encryptionKey, requesterPays, proxy }
+})
 
-const proxyVariables = (proxy: string | undefined): Effect.Effect<ProxyVariables | undefined, string> => {
-  if (proxy === undefined) return Effect.succeed(undefined)
-  if (proxy === "environment") return Effect.succeed(process.env)
-  const url = URL.parse(proxy)
-  return url !== null && /^https?:$/.test(url.protocol)
-    ? Effect.succeed({ HTTPS_PROXY: proxy, HTTP_PROXY: proxy })
-    : Effect.fail("proxy: its reference does not resolve to a URL such as http://proxy:3128")
-}
+const resolveProxy = Effect.fnUntraced(function* (written: string, directory: string) {
+  const proxy = yield* resolveText({ field: "proxy", written, directory, form: "url" })
+  if (proxy === "environment") return process.env
+  if (/^https?:$/.test(URL.parse(proxy)?.protocol ?? "")) return { HTTPS_PROXY: proxy, HTTP_PROXY: proxy }
+  return yield* Effect.fail("proxy: its reference does not resolve to a URL such as http://proxy:3128")
+})

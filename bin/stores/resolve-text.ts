@@ -21,3 +21,14 @@ export const resolveText = ({ field, written, directory, form = "text" }: Writte
       "problem" in resolved ? Effect.fail(`${field}: ${resolved.problem}`) : Effect.succeed(resolved.text)
     )
   )
+
+/** Resolves several fields. Errors name a field with `prefix`, the path of the object that contains it. */
+export const resolveFields = Effect.fnUntraced(function* (
+  fields: Iterable<readonly [field: string, written: string]>,
+  { prefix = "", directory = process.cwd() } = {}
+): Effect.fn.Return<Readonly<Record<string, string>>, string> {
+  const texts: Record<string, string> = {}
+  for (const [field, written] of fields)
+    texts[field] = yield* resolveText({ field: prefix + field, written, directory })
+  return texts
+})

@@ -69,9 +69,7 @@ export const otlpSettingsOf = (environment: Readonly<Record<string, string | und
     const value = environment[name]?.trim() ?? ""
     return value === "" ? undefined : { name, value }
   }
-  const attempt = <Settings extends object>(
-    settingsOf: (read: Read) => Settings | undefined
-  ): OrProblem<Settings | undefined> => {
+  const attempt = <Settings>(settingsOf: (read: Read) => Settings): Settings | string | undefined => {
     try {
       return oneOf(read("OTEL_SDK_DISABLED"), ["false", "true"]) === "true" ? undefined : settingsOf(read)
     } catch (error) {

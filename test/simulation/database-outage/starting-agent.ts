@@ -3,7 +3,7 @@ import { Effect, Layer, Schedule } from "effect"
 import { ROLES } from "#core/model/agent-profile.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { type ArchiveReader, makeArchiveReader } from "../../../bin/agent/archive-reader.ts"
+import { makeArchiveReader } from "../../../bin/agent/archive-reader.ts"
 import * as Composition from "../../../bin/agent/composition.ts"
 import { loggerTo } from "../../support/log-collector.ts"
 import { partsOf } from "../cluster/agent.ts"
@@ -17,7 +17,7 @@ import { type ScriptedCluster } from "./scripted-cluster.ts"
 
 export class StartingAgent {
   readonly process: Process
-  #reader: ArchiveReader | undefined
+  #reader: Effect.Success<ReturnType<typeof makeArchiveReader>> | undefined
 
   /** `changes` replace parts of the agent's configuration. */
   constructor(
