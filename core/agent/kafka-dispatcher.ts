@@ -18,16 +18,17 @@ import { apiVersions } from "./handlers/18-api-versions.ts"
 import * as all from "./handlers/all.ts"
 import { unlessInZooKeeper } from "./zookeeper-offsets.ts"
 import { clusterCommand } from "./handlers/20000-cluster-command.ts"
+import { type GroupApi } from "#core/groups/coordinator/group-api.ts"
 
 /** The handlers in order of their API keys. An API that is missing here is neither served nor advertised. */
 const HANDLERS = [...Object.values(all), apiVersions(() => advertisedVersions)].toSorted(
   (left, right) => left.api.key - right.api.key
 )
 
-/** These APIs are served but not advertised. */
-const PRIVATE_HANDLERS = [clusterCommand] as const
-
 export const servedApis = HANDLERS.map(({ api }) => api)
+
+/** The APIs that the group coordinator serves. Other agents proxy these requests to it. */
+export const groupApis = HANDLERS.flatMap(({ groupApi }): unknown => groupApi ?? []) as ReadonlyArray<GroupApi>
 
 export const advertisedVersions: ReadonlyArray<AdvertisedVersions> = advertise(servedApis)
 
@@ -80,7 +81,8 @@ const withinQuota = ({ quotas }: AgentServices, handle: ServedApi["handle"]): Se
  */
 export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher => {
   const { counters, record } = services.metrics
-  const handlers = [...HANDLERS, ...PRIVATE_HANDLERS] as unknown as ReadonlyArray<Handler<Api>>
+  // The private API is served, but not advertised.
+  const handlers = [...HANDLERS, clusterCommand] as unknown as ReadonlyArray<Handler<Api>>
   const served = handlers.map(({ api, make }): ServedApi => {
     const own = unlessInZooKeeper(services, api, make(services) as ServedApi["handle"])
     const handle = withCloseWait(services, api, withArchiveWait(services, api, own))

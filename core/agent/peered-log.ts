@@ -1,7 +1,7 @@
 /** Assembles a shard's log, its connections to the other agents, its group coordinator, and the peer listener. */
 import { Effect, Layer } from "effect"
 import { type Handler, makeHandlerLookup } from "#core/server/cluster-commands.ts"
-import { groupApis } from "./groups/group-apis.ts"
+import { groupApis } from "./kafka-dispatcher.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
@@ -66,21 +66,15 @@ export const layer = (
     Effect.gen(function* () {
       if (options.port === 0) return
       const own = yield* ownIdentity(shard)
-      const { block } = yield* BlockServer
-      const group = makeGroupHandler(shard, yield* GroupCoordinator, yield* CommitLog)
-      const writeCheck = makeWorkCheckHandler(yield* WriteCheck, yield* CommitLog, yield* PeerDirectory)
-      const addresses = makeAddressesHandler(yield* PeerDirectory, yield* LeaderPolicy)
-      const report = makeReportHandler(options.report ?? (() => undefined))
-      const denials = makeDenialsHandler(yield* Authorization)
       const handlers = {
         ...makeLogHandlers(shard, yield* LogServer, (yield* DatabaseOutage).report),
-        block,
-        group,
-        writeCheck,
-        addresses,
+        block: (yield* BlockServer).block,
+        group: makeGroupHandler(shard, yield* GroupCoordinator, yield* CommitLog),
+        writeCheck: makeWorkCheckHandler(yield* WriteCheck, yield* CommitLog, yield* PeerDirectory),
+        addresses: makeAddressesHandler(yield* PeerDirectory, yield* LeaderPolicy),
         put: makePutHandler(yield* RelayedPuts),
-        report,
-        denials,
+        report: makeReportHandler(options.report ?? (() => undefined)),
+        denials: makeDenialsHandler(yield* Authorization),
         command: makeCommandHandler(makeHandlerLookup([], options.commandHandlers))
       }
       const { host, port } = options

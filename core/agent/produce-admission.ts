@@ -4,7 +4,6 @@
  */
 import type { Mutable } from "effect/Types"
 import { type Access } from "#core/security/authorization/access.ts"
-import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
@@ -38,7 +37,7 @@ import {
 import { type ProducerWindow } from "#core/server/producer-window.ts"
 import { clientWriterOf, type Refusal, writePolicyOf, writeRefusalOf } from "#core/produce/write-policy.ts"
 import { admitFollowingTopics, ServedTopics } from "./topics/replicas.ts"
-import { dynamicConfigsOf } from "./topics/resource-configs.ts"
+import { brokerConfigsOf } from "./topics/resource-configs.ts"
 import { transactionalIdProblem } from "./transactions/transaction-handler.ts"
 import { type BatchSummary, type TransactionRole } from "#core/segment/run-summary.ts"
 
@@ -111,7 +110,7 @@ export const batchesToValidate = (pending: PendingProduce): ReadonlyArray<Unchec
 }
 
 const rulesOf = ({ services, validator }: PendingProduce, topic: TopicState): BatchRules =>
-  validator.rulesOf(effectiveTopicConfig(topic.configs, effectiveBrokerConfigs(dynamicConfigsOf(services))))
+  validator.rulesOf(effectiveTopicConfig(topic.configs, brokerConfigsOf(services)))
 
 /** The values that are the same for all batches of a request, and the batches that were admitted so far. */
 interface Admission {

@@ -207,6 +207,8 @@ export const DONE: Outcome = { errorCode: errorCodes.NONE, errorMessage: null }
 
 export const refusal = (errorCode: number, text: string): Outcome => ({ errorCode, errorMessage: errorMessageOf(text) })
 
+export const invalidRequest = (text: string): Outcome => refusal(errorCodes.INVALID_REQUEST, text)
+
 /**
  * Truncates error messages for clients. A message may quote a client's string that already has the maximum
  * length. Without truncation, the response could not be encoded.

@@ -8,7 +8,7 @@ import { HIGH_EPOCH, LOG_EPOCH } from "#core/model/leader-epoch.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 
 /** Identifies a topic by id, or by name if the id is zero. */
@@ -22,12 +22,10 @@ export type Certainty = "confirmed" | "unconfirmed"
 
 export const referenceTo = (name: string): TopicReference => ({ name, topicId: UUID_ZERO })
 
-export const findTopic = (state: LogState, reference: TopicReference): TopicState | undefined =>
-  reference.topicId !== UUID_ZERO
-    ? state.topicById(reference.topicId)
-    : reference.name === null
-      ? undefined
-      : state.topicByName(reference.name)
+export const findTopic = (state: LogState, { name, topicId }: TopicReference): TopicState | undefined => {
+  if (topicId !== UUID_ZERO) return state.topicById(topicId)
+  return name === null ? undefined : state.topicByName(name)
+}
 
 /**
  * Waits until the log state has everything that is in the log now. Returns "unconfirmed" if the database does not
@@ -38,15 +36,7 @@ export const confirmState = (log: CommitLog["Service"]): Effect.Effect<Certainty
 
 const CONFIRMED: Effect.Effect<Certainty> = Effect.succeed("confirmed")
 
-/** Keeps the first item with each name, because Kafka returns only one result for a name that is listed twice. */
-export const distinctByName = <T extends { readonly name: string }>(requested: ReadonlyArray<T>): ReadonlyArray<T> => {
-  const seen = new Set<string>()
-  return requested.filter(({ name }) => {
-    const isNew = !seen.has(name)
-    seen.add(name)
-    return isNew
-  })
-}
+export const UNCONFIRMED = refusal(ERROR_UNCONFIRMED, "the metadata database is not responding")
 
 export const repeatedOf = <T>(values: Iterable<T>): ReadonlySet<T> => {
   const seen = new Set<T>()
@@ -84,12 +74,10 @@ export const confirmIfMissingByName = (
     }))
   )
 
-export const errorOfMissing = (reference: TopicReference, certainty: Certainty): number =>
-  certainty === "unconfirmed"
-    ? ERROR_UNCONFIRMED
-    : reference.topicId === UUID_ZERO && reference.name !== null
-      ? errorCodes.UNKNOWN_TOPIC_OR_PARTITION
-      : errorCodes.UNKNOWN_TOPIC_ID
+export const errorOfMissing = ({ name, topicId }: TopicReference, certainty: Certainty): number => {
+  if (certainty === "unconfirmed") return ERROR_UNCONFIRMED
+  return topicId === UUID_ZERO && name !== null ? errorCodes.UNKNOWN_TOPIC_OR_PARTITION : errorCodes.UNKNOWN_TOPIC_ID
+}
 
 /** Returns the partition, or the error code for the response. */
 export const findPartition = (

@@ -5,11 +5,19 @@
 import { Effect } from "effect"
 import { type GroupApi, type GroupClient } from "#core/groups/coordinator/group-api.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { type AgentServices, defineHandler, type Handler, PER_RESOURCE, type RequiredPermission } from "../handler.ts"
+import {
+  type AgentServices,
+  defineHandler,
+  type Handler,
+  PER_RESOURCE,
+  type RequiredPermission,
+  type AccessRule,
+  type Handle
+} from "../handler.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
-import { type Operation, groupResource } from "#core/security/rules/acl.ts"
+import { type Operation, groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { type Access } from "#core/security/authorization/access.ts"
 import { hostOfPeer } from "#core/model/host.ts"
 import { authorizeEach } from "#core/security/requests/access-checks.ts"
@@ -27,14 +35,23 @@ export const onGroup = <A extends Api>(operation: Operation, { refusalOf }: Grou
   denied: (request, { apiVersion }) => refusalOf(request, apiVersion)(errorCodes.GROUP_AUTHORIZATION_FAILED)
 })
 
+/** Works like `defineHandler`. By default, the handler only submits the request to the coordinator. */
 export const groupHandler = <const A extends Api>(
   groupApi: GroupApi<A>,
-  permission: RequiredPermission<NoInfer<A>>
-): Handler<A> =>
-  defineHandler(
-    groupApi.api,
-    permission,
-    (services) => (request, context) => submitToCoordinator(services, groupApi, request, context)
+  rule: AccessRule<NoInfer<A>>,
+  make: (services: AgentServices) => Handle<A> = (services) => (request, context) =>
+    submitToCoordinator(services, groupApi, request, context)
+): Handler<A> => ({ ...defineHandler(groupApi.api, rule, make), groupApi })
+
+/** Returns whether a heartbeat subscribes to a topic that its client may not describe. */
+export const subscribesToDenied = (
+  services: AgentServices,
+  access: Access,
+  topicNames: ReadonlyArray<string> | null
+): Effect.Effect<boolean> =>
+  Effect.map(
+    authorizeEach(services, access, "Describe", topicNames ?? [], topicResource),
+    ({ denied }) => denied.length > 0
   )
 
 /**
@@ -67,7 +84,7 @@ export const describingHandler = <const A extends Api, Group extends DescribedGr
   groupApi: GroupApi<A>,
   { namesOf, withNames, refused, shown }: Description<A, Group>
 ): Handler<A> =>
-  defineHandler(groupApi.api, PER_RESOURCE, (services) =>
+  groupHandler(groupApi, PER_RESOURCE, (services) =>
     Effect.fnUntraced(function* (request, context, access) {
       const client = clientOf(context)
       const requested = [...new Set(namesOf(request))]

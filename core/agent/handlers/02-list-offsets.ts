@@ -36,13 +36,7 @@ import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { firstAtOrAfter, NOT_FOUND, withLargestTimestamp, withRunPermits } from "#core/fetch/timestamp-search.ts"
-import {
-  type Certainty,
-  checkLeaderEpoch,
-  confirmState,
-  findPartitionByName,
-  repeatedOf
-} from "#core/server/topic-lookup.ts"
+import { type Certainty, checkLeaderEpoch, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/rules/acl.ts"
 
 type PartitionRequest = RequestOf<typeof ListOffsets>["topics"][number]["partitions"][number]
@@ -73,7 +67,7 @@ const dependsOnEnd = (timestamp: Int64): boolean =>
 
 const READ_COMMITTED = 1
 
-const find = (services: AgentServices, state: PartitionState, { timestamp, isolationLevel }: OffsetQuery) => {
+const find = (services: AgentServices, state: PartitionState, timestamp: Int64, isolationLevel: number) => {
   const endOffset = (): number => (isolationLevel === READ_COMMITTED ? lastStableOffsetOf(state) : state.highWatermark)
   const ifReadable = (found: typeof NOT_FOUND) => (found.offset < endOffset() ? found : NOT_FOUND)
   switch (timestamp) {
@@ -92,11 +86,6 @@ const find = (services: AgentServices, state: PartitionState, { timestamp, isola
   }
 }
 
-interface OffsetQuery {
-  readonly timestamp: Int64
-  readonly isolationLevel: number
-}
-
 const refused = (partitionIndex: number, errorCode: number): PartitionResponse => ({
   partitionIndex,
   errorCode,
@@ -113,13 +102,11 @@ const buildPartitionResponse = (
     readonly apiVersion: number
     readonly client: Client
     readonly certainty: Certainty
-    readonly isRepeated: boolean
     readonly isolationLevel: number
   }
 ): Effect.Effect<PartitionResponse> => {
   const { partitionIndex, timestamp } = requested
   const refuse = (errorCode: number) => Effect.succeed(refused(partitionIndex, errorCode))
-  if (options.isRepeated) return refuse(errorCodes.INVALID_REQUEST)
   const state = findPartitionByName(services.log.state, name, partitionIndex, options.certainty)
   if (typeof state === "number") return refuse(state)
   if (!isOffered(timestamp, options.apiVersion)) return refuse(errorCodes.UNSUPPORTED_VERSION)
@@ -130,7 +117,7 @@ const buildPartitionResponse = (
   if (epochError !== errorCodes.NONE) return refuse(epochError)
   const mayBeStale = options.certainty === "unconfirmed"
   if (mayBeStale && dependsOnEnd(timestamp)) return refuse(ERROR_UNCONFIRMED)
-  return Effect.match(find(services, state, { timestamp, isolationLevel: options.isolationLevel }), {
+  return Effect.match(find(services, state, timestamp, options.isolationLevel), {
     onFailure: () => refused(partitionIndex, errorCodes.KAFKA_STORAGE_ERROR),
     onSuccess: ({ offset, timestampMs }) => {
       if (mayBeStale && offset < 0) return refused(partitionIndex, ERROR_UNCONFIRMED)
@@ -151,19 +138,18 @@ export const listOffsets = defineHandler(ListOffsets, PER_RESOURCE, (services) =
   Effect.fnUntraced(function* ({ topics, isolationLevel }, { apiVersion, client }, access) {
     const certainty = yield* confirmState(services.log)
     const searching = withRunPermits(services)
+    const options = { apiVersion, client, certainty, isolationLevel }
     const lookups = topics.map(({ name, partitions }): ReadonlyArray<Effect.Effect<PartitionResponse>> => {
       if (!access.authorize("Describe", topicResource(name)))
         return partitions.map((each) =>
           Effect.succeed(refused(each.partitionIndex, errorCodes.TOPIC_AUTHORIZATION_FAILED))
         )
-      const repeated = repeatedOf(partitions.map(({ partitionIndex }) => partitionIndex))
-      const named = new Set<number>()
-      const once = partitions.filter(({ partitionIndex }) => !named.has(partitionIndex) && named.add(partitionIndex))
-      return once.map((requested) => {
-        const isRepeated = repeated.has(requested.partitionIndex)
-        const options = { apiVersion, client, certainty, isolationLevel, isRepeated }
-        return Effect.suspend(() => buildPartitionResponse(searching, name, requested, options))
-      })
+      const listed = Map.groupBy(partitions, ({ partitionIndex }) => partitionIndex)
+      return Array.from(listed, ([partitionIndex, same]) =>
+        same.length > 1
+          ? Effect.succeed(refused(partitionIndex, errorCodes.INVALID_REQUEST))
+          : Effect.suspend(() => buildPartitionResponse(searching, name, same[0]!, options))
+      )
     })
     const found = (yield* Effect.all(lookups.flat(), { concurrency: limits.indexPageReadsInFlight })).values()
     return { topics: topics.map(({ name }, at) => ({ name, partitions: lookups[at]!.map(() => found.next().value!) })) }

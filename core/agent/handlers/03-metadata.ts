@@ -118,10 +118,8 @@ const resolveTopic = Effect.fnUntraced(function* (
   const { name } = reference
   const isByName = reference.topicId === UUID_ZERO
   if (!authorizeTopic(services.log.state, may.access, "Describe", reference)) {
-    return {
-      ...refused({ ...reference, name: isByName ? name : null }, errorCodes.TOPIC_AUTHORIZATION_FAILED),
-      isInternal: false
-    }
+    const denial = refused({ ...reference, name: isByName ? name : null }, errorCodes.TOPIC_AUTHORIZATION_FAILED)
+    return { ...denial, isInternal: false }
   }
   const found = findTopic(services.log.state, reference)
   if (found !== undefined) return found

@@ -19,7 +19,7 @@ import { MIRROR_CLIENT_HOST } from "#core/model/mirror-config.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { onGroup } from "../groups/group-handler.ts"
+import { onGroup, groupHandler } from "../groups/group-handler.ts"
 import { commitUnlessLate } from "../late-requests/offsets.ts"
 import {
   type Certainty,
@@ -32,7 +32,7 @@ import {
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Access, FULL_ACCESS } from "#core/security/authorization/access.ts"
 import { authorizeTopic, confirmIfMissingOrDenied } from "#core/security/requests/access-checks.ts"
-import { defineHandler, type AgentServices } from "../handler.ts"
+import { type AgentServices } from "../handler.ts"
 
 type Request = RequestOf<typeof OffsetCommit>
 type Topic = Request["topics"][number]
@@ -43,14 +43,6 @@ const TOPIC_ID_VERSION = 10
 
 const referenceOf = ({ name, topicId }: Topic, apiVersion: number): TopicReference =>
   apiVersion >= TOPIC_ID_VERSION ? { name: null, topicId } : { name, topicId: UUID_ZERO }
-
-/** One partition of a request, and its result. */
-interface Committing {
-  readonly topic: Topic
-  readonly partition: Partition
-  readonly topicId: string
-  errorCode: number
-}
 
 export const offsetCommitApi = defineGroupApi({
   api: OffsetCommit,
@@ -72,8 +64,8 @@ export const offsetCommitApi = defineGroupApi({
       bodyOf(topics, () => errorCode)
 })
 
-export const offsetCommit = defineHandler(
-  OffsetCommit,
+export const offsetCommit = groupHandler(
+  offsetCommitApi,
   onGroup("Read", offsetCommitApi),
   (services) => (request, received, access) => {
     const context = received.apiVersion === 1 ? { ...received, apiVersion: 2 } : received
@@ -133,22 +125,19 @@ const commit = (
 ): Effect.Effect<ResponseInput<typeof OffsetCommit>> => {
   const { apiVersion, clientId, clientHost } = client
   const { groupId, memberId, groupInstanceId, generationIdOrMemberEpoch, retentionTimeMs } = request
-  const all = request.topics.flatMap((topic) =>
-    topic.partitions.map((partition) => prepareCommit(coordinator, { topic, partition }, apiVersion, certainty))
-  )
-  const errors = new Map(all.map((each) => [each.partition, each]))
-  const buildResponse = () => bodyOf(request.topics, (_topic, partition) => errors.get(partition)!.errorCode)
-  const valid = all.filter(({ errorCode }) => errorCode === errorCodes.NONE)
-  if (valid.length === 0) return Effect.sync(buildResponse)
-  const claim = {
-    groupId,
-    version: apiVersion,
-    copy: clientHost === MIRROR_CLIENT_HOST ? { readAtSeq: readAtSeqOf(clientId) } : undefined,
-    memberId,
-    instanceId: groupInstanceId,
-    generationId: generationIdOrMemberEpoch,
-    partitions: valid.map(({ topicId, partition }) => ({ topicId, partition: partition.partitionIndex }))
+  const errors = new Map<Partition, number>()
+  const valid: Array<{ readonly topicId: string; readonly partition: Partition }> = []
+  for (const topic of request.topics) {
+    const reference = referenceOf(topic, apiVersion)
+    const known = findTopic(coordinator.log.state, reference)
+    for (const partition of topic.partitions) {
+      const found = findPartition(known, reference, partition.partitionIndex, certainty)
+      if (typeof found === "number") errors.set(partition, errorOf(found))
+      else valid.push({ topicId: found.topic.topicId, partition })
+    }
   }
+  const buildResponse = () => bodyOf(request.topics, (_topic, partition) => errors.get(partition)!)
+  if (valid.length === 0) return Effect.sync(buildResponse)
   const expiresAtMs =
     retentionTimeMs < 0 ? -1 : Math.min(coordinator.log.databaseMs() + retentionTimeMs, OFFSET_EXPIRY_MS_MAX)
   const offsets = valid.map(({ topicId, partition }) => ({
@@ -160,27 +149,19 @@ const commit = (
     metadata: partition.committedMetadata ?? "",
     expiresAtMs
   }))
+  const claim = {
+    groupId,
+    version: apiVersion,
+    copy: clientHost === MIRROR_CLIENT_HOST ? { readAtSeq: readAtSeqOf(clientId) } : undefined,
+    memberId,
+    instanceId: groupInstanceId,
+    generationId: generationIdOrMemberEpoch,
+    partitions: offsets
+  }
   return Effect.map(commitOffsets(coordinator, claim, client, offsets), (codes) => {
-    for (const [index, each] of valid.entries()) each.errorCode = codes[index]!
+    for (const [index, { partition }] of valid.entries()) errors.set(partition, codes[index]!)
     return buildResponse()
   })
-}
-
-const prepareCommit = (
-  { log }: ActingCoordinator,
-  { topic, partition }: Pick<Committing, "topic" | "partition">,
-  apiVersion: number,
-  certainty: Certainty
-): Committing => {
-  const reference = referenceOf(topic, apiVersion)
-  const known = findTopic(log.state, reference)
-  const found = findPartition(known, reference, partition.partitionIndex, certainty)
-  return {
-    topic,
-    partition,
-    topicId: known?.topicId ?? UUID_ZERO,
-    errorCode: typeof found === "number" ? errorOf(found) : errorCodes.NONE
-  }
 }
 
 /** Replaces ERROR_UNCONFIRMED, which Java group members treat as fatal. */

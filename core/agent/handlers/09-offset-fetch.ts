@@ -40,12 +40,16 @@ const refusedPartition = (partitionIndex: number, errorCode: number): PartitionR
   errorCode
 })
 
-const committedPartition = (
-  state: LogState,
-  client: Client,
-  partition: PartitionState,
-  committed: CommittedOffset
-): PartitionResponse => ({
+/** The values that are the same for all groups of a request. */
+interface Reading {
+  readonly state: LogState
+  readonly access: Access
+  readonly client: Client
+  readonly isById: boolean
+  readonly requireStable: boolean
+}
+
+const committedPartition = ({ state, client }: Reading, partition: PartitionState, committed: CommittedOffset) => ({
   partitionIndex: partition.partition,
   committedOffset: committed.offset,
   committedLeaderEpoch: committedEpochFor(state, client, partition, committed),
@@ -53,36 +57,32 @@ const committedPartition = (
   errorCode: errorCodes.NONE
 })
 
-const buildTopicResponses = (
-  state: LogState,
-  access: Access,
-  { groupId, topics }: GroupRequest,
-  { byId, client }: { readonly byId: boolean; readonly client: Client }
-): Array<TopicResponse> => {
+const buildTopicResponses = (reading: Reading, { groupId, topics }: GroupRequest): Array<TopicResponse> => {
+  const { state, access, isById } = reading
   const group = state.group(groupId)
   if (topics === null)
-    return allTopics(state, client, group).filter(({ name }) => access.allows("Describe", topicResource(name)))
+    return allTopics(reading, group).filter(({ name }) => access.allows("Describe", topicResource(name)))
   return topics.map(({ name, topicId, partitionIndexes }) => {
-    const topic = byId ? state.topicById(topicId) : state.topicByName(name)
-    const isUnknownId = byId && topic === undefined
+    const topic = isById ? state.topicById(topicId) : state.topicByName(name)
+    const isUnknownId = isById && topic === undefined
     const isRefused = isUnknownId || !access.authorize("Describe", topicResource(topic?.name ?? name))
     const errorCode = isUnknownId ? errorCodes.UNKNOWN_TOPIC_ID : errorCodes.TOPIC_AUTHORIZATION_FAILED
     const partitions = partitionIndexes.map((index) => {
       if (isRefused) return refusedPartition(index, errorCode)
       const committed = topic && group?.offsets.get(topic.topicId, index)
       if (committed === undefined) return refusedPartition(index, errorCodes.NONE)
-      return committedPartition(state, client, topic!.partitions[index]!, committed)
+      return committedPartition(reading, topic!.partitions[index]!, committed)
     })
     return { name, topicId, partitions }
   })
 }
 
-const allTopics = (state: LogState, client: Client, group: GroupRecord | undefined): Array<TopicResponse> => {
+const allTopics = (reading: Reading, group: GroupRecord | undefined): Array<TopicResponse> => {
   const topics: Array<{ name: string; topicId: string; partitions: Array<PartitionResponse> }> = []
   for (const committed of group?.offsets ?? []) {
     const { topicId } = committed
-    const { name, partitions } = state.topicById(topicId)!
-    const response = committedPartition(state, client, partitions[committed.partition]!, committed)
+    const { name, partitions } = reading.state.topicById(topicId)!
+    const response = committedPartition(reading, partitions[committed.partition]!, committed)
     const last = topics.at(-1)
     if (last?.topicId === topicId) last.partitions.push(response)
     else topics.push({ name, topicId, partitions: [response] })
@@ -144,12 +144,13 @@ const OFFSETS_PER_TURN = 5_000
 
 export const offsetFetch = defineHandler(OffsetFetch, PER_RESOURCE, ({ log }) =>
   Effect.fnUntraced(function* (request, { apiVersion, client }, access) {
-    const stateError = (yield* confirmState(log)) === "confirmed" ? errorCodes.NONE : REDIRECT_ERROR
+    const isConfirmed = (yield* confirmState(log)) === "confirmed"
     const { requireStable } = request
+    const reading = { state: log.state, access, client, isById: apiVersion >= TOPIC_ID_VERSION, requireStable }
     const groups: Array<GroupResponse> = []
     let countThisTurn = 0
     for (const group of distinct(groupsOf(request, apiVersion))) {
-      const response = buildGroupResponse(log.state, access, group, { apiVersion, client, stateError, requireStable })
+      const response = isConfirmed ? buildGroupResponse(reading, group) : refusedGroup(group, REDIRECT_ERROR)
       groups.push(response)
       countThisTurn += 1
       for (const { partitions } of response.topics) countThisTurn += partitions.length
@@ -170,42 +171,22 @@ export const offsetFetch = defineHandler(OffsetFetch, PER_RESOURCE, ({ log }) =>
   })
 )
 
-interface RequestFacts {
-  readonly apiVersion: number
-  readonly client: Client
-  readonly stateError: number
-  readonly requireStable: boolean
-}
+const refusedGroup = ({ groupId }: GroupRequest, errorCode: number) => ({ groupId, topics: [], errorCode })
 
-const buildGroupResponse = (
-  state: LogState,
-  access: Access,
-  group: GroupRequest,
-  { apiVersion, client, stateError, requireStable }: RequestFacts
-): GroupResponse => {
+const buildGroupResponse = (reading: Reading, group: GroupRequest): GroupResponse => {
+  const { state, access, requireStable } = reading
   const { groupId } = group
-  if (stateError !== errorCodes.NONE) return { groupId, topics: [], errorCode: stateError }
-  const problem = access.authorize("Describe", groupResource(groupId))
+  const errorCode = access.authorize("Describe", groupResource(groupId))
     ? memberProblem(state, group)
     : errorCodes.GROUP_AUTHORIZATION_FAILED
-  if (problem !== errorCodes.NONE) return { groupId, topics: [], errorCode: problem }
-  const isById = apiVersion >= TOPIC_ID_VERSION
-  const topics = buildTopicResponses(state, access, group, { byId: isById, client })
+  if (errorCode !== errorCodes.NONE) return refusedGroup(group, errorCode)
+  const topics = buildTopicResponses(reading, group)
   const mayBeUnstable = requireStable && state.transactions.stagingFor(groupId).length > 0
-  return {
-    groupId,
-    topics: mayBeUnstable ? refuseUnstable(state, groupId, topics, isById) : topics,
-    errorCode: problem
-  }
+  return { groupId, topics: mayBeUnstable ? refuseUnstable(reading, groupId, topics) : topics, errorCode }
 }
 
 /** Replaces each offset that an open transaction may still change with UNSTABLE_OFFSET_COMMIT. */
-const refuseUnstable = (
-  state: LogState,
-  groupId: string,
-  topics: ReadonlyArray<TopicResponse>,
-  isById: boolean
-): Array<TopicResponse> => {
+const refuseUnstable = ({ state, isById }: Reading, groupId: string, topics: ReadonlyArray<TopicResponse>) => {
   const placeOf = ({ topicId, name }: TopicResponse, { partitionIndex: partition }: PartitionResponse) => ({
     topicId: isById ? topicId : (state.topicByName(name)?.topicId ?? UUID_ZERO),
     partition

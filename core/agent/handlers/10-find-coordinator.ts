@@ -13,7 +13,7 @@
  * Any agent can serve a transactional id, so the ids are spread over the agents that serve this listener's clients.
  */
 import { Effect } from "effect"
-import { DONE, errorCodes, type Outcome } from "#core/protocol/error-codes.ts"
+import { DONE, type Outcome, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type Access } from "#core/security/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
 import { type RequestContext } from "#core/server/reply.ts"
@@ -32,7 +32,9 @@ import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "#core/secu
 const KEY_TYPE_GROUP = 0
 const KEY_TYPE_TRANSACTION = 1
 
-type Coordinator = ReturnType<typeof refused>
+const NO_BROKER = { nodeId: -1, host: "", port: -1 }
+
+type Coordinator = typeof NO_BROKER & Outcome & { readonly key: string }
 
 export const findCoordinator = defineHandler(FindCoordinator, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* (request, context, access) {
@@ -43,7 +45,7 @@ export const findCoordinator = defineHandler(FindCoordinator, PER_RESOURCE, (ser
     const coordinators =
       keyType === KEY_TYPE_GROUP || keyType === KEY_TYPE_TRANSACTION
         ? yield* find(services, keys, context, access)
-        : keys.map((key) => refused(key, errorCodes.INVALID_REQUEST, unknownType))
+        : keys.map((key) => refused(key, invalidRequest(unknownType)))
     return context.apiVersion >= 4 ? { coordinators } : coordinators[0]!
   })
 )
@@ -75,7 +77,7 @@ const findForTransactions = Effect.fnUntraced(function* (
   return keys.map((key) => {
     if (!isAllowed.has(key)) return denied(key, TRANSACTIONAL_ID_DENIED, context.apiVersion)
     const problem = keyProblem(key)
-    if (problem !== undefined) return refused(key, errorCodes.INVALID_REQUEST, problem)
+    if (problem !== undefined) return refused(key, invalidRequest(problem))
     return found(key, transactionBrokerOf(services, context.listener, key))
   })
 })
@@ -85,8 +87,10 @@ const keyProblem = (key: string): string | undefined => (key === "" ? undefined 
 
 const found = (key: string, { nodeId, host, port }: Broker): Coordinator => ({ key, nodeId, host, port, ...DONE })
 
-const denied = (key: string, { errorCode, errorMessage }: Outcome, apiVersion: number): Coordinator =>
-  refused(key, errorCode, apiVersion >= 4 ? "" : errorMessage)
+const refused = (key: string, outcome: Outcome): Coordinator => ({ key, ...NO_BROKER, ...outcome })
+
+const denied = (key: string, denial: Outcome, apiVersion: number): Coordinator =>
+  refused(key, apiVersion >= 4 ? { ...denial, errorMessage: "" } : denial)
 
 /** The configs that Kafka gives this topic. */
 const OFFSETS_TOPIC_CONFIGS = [
@@ -111,12 +115,3 @@ const ensureOffsetsTopic = (services: AgentServices, listener: string): Effect.E
   }
   return log.submit(command).pipe(Effect.timeoutOption(agentLimits.offsetsTopicWaitMs), Effect.ignore)
 }
-
-const refused = (key: string, errorCode: number, errorMessage: string | null) => ({
-  key,
-  nodeId: -1,
-  host: "",
-  port: -1,
-  errorCode,
-  errorMessage
-})

@@ -23,19 +23,14 @@ export const joinGroupApi = defineGroupApi({
   api: JoinGroup,
   isRepeatable: false,
   handle: (request, coordinator, { apiVersion, clientId, clientHost }) => {
-    const { groupId, memberId, sessionTimeoutMs, protocolType, protocols, reason } = request
+    const { groupId, memberId } = request
     const join = {
-      groupId,
+      ...request,
       version: apiVersion,
-      memberId,
       instanceId: request.groupInstanceId,
       clientId,
       clientHost,
-      sessionTimeoutMs,
-      rebalanceTimeoutMs: apiVersion === 0 ? sessionTimeoutMs : request.rebalanceTimeoutMs,
-      protocolType,
-      protocols,
-      reason,
+      rebalanceTimeoutMs: apiVersion === 0 ? request.sessionTimeoutMs : request.rebalanceTimeoutMs,
       freshId: coordinator.freshId()
     }
     const { groups, nowMs } = coordinator

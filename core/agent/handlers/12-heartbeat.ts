@@ -9,8 +9,7 @@
 import { Effect } from "effect"
 import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
-import { isGroupElsewhere, submitToCoordinator, onGroup } from "../groups/group-handler.ts"
-import { defineHandler } from "../handler.ts"
+import { isGroupElsewhere, submitToCoordinator, onGroup, groupHandler } from "../groups/group-handler.ts"
 import { isStableMember } from "#core/groups/rules/stored-members.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 
@@ -30,7 +29,7 @@ export const heartbeatApi = defineGroupApi({
   refusalOf: () => (errorCode) => ({ errorCode })
 })
 
-export const heartbeat = defineHandler(Heartbeat, onGroup("Read", heartbeatApi), (services) => (request, context) => {
+export const heartbeat = groupHandler(heartbeatApi, onGroup("Read", heartbeatApi), (services) => (request, context) => {
   if (!isGroupElsewhere(services, context.listener)) {
     services.redirectedMembers.forget(request.groupId, request.memberId)
     return submitToCoordinator(services, heartbeatApi, request, context)

@@ -16,17 +16,7 @@ export const syncGroupApi = defineGroupApi({
   api: SyncGroup,
   isRepeatable: false,
   handle: (request, coordinator, { apiVersion }) => {
-    const { groupId, generationId, memberId, groupInstanceId, protocolType, protocolName, assignments } = request
-    const sync = {
-      groupId,
-      version: apiVersion,
-      generationId,
-      memberId,
-      instanceId: groupInstanceId,
-      protocolType,
-      protocolName,
-      assignments
-    }
+    const sync = { ...request, version: apiVersion, instanceId: request.groupInstanceId }
     const { groups, nowMs } = coordinator
     const responded = coordinator.submit("syncResponse", (token) => groups.sync(token, sync, nowMs))
     return Effect.map(responded, bodyOf)

@@ -27,11 +27,8 @@ export const describeGroupsApi = defineGroupApi({
     Effect.map(coordinator.confirmCurrent, (isCurrent) => ({
       groups: groups.map((groupId): Described => {
         if (!isCurrent) return refused(groupId, errorCodes.NOT_COORDINATOR)
-        const { protocol, state, errorCode, members, protocolType } = describeGroup(
-          groupId,
-          coordinator.groups.get(groupId),
-          apiVersion
-        )
+        const group = coordinator.groups.get(groupId)
+        const { protocol, state, errorCode, members, protocolType } = describeGroup(groupId, group, apiVersion)
         const isFound = errorCode === errorCodes.NONE
         return {
           errorCode,

@@ -11,8 +11,8 @@ import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { listGroups as listedGroups } from "#core/groups/rules/group-views.ts"
 import { shareGroupStateOf } from "#core/log/features/shares/share-table.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
-import { groupBrokerOf, submitToCoordinator } from "../groups/group-handler.ts"
-import { defineHandler, PER_RESOURCE } from "../handler.ts"
+import { groupBrokerOf, submitToCoordinator, groupHandler } from "../groups/group-handler.ts"
+import { PER_RESOURCE } from "../handler.ts"
 import { CLUSTER, groupResource } from "#core/security/rules/acl.ts"
 import { confirmIfDenied } from "#core/security/requests/access-checks.ts"
 
@@ -38,7 +38,7 @@ export const listGroupsApi = defineGroupApi({
 
 const refused = (errorCode: number) => ({ errorCode, groups: [] })
 
-export const listGroups = defineHandler(ListGroups, PER_RESOURCE, (services) =>
+export const listGroups = groupHandler(listGroupsApi, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* (request, context, access) {
     const { listener } = context
     if (groupBrokerOf(services, listener).nodeId !== services.cluster.nodeIdAt(listener))
@@ -46,9 +46,7 @@ export const listGroups = defineHandler(ListGroups, PER_RESOURCE, (services) =>
     const response = yield* submitToCoordinator(services, listGroupsApi, request, context)
     yield* confirmIfDenied(services.log, access, "Describe", [CLUSTER])
     if (access.allows("Describe", CLUSTER)) return response
-    return {
-      ...response,
-      groups: response.groups.filter(({ groupId }) => access.allows("Describe", groupResource(groupId)))
-    }
+    const groups = response.groups.filter(({ groupId }) => access.allows("Describe", groupResource(groupId)))
+    return { ...response, groups }
   })
 )

@@ -23,14 +23,13 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { brokersProblem, defaultReplicationFactor } from "../topics/replicas.ts"
-import { currentSettingsOf } from "../topics/resource-configs.ts"
+import { currentSettingsOf, dynamicConfigsOf } from "../topics/resource-configs.ts"
 import { declareReplicas } from "../topics/declare-replicas.ts"
 import { describeTopicConfigs } from "../topics/config-description.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
-import { dynamicConfigsOf } from "../topics/resource-configs.ts"
-import { confirmState, distinctByName, repeatedOf } from "#core/server/topic-lookup.ts"
+import { confirmState } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/security/authorization/access.ts"
 import { topicResource } from "#core/security/rules/acl.ts"
 import { auditChange } from "#core/security/authorization/change-audit.ts"
@@ -47,16 +46,10 @@ type TopicResult = ResponseInput<typeof CreateTopics>["topics"][number]
 
 const assignmentProblem = ({ assignments, numPartitions, replicationFactor }: RequestedTopic): Outcome | undefined => {
   if (replicationFactor !== -1) {
-    return refusal(
-      errorCodes.INVALID_REQUEST,
-      "A manual partition assignment was specified, but replication factor was not set to -1."
-    )
+    return invalidRequest("A manual partition assignment was specified, but replication factor was not set to -1.")
   }
   if (numPartitions !== -1) {
-    return refusal(
-      errorCodes.INVALID_REQUEST,
-      "A manual partition assignment was specified, but numPartitions was not set to -1."
-    )
+    return invalidRequest("A manual partition assignment was specified, but numPartitions was not set to -1.")
   }
   const seen = new Set<number>()
   for (const { partitionIndex, brokerIds } of assignments) {
@@ -72,18 +65,11 @@ const assignmentProblem = ({ assignments, numPartitions, replicationFactor }: Re
 }
 
 const countProblem = ({ numPartitions, replicationFactor }: RequestedTopic): Outcome | undefined => {
-  if (replicationFactor === 0 || replicationFactor < -1) {
-    return refusal(
-      errorCodes.INVALID_REPLICATION_FACTOR,
-      "Replication factor must be larger than 0, or -1 to use the default value."
-    )
-  }
-  if (replicationFactor > limits.replicationFactorMax) {
-    return refusal(
-      errorCodes.INVALID_REPLICATION_FACTOR,
-      `Replication factor must not be above ${limits.replicationFactorMax}.`
-    )
-  }
+  const wrongFactor = (rule: string) => refusal(errorCodes.INVALID_REPLICATION_FACTOR, `Replication factor ${rule}.`)
+  if (replicationFactor === 0 || replicationFactor < -1)
+    return wrongFactor("must be larger than 0, or -1 to use the default value")
+  if (replicationFactor > limits.replicationFactorMax)
+    return wrongFactor(`must not be above ${limits.replicationFactorMax}`)
   if (numPartitions === 0 || numPartitions < -1) {
     return refusal(errorCodes.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value.")
   }
@@ -109,7 +95,7 @@ const configsOf = ({ log }: AgentServices, topic: RequestedTopic): NewTopicConfi
 
 const nameProblem = (name: string, access: Access): Outcome | undefined => {
   if (name === CLUSTER_METADATA) {
-    return refusal(errorCodes.INVALID_REQUEST, `Creation of internal topic ${name} is prohibited.`)
+    return invalidRequest(`Creation of internal topic ${name} is prohibited.`)
   }
   if (!access.authorize("Create", topicResource(name))) return DENIED
   const problem = topicNameProblem(name)
@@ -131,7 +117,7 @@ const refused = (name: string, outcome: Outcome): TopicResult => ({
 const TOO_MANY_PARTITIONS = refusal(errorCodes.POLICY_VIOLATION, "Excessively large number of partitions per request.")
 const FULL = refusal(errorCodes.POLICY_VIOLATION, NO_ROOM_FOR_TOPICS)
 const DENIED = refusal(errorCodes.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
-const REPEATED = refusal(errorCodes.INVALID_REQUEST, "Duplicate topic name.")
+const REPEATED = invalidRequest("Duplicate topic name.")
 const UNSETTLED = refusal(errorCodes.REQUEST_TIMED_OUT, "the metadata database is not responding")
 
 /** Returns an error if the name exists, or differs from an existing name only in '.' and '_'. */
@@ -177,34 +163,27 @@ const shown = (response: TopicResult, access: Access): TopicResult =>
         topicConfigErrorCode: errorCodes.TOPIC_AUTHORIZATION_FAILED
       }
 
-const partitionsOf = (services: AgentServices, { assignments, numPartitions }: RequestedTopic): number =>
-  assignments.length > 0
-    ? assignments.length
-    : numPartitions === -1
-      ? currentSettingsOf(services).numPartitions
-      : numPartitions
-
-const replicasOf = (
-  services: AgentServices,
-  listener: string,
-  { assignments, replicationFactor }: RequestedTopic
-): number =>
-  assignments[0]?.brokerIds.length ??
-  (replicationFactor === -1 ? defaultReplicationFactor(services, listener) : replicationFactor)
+const partitionsOf = (services: AgentServices, { assignments, numPartitions }: RequestedTopic): number => {
+  if (assignments.length > 0) return assignments.length
+  return numPartitions === -1 ? currentSettingsOf(services).numPartitions : numPartitions
+}
 
 const create = Effect.fnUntraced(function* (
   services: AgentServices,
   requested: RequestedTopic,
   { validateOnly, context }: { readonly validateOnly: boolean; readonly context: RequestContext }
 ): Effect.fn.Return<TopicResult> {
-  const { name, assignments } = requested
+  const { name, assignments, replicationFactor } = requested
   // Kafka checks first whether the name exists.
   const [taken, problem] = [takenProblem(services, name), contentProblem(services, requested)]
   if (problem !== undefined) return refused(name, taken ?? problem)
   const chosen = configsOf(services, requested)
+  const replicas =
+    assignments[0]?.brokerIds.length ??
+    (replicationFactor === -1 ? defaultReplicationFactor(services, context.listener) : replicationFactor)
   const command: CreateTopic = {
     kind: "create-topic",
-    topicId: topicIdOf(services.entropy.uuid(), replicasOf(services, context.listener, requested)),
+    topicId: topicIdOf(services.entropy.uuid(), replicas),
     name,
     partitions: partitionsOf(services, requested),
     configs: [...chosen.configs]
@@ -249,18 +228,12 @@ export const createTopics = defineHandler(CreateTopics, PER_RESOURCE, (services)
   Effect.fnUntraced(function* ({ topics, validateOnly }, context, access) {
     // A stale log state could lack an ACL, or a mirror whose source owns one of the names.
     const unsettled = (yield* confirmState(services.log)) === "unconfirmed" ? UNSETTLED : undefined
-    const repeated = repeatedOf(topics.map(({ name }) => name))
     const partitions = topics.reduce((sum, requested) => sum + Math.max(0, partitionsOf(services, requested)), 0)
-    const isTooMuch = partitions > agentLimits.partitionsPerRequestMax
-    const creations = distinctByName(topics).map((requested) => {
-      const { name } = requested
-      const problem = isTooMuch
-        ? TOO_MANY_PARTITIONS
-        : repeated.has(name)
-          ? REPEATED
-          : (nameProblem(name, access) ?? unsettled)
+    const tooMany = partitions > agentLimits.partitionsPerRequestMax ? TOO_MANY_PARTITIONS : undefined
+    const creations = [...Map.groupBy(topics, ({ name }) => name)].map(([name, same]) => {
+      const problem = tooMany ?? (same.length > 1 ? REPEATED : (nameProblem(name, access) ?? unsettled))
       return problem === undefined
-        ? Effect.map(create(services, requested, { validateOnly, context }), (response) => shown(response, access))
+        ? Effect.map(create(services, same[0]!, { validateOnly, context }), (response) => shown(response, access))
         : Effect.succeed(refused(name, problem))
     })
     return { topics: yield* changeItems(creations) }

@@ -65,14 +65,8 @@ const distinct = (
     // A denied client must not learn that a name and an id refer to the same topic.
     const key = (denial === undefined ? topic?.topicId : undefined) ?? `${reference.topicId} ${reference.name}`
     const known = seen.get(key)
-    if (known === undefined) seen.set(key, { reference, topic, denial, repeated: undefined })
-    else
-      seen.set(key, {
-        reference: merged(known.reference, reference),
-        topic,
-        denial,
-        repeated: repeated(known.reference, reference)
-      })
+    const repeated = known && repeatedText(known.reference, reference)
+    seen.set(key, { reference: known ? merged(known.reference, reference) : reference, topic, denial, repeated })
   }
   return [...seen.values()]
 }
@@ -99,7 +93,7 @@ const merged = (a: TopicReference, b: TopicReference): TopicReference => ({
   topicId: a.topicId === UUID_ZERO ? b.topicId : a.topicId
 })
 
-const repeated = (a: TopicReference, b: TopicReference): string => {
+const repeatedText = (a: TopicReference, b: TopicReference): string => {
   if (a.name !== null && b.name !== null) return "Duplicate topic name."
   return a.name === null && b.name === null
     ? "Duplicate topic id."
@@ -108,19 +102,16 @@ const repeated = (a: TopicReference, b: TopicReference): string => {
 
 const isMalformed = ({ name, topicId }: TopicReference): boolean => (name !== null) === (topicId !== UUID_ZERO)
 
+const malformedText = ({ name }: TopicReference): string =>
+  name === null ? "Neither topic name nor id were specified." : "You may not specify both topic name and topic id."
+
 const remove = (
   services: AgentServices,
-  { reference, topic, denial, repeated: problem }: RequestedDeletion,
+  { reference, topic, denial, repeated }: RequestedDeletion,
   certainty: Certainty,
   actor: Actor
 ): Effect.Effect<TopicResult> => {
-  if (isMalformed(reference) && problem === undefined) {
-    const text =
-      reference.name === null
-        ? "Neither topic name nor id were specified."
-        : "You may not specify both topic name and topic id."
-    return Effect.succeed(topicResult(reference, errorCodes.INVALID_REQUEST, text))
-  }
+  const problem = repeated ?? (isMalformed(reference) ? malformedText(reference) : undefined)
   if (problem !== undefined) return Effect.succeed(topicResult(reference, errorCodes.INVALID_REQUEST, problem))
   if (denial !== undefined) return Effect.succeed(denial)
   if (topic === undefined) return Effect.succeed(missing(reference, certainty))
@@ -129,10 +120,7 @@ const remove = (
   if (mirrored !== undefined) return Effect.succeed(topicResult(reference, errorCodes.POLICY_VIOLATION, mirrored))
   const audit = auditChange("audit.delete_topic", actor, { topic: name, topicId })
   return Effect.match(Effect.andThen(audit, services.log.submit({ kind: "delete-topic", topicId, mayBeDone: false })), {
-    onFailure: (error) => {
-      const { errorCode, errorMessage } = outcomeOfCommand(error, "the topic may or may not have been deleted")
-      return topicResult(reference, errorCode, errorMessage)
-    },
+    onFailure: (error) => ({ ...reference, ...outcomeOfCommand(error, "the topic may or may not have been deleted") }),
     onSuccess: ({ result }) => {
       if (result === "unknown") return missing(reference, "confirmed")
       if (result === "deleted") return topicResult({ name, topicId }, errorCodes.NONE)

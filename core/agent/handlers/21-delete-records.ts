@@ -11,7 +11,6 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
@@ -21,7 +20,7 @@ import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { awaitFed, deletesUnfed } from "../topics/mirrored-topics.ts"
 import { readBytePosition } from "#core/fetch/run-lookup.ts"
-import { dynamicConfigsOf } from "../topics/resource-configs.ts"
+import { brokerConfigsOf } from "../topics/resource-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED, errorOfCommand } from "#core/log/kafka-error.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
@@ -50,10 +49,8 @@ interface Found {
   readonly response: PartitionResponse
 }
 
-const resolveLogStart = (
-  services: AgentServices,
-  { state, offset, response }: Found
-): Effect.Effect<LogStartChange | undefined> => {
+const resolveLogStart = (services: AgentServices, found: Found): Effect.Effect<LogStartChange | undefined> => {
+  const { state, offset, response } = found
   const { topic, partition } = state
   if (deletesUnfed(services.log.state, { state, offset })) {
     response.errorCode = errorCodes.POLICY_VIOLATION
@@ -78,7 +75,7 @@ const check = (
   if (isInternalTopic(state.topic.name)) return errorCodes.INVALID_TOPIC_EXCEPTION
   if (mirrorProblem(state.topic) !== undefined) return errorCodes.POLICY_VIOLATION
   if (certainty === "unconfirmed") return ERROR_UNCONFIRMED
-  const defaults = effectiveBrokerConfigs(dynamicConfigsOf(services))
+  const defaults = brokerConfigsOf(services)
   if (!effectiveTopicConfig(state.topic.configs, defaults).isDeletedFrom) return errorCodes.POLICY_VIOLATION
   const offset = requested === HIGH_WATERMARK ? state.highWatermark : requested
   return offset < 0 || offset > state.highWatermark ? errorCodes.OFFSET_OUT_OF_RANGE : errorCodes.NONE
@@ -110,22 +107,20 @@ export const deleteRecords = defineHandler(DeleteRecords, PER_RESOURCE, (service
     const { state: logState } = services.log
     const certainty = yield* confirmState(services.log)
     const found: Array<Found> = []
-    const topics: Array<{ name: string; partitions: Array<PartitionResponse> }> = []
-    for (const { name, partitions } of request.topics) {
+    const topics = request.topics.map(({ name, partitions }) => {
       const isAllowed = access.authorize("Delete", topicResource(name))
-      const partitionResults: Array<PartitionResponse> = []
       const offsets = new Map(partitions.map(({ partitionIndex, offset }) => [partitionIndex, offset]))
-      for (const [partitionIndex, offset] of offsets) {
+      const responses = Array.from(offsets, ([partitionIndex, offset]) => {
         const state = isAllowed
           ? findPartitionByName(logState, name, partitionIndex, certainty)
           : errorCodes.TOPIC_AUTHORIZATION_FAILED
         const response = { partitionIndex, lowWatermark: -1, errorCode: check(services, state, offset, certainty) }
-        partitionResults.push(response)
-        if (typeof state === "number" || response.errorCode !== errorCodes.NONE) continue
-        found.push({ state, offset: offset === HIGH_WATERMARK ? state.highWatermark : offset, response })
-      }
-      topics.push({ name, partitions: partitionResults })
-    }
+        if (typeof state !== "number" && response.errorCode === errorCodes.NONE)
+          found.push({ state, offset: offset === HIGH_WATERMARK ? state.highWatermark : offset, response })
+        return response
+      })
+      return { name, partitions: responses }
+    })
     yield* auditItems("audit.delete_records", context, found, (some) => ({
       partitions: some.map(({ state: { topic, partition }, offset }) => ({ topic: topic.name, partition, offset }))
     }))

@@ -9,7 +9,6 @@
  * aborted in the same log entry, so the client does not have to retry as it does with Kafka.
  */
 import { Effect } from "effect"
-import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { transactionMaxTimeoutMsOf } from "#core/config/transaction-configs.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { ownerOf } from "#core/security/rules/producer-owner.ts"
@@ -17,10 +16,11 @@ import { confirmState } from "#core/server/topic-lookup.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { type AgentServices, defineHandler, type RequiredPermission } from "../handler.ts"
-import { dynamicConfigsOf } from "../topics/resource-configs.ts"
+import { brokerConfigsOf } from "../topics/resource-configs.ts"
 import { failedReply, submitTransactionCommand } from "../transactions/transaction-handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { CLUSTER, transactionalIdResource } from "#core/security/rules/acl.ts"
+import { CLUSTER_DENIED, TRANSACTIONAL_ID_DENIED } from "#core/security/requests/access-checks.ts"
 
 /** No producer id, or no epoch. */
 const NONE = -1
@@ -30,11 +30,7 @@ const PERMISSION: RequiredPermission<typeof InitProducerId> = {
   of: ({ transactionalId }) =>
     transactionalId === null ? ["IdempotentWrite", CLUSTER] : ["Write", transactionalIdResource(transactionalId)],
   denied: ({ transactionalId }) =>
-    failedReply(
-      transactionalId === null
-        ? errorCodes.CLUSTER_AUTHORIZATION_FAILED
-        : errorCodes.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    )
+    failedReply((transactionalId === null ? CLUSTER_DENIED : TRANSACTIONAL_ID_DENIED).errorCode)
 }
 
 export const initProducerId = defineHandler(InitProducerId, PERMISSION, (services) => (request, context) => {
@@ -58,8 +54,7 @@ const initTransactional = Effect.fnUntraced(function* (
   { transactionTimeoutMs: timeoutMs, producerId, producerEpoch }: RequestOf<typeof InitProducerId>,
   context: RequestContext
 ) {
-  const currentMaxMs = (): number =>
-    transactionMaxTimeoutMsOf(effectiveBrokerConfigs(dynamicConfigsOf(services)), services.settings)
+  const currentMaxMs = (): number => transactionMaxTimeoutMsOf(brokerConfigsOf(services), services.settings)
   // Another agent may have just raised the maximum, and clients treat the error as fatal.
   if (timeoutMs > currentMaxMs() && (yield* confirmState(services.log)) === "unconfirmed") {
     return failedReply(errorCodes.COORDINATOR_NOT_AVAILABLE)

@@ -20,10 +20,10 @@ import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { type Certainty, confirmIfMissingByName, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { authorizeEach, confirmIfDenied } from "#core/security/requests/access-checks.ts"
-import { defineHandler } from "../handler.ts"
 import { stageUnlessLate } from "../late-requests/offsets.ts"
 import { onTransactionalId, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { groupHandler } from "../groups/group-handler.ts"
 
 type Request = RequestOf<typeof TxnOffsetCommit>
 type Response = ResponseInput<typeof TxnOffsetCommit>
@@ -55,7 +55,7 @@ export const txnOffsetCommitApi = defineGroupApi({
   refusalOf: (request) => (errorCode) => refused(errorCode, request)
 })
 
-export const txnOffsetCommit = defineHandler(TxnOffsetCommit, onTransactionalId(refused), (services) =>
+export const txnOffsetCommit = groupHandler(txnOffsetCommitApi, onTransactionalId(refused), (services) =>
   Effect.fnUntraced(function* (request, context, access) {
     const { transactionalId, groupId, topics } = request
     yield* confirmIfDenied(services.log, access, "Read", [groupResource(groupId)])

@@ -6,7 +6,7 @@
  */
 import { Effect } from "effect"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
-import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { encodeAcl } from "#core/security/rules/acl-codes.ts"
 import { matchesFilter } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
@@ -20,7 +20,7 @@ export const describeAcls = defineHandler(DescribeAcls, onCluster("Describe", re
     if (authorizer === undefined)
       return refused(refusal(errorCodes.SECURITY_DISABLED, "No Authorizer is configured on the broker"))
     const filter = filterOf(request)
-    if (typeof filter === "string") return refused(refusal(errorCodes.INVALID_REQUEST, filter))
+    if (typeof filter === "string") return refused(invalidRequest(filter))
     if ((yield* confirmState(log)) === "unconfirmed") return refused(ACLS_UNCONFIRMED)
     const found = authorizer.policy.index.all().filter((acl) => matchesFilter(filter, acl))
     const byPattern = Map.groupBy(

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { aclProblem, changeAcls } from "#core/security/authorization/acl-store.ts"
 import { authorizationLimits } from "#core/security/authorization/limits.ts"
 import { CreateAcls } from "#core/protocol/api/30-create-acls.ts"
-import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { decodeAcl } from "#core/security/rules/acl-codes.ts"
 import { auditAcls } from "#core/security/authorization/change-audit.ts"
@@ -37,9 +37,7 @@ export const createAcls = defineHandler(CreateAcls, onCluster("Alter", refused),
     yield* auditAcls("audit.create_acls", context, create)
     const { errorCode, errorMessage } = yield* changeAcls(log, { create })
     const results = checked.map((each) =>
-      typeof each === "string"
-        ? refusal(errorCodes.INVALID_REQUEST, each)
-        : { errorCode, errorMessage: errorMessage ?? "" }
+      typeof each === "string" ? invalidRequest(each) : { errorCode, errorMessage: errorMessage ?? "" }
     )
     return { results }
   })

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { changeAcls } from "#core/security/authorization/acl-store.ts"
 import { authorizationLimits } from "#core/security/authorization/limits.ts"
 import { DeleteAcls } from "#core/protocol/api/31-delete-acls.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { encodeAcl } from "#core/security/rules/acl-codes.ts"
 import { type Acl, type AclFilter, matchesFilter, WILDCARD } from "#core/security/rules/acl.ts"
@@ -22,8 +22,7 @@ import { defineHandler, onCluster } from "../handler.ts"
 
 type Request = RequestOf<typeof DeleteAcls>
 
-const TOO_MANY = refusal(
-  errorCodes.INVALID_REQUEST,
+const TOO_MANY = invalidRequest(
   `at most ${authorizationLimits.aclsPerRequestMax} ACLs can be deleted in one request: use fewer or narrower filters`
 )
 
@@ -89,7 +88,7 @@ export const deleteAcls = defineHandler(DeleteAcls, onCluster("Alter", refused),
     if (outcome.errorCode !== errorCodes.NONE) return refused(outcome, request)
     const filterResults = matches.map((each) =>
       typeof each === "string"
-        ? { ...refusal(errorCodes.INVALID_REQUEST, each), matchingAcls: [] }
+        ? { ...invalidRequest(each), matchingAcls: [] }
         : { ...DONE, matchingAcls: each.map((acl) => ({ ...DONE, ...encodeAcl(acl) })) }
     )
     return { filterResults }

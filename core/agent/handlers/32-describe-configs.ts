@@ -23,7 +23,7 @@ import {
   describeTopicConfigs,
   SOURCE_IDS
 } from "../topics/config-description.ts"
-import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, refusal, type Outcome, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { dynamicConfigsOf } from "../topics/resource-configs.ts"
@@ -32,7 +32,7 @@ import { type Access } from "#core/security/authorization/access.ts"
 import { configDenial } from "#core/security/requests/access-checks.ts"
 
 type Resource = RequestOf<typeof DescribeConfigs>["resources"][number]
-type Result = ResponseInput<typeof DescribeConfigs>["results"][number]
+type Result = Omit<ResponseInput<typeof DescribeConfigs>["results"][number], "resourceType" | "resourceName">
 
 interface Options {
   readonly includeSynonyms: boolean
@@ -44,21 +44,12 @@ interface Options {
   readonly results: Map<string, Result>
 }
 
-const failed = ({ resourceType, resourceName }: Resource, errorCode: number, text: string): Result => ({
-  ...refusal(errorCode, text),
-  resourceType,
-  resourceName,
-  configs: []
-})
+const failed = (outcome: Outcome): Result => ({ ...outcome, configs: [] })
 
-const found = (
-  { resourceType, resourceName }: Resource,
-  configs: ReadonlyArray<ConfigDescription>,
-  options: Options
-): Result => ({
+const invalid = (text: string): Result => failed(invalidRequest(text))
+
+const found = (configs: ReadonlyArray<ConfigDescription>, options: Options): Result => ({
   ...DONE,
-  resourceType,
-  resourceName,
   configs: configs.map((config) => ({
     ...config,
     isDefault: config.configSource === SOURCE_IDS.default,
@@ -79,17 +70,16 @@ const foundWith = (
   describeAll: () => ReadonlyArray<ConfigDescription>
 ): Result => {
   const key = JSON.stringify([resource.resourceType, keysOf(resource), ...own])
-  const result = options.results.getOrInsertComputed(key, () => found(resource, describeAll(), options))
-  return { ...result, resourceName: resource.resourceName }
+  return options.results.getOrInsertComputed(key, () => found(describeAll(), options))
 }
 
 const describeTopic = (services: AgentServices, resource: Resource, options: Options): Result => {
   const { resourceName } = resource
   const wrongName = topicNameProblem(resourceName)
-  if (wrongName !== undefined) return failed(resource, errorCodes.INVALID_TOPIC_EXCEPTION, wrongName)
+  if (wrongName !== undefined) return failed(refusal(errorCodes.INVALID_TOPIC_EXCEPTION, wrongName))
   const topic = services.log.state.topicByName(resourceName)
   if (topic === undefined)
-    return failed(resource, errorOfMissing(referenceTo(resourceName), options.certainty), "there is no such topic")
+    return failed(refusal(errorOfMissing(referenceTo(resourceName), options.certainty), "there is no such topic"))
   return foundWith(resource, topic.configs, options, () =>
     describeTopicConfigs(topic.configs, dynamicConfigsOf(services), keysOf(resource))
   )
@@ -97,7 +87,7 @@ const describeTopic = (services: AgentServices, resource: Resource, options: Opt
 
 const describeGroup = (services: AgentServices, resource: Resource, options: Options): Result => {
   const { resourceName: name } = resource
-  if (name === "") return failed(resource, errorCodes.INVALID_REQUEST, "Group name must not be empty")
+  if (name === "") return invalid("Group name must not be empty")
   const configs = services.log.state.configsOf({ type: "group", name })
   const { settings } = services
   return foundWith(resource, configs, options, () =>
@@ -109,19 +99,15 @@ const describeBroker = (services: AgentServices, resource: Resource, options: Op
   const { resourceName } = resource
   const dynamic = dynamicConfigsOf(services)
   if (resourceName === "") {
-    return found(resource, describeBrokerConfigs(clusterConfigs(dynamic), keysOf(resource)), options)
+    return found(describeBrokerConfigs(clusterConfigs(dynamic), keysOf(resource)), options)
   }
   const { cluster } = services
   const nodeId = cluster.nodeIdAt(options.listener)
   if (!/^[+-]?\d+$/.test(resourceName)) {
-    return failed(resource, errorCodes.INVALID_REQUEST, `Broker id must be an integer, but it is: ${resourceName}`)
+    return invalid(`Broker id must be an integer, but it is: ${resourceName}`)
   }
   if (!cluster.isSelf(Number(resourceName))) {
-    return failed(
-      resource,
-      errorCodes.INVALID_REQUEST,
-      `Unexpected broker id, expected ${nodeId} or empty string, but received ${resourceName}`
-    )
+    return invalid(`Unexpected broker id, expected ${nodeId} or empty string, but received ${resourceName}`)
   }
   const self = cluster.brokers(options.listener).find(({ agentId }) => agentId === cluster.selfNodeId)
   const facts = {
@@ -132,7 +118,7 @@ const describeBroker = (services: AgentServices, resource: Resource, options: Op
     replicationFactor: defaultReplicationFactor(services, options.listener),
     settings: services.settings
   }
-  return found(resource, describeBrokerConfigs(brokerConfigs(facts, dynamic), keysOf(resource)), options)
+  return found(describeBrokerConfigs(brokerConfigs(facts, dynamic), keysOf(resource)), options)
 }
 
 /**
@@ -146,7 +132,7 @@ const TOO_MANY = `at most ${agentLimits.describedResourcesMax} resources can be 
 
 const describe = (services: AgentServices, resource: Resource, options: Options): Result => {
   const denial = configDenial(options.access, "DescribeConfigs", resource)
-  if (denial !== undefined) return failed(resource, denial.errorCode, denial.errorMessage!)
+  if (denial !== undefined) return failed(denial)
   switch (resource.resourceType) {
     case RESOURCE_TYPES.topic:
       return describeTopic(services, resource, options)
@@ -156,16 +142,12 @@ const describe = (services: AgentServices, resource: Resource, options: Options)
       return describeGroup(services, resource, options)
     case RESOURCE_TYPES.clientMetrics:
       return resource.resourceName === ""
-        ? failed(resource, errorCodes.INVALID_REQUEST, "Client metrics subscription name must not be empty")
-        : found(resource, describeClientMetrics(keysOf(resource)), options)
+        ? invalid("Client metrics subscription name must not be empty")
+        : found(describeClientMetrics(keysOf(resource)), options)
     case RESOURCE_TYPES.brokerLogger:
-      return failed(
-        resource,
-        errorCodes.INVALID_REQUEST,
-        "an agent's log level is set when it starts: there are no loggers"
-      )
+      return invalid("an agent's log level is set when it starts: there are no loggers")
     default:
-      return failed(resource, errorCodes.INVALID_REQUEST, `Unexpected resource type ${resource.resourceType}`)
+      return invalid(`Unexpected resource type ${resource.resourceType}`)
   }
 }
 
@@ -185,12 +167,11 @@ export const describeConfigs = defineHandler(DescribeConfigs, PER_RESOURCE, (ser
       access,
       results: new Map()
     }
-    const results: Array<Result> = []
+    const results = []
     for (const resource of distinct(request.resources)) {
-      const isTooMany = results.length >= agentLimits.describedResourcesMax
-      results.push(
-        isTooMany ? failed(resource, errorCodes.INVALID_REQUEST, TOO_MANY) : describe(services, resource, options)
-      )
+      const isTooMany: boolean = results.length >= agentLimits.describedResourcesMax
+      const result: Result = isTooMany ? invalid(TOO_MANY) : describe(services, resource, options)
+      results.push({ ...result, resourceType: resource.resourceType, resourceName: resource.resourceName })
       if (results.length % RESOURCES_PER_TURN === 0) yield* Effect.yieldNow
     }
     return { results }

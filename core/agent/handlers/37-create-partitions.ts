@@ -20,16 +20,9 @@ import { isOwnedHere } from "../topics/mirrored-topics.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
 import { isInBothClusters, mirrorProblem } from "#core/log/features/ownership/topic-ownership.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { outcomeOfCommand } from "#core/log/kafka-error.ts"
-import {
-  type Certainty,
-  confirmState,
-  distinctByName,
-  errorOfMissing,
-  referenceTo,
-  repeatedOf
-} from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, errorOfMissing, referenceTo } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/security/authorization/access.ts"
 import { topicResource } from "#core/security/rules/acl.ts"
 import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
@@ -60,16 +53,10 @@ const grow = (
   services: AgentServices,
   access: Access,
   requested: RequestedTopic,
-  options: {
-    readonly validateOnly: boolean
-    readonly certainty: Certainty
-    readonly isRepeated: boolean
-    readonly actor: Actor
-  }
+  options: { readonly validateOnly: boolean; readonly certainty: Certainty; readonly actor: Actor }
 ): Effect.Effect<Outcome> => {
   const { name, count } = requested
   const refuse = (errorCode: number, text: string) => Effect.succeed(refusal(errorCode, text))
-  if (options.isRepeated) return refuse(errorCodes.INVALID_REQUEST, "Duplicate topic name.")
   if (!access.authorize("Alter", topicResource(name))) return Effect.succeed({ ...TOPIC_DENIED, errorMessage: null })
   const topic = services.log.state.topicByName(name)
   if (topic === undefined) return Effect.succeed(missing(name, options.certainty))
@@ -77,12 +64,8 @@ const grow = (
   if (mirrored !== undefined) return refuse(errorCodes.POLICY_VIOLATION, mirrored)
   const current = topic.partitions.length
   if (count <= current) return Effect.succeed(notMore(name, current, count))
-  if (count > limits.partitionsPerTopicMax) {
-    return refuse(
-      errorCodes.INVALID_PARTITIONS,
-      `at most ${limits.partitionsPerTopicMax} partitions are allowed, not ${count}`
-    )
-  }
+  const { partitionsPerTopicMax: max } = limits
+  if (count > max) return refuse(errorCodes.INVALID_PARTITIONS, `at most ${max} partitions are allowed, not ${count}`)
   const malformed = assignmentProblem(requested, count - current, topic.topicId)
   if (malformed !== undefined) return refuse(errorCodes.INVALID_REPLICA_ASSIGNMENT, malformed)
   if (lacksRoomFor(services.log, { partitions: count - current })) return Effect.succeed(FULL)
@@ -130,12 +113,10 @@ export const createPartitions = defineHandler(CreatePartitions, PER_RESOURCE, (s
   Effect.fnUntraced(function* (request, actor, access) {
     // The barrier is needed even if all topics are known, because another agent may have changed the topics.
     const certainty = yield* confirmState(services.log)
-    const repeated = repeatedOf(request.topics.map(({ name }) => name))
-    const { validateOnly } = request
-    const changes = distinctByName(request.topics).map((requested) => {
-      const { name } = requested
-      const options = { validateOnly, certainty, actor, isRepeated: repeated.has(name) }
-      return Effect.map(grow(services, access, requested, options), (outcome) => ({ name, ...outcome }))
+    const options = { validateOnly: request.validateOnly, certainty, actor }
+    const changes = [...Map.groupBy(request.topics, ({ name }) => name)].map(([name, same]) => {
+      if (same.length > 1) return Effect.succeed({ name, ...invalidRequest("Duplicate topic name.") })
+      return Effect.map(grow(services, access, same[0]!, options), (outcome) => ({ name, ...outcome }))
     })
     return { results: yield* changeItems(changes) }
   })

@@ -8,10 +8,10 @@ import { Effect } from "effect"
 import { changeItems } from "#core/log/commit-log.ts"
 import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
-import { submitToCoordinator } from "../groups/group-handler.ts"
+import { submitToCoordinator, groupHandler } from "../groups/group-handler.ts"
 import { groupResource } from "#core/security/rules/acl.ts"
 import { authorizeEach } from "#core/security/requests/access-checks.ts"
-import { defineHandler, PER_RESOURCE } from "../handler.ts"
+import { PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/security/authorization/change-audit.ts"
@@ -36,15 +36,10 @@ export const deleteGroupsApi = defineGroupApi({
     (errorCode) => ({ results: [...new Set(groupsNames)].map((groupId) => ({ groupId, errorCode })) })
 })
 
-export const deleteGroups = defineHandler(DeleteGroups, PER_RESOURCE, (services) =>
+export const deleteGroups = groupHandler(deleteGroupsApi, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* ({ groupsNames }, context, access) {
-    const { allowed, denied } = yield* authorizeEach(
-      services,
-      access,
-      "Delete",
-      [...new Set(groupsNames)],
-      groupResource
-    )
+    const requested = [...new Set(groupsNames)]
+    const { allowed, denied } = yield* authorizeEach(services, access, "Delete", requested, groupResource)
     yield* auditItems("audit.delete_groups", context, allowed, (some) => ({
       groups: some.map((name) => truncate(name))
     }))

@@ -10,9 +10,8 @@ import { ElectLeaders } from "#core/protocol/api/43-elect-leaders.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type ResponseInput, type RequestOf } from "#core/protocol/schema.ts"
 import { defineHandler, onCluster } from "../handler.ts"
-import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { type Certainty, confirmIfMissing, confirmState, referenceTo } from "#core/server/topic-lookup.ts"
+import { errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
+import { type Certainty, confirmIfMissing, confirmState, referenceTo, UNCONFIRMED } from "#core/server/topic-lookup.ts"
 
 type Request = RequestOf<typeof ElectLeaders>
 type Response = ResponseInput<typeof ElectLeaders>
@@ -24,7 +23,7 @@ const elect = (state: LogState, name: string, partitionId: number, certainty: Ce
   if (topic?.partitions[partitionId] !== undefined) {
     return refusal(errorCodes.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
   }
-  if (certainty === "unconfirmed") return refusal(ERROR_UNCONFIRMED, "the metadata database is not responding")
+  if (certainty === "unconfirmed") return UNCONFIRMED
   return refusal(
     errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
     topic === undefined ? `No such topic as ${name}` : `No such partition as ${name}-${partitionId}`
@@ -42,16 +41,14 @@ const refused = (outcome: Outcome, request: Request, apiVersion: number): Respon
   replicaElectionResults: resultsOf(request, () => outcome)
 })
 
+const success = (replicaElectionResults: Response["replicaElectionResults"]): Response => ({ replicaElectionResults })
+
 export const electLeaders = defineHandler(ElectLeaders, onCluster("Alter", refused), ({ log }) =>
   Effect.fnUntraced(function* (request, { apiVersion }) {
     const { electionType, topicPartitions } = request
-    const success = (replicaElectionResults: Response["replicaElectionResults"]): Response => ({
-      ...(apiVersion === 0 ? {} : { errorCode: errorCodes.NONE }),
-      replicaElectionResults
-    })
     if (topicPartitions?.length === 0) return success([])
     if (apiVersion > 0 && !ELECTION_TYPES.includes(electionType)) {
-      return refused(refusal(errorCodes.INVALID_REQUEST, `Unknown election type ${electionType}`), request, apiVersion)
+      return refused(invalidRequest(`Unknown election type ${electionType}`), request, apiVersion)
     }
     if (topicPartitions === null) {
       yield* confirmState(log)

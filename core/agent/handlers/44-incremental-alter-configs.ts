@@ -9,7 +9,7 @@ import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { alterResources, type Alteration, type ResourceKind } from "../topics/alter-configs.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
-import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 
 type Operation = RequestOf<typeof IncrementalAlterConfigs>["resources"][number]["configs"][number]
 type ConfigMap = ReadonlyMap<string, string>
@@ -20,17 +20,20 @@ const APPEND = 2
 const SUBTRACT = 3
 
 const apply = (operations: ReadonlyArray<Operation>, current: ConfigMap, kind: ResourceKind): ConfigMap | Outcome => {
+  const unknown = operations.find(({ configOperation }) => configOperation < SET || configOperation > SUBTRACT)
+  if (unknown !== undefined) return invalidRequest(`Unknown operations type ${unknown.configOperation}`)
   const changed = new Map(current)
   for (const { name, configOperation, value } of operations) {
     if (configOperation === SET) changed.set(name, value!)
     else if (configOperation === DELETE) changed.delete(name)
     else {
       const isAppended = configOperation === APPEND
-      const refused = listProblem(name, isAppended ? "append" : "subtract", kind)
-      if (refused !== undefined) return refused
-      const items = itemsOf(changed.get(name) ?? kind.configOf(name)?.defaultValue ?? "")
+      const problem = listProblem(name, isAppended ? "append" : "subtract", kind)
+      if (problem !== undefined) return refusal(errorCodes.INVALID_CONFIG, problem)
+      const items = (changed.get(name) ?? kind.configOf(name)?.defaultValue ?? "").split(",").filter(Boolean)
       const given = value!.split(",")
-      changed.set(name, (isAppended ? appended(items, given) : subtracted(items, given)).join(","))
+      const after = isAppended ? [...new Set([...items, ...given])] : items.filter((item) => !given.includes(item))
+      changed.set(name, after.join(","))
     }
   }
   return changed
@@ -39,28 +42,11 @@ const apply = (operations: ReadonlyArray<Operation>, current: ConfigMap, kind: R
 const listProblem = (name: string, operation: "append" | "subtract", { type, configOf }: ResourceKind) => {
   const config = configOf(name)
   if (config?.type === "list") return undefined
-  if (type !== "broker") {
-    return refusal(
-      errorCodes.INVALID_CONFIG,
-      `Can't ${operation.toUpperCase()} to key ${name} because its type is not LIST.`
-    )
-  }
-  return refusal(
-    errorCodes.INVALID_CONFIG,
-    config === undefined
-      ? `Unknown config name: ${name}`
-      : `Config value ${operation} is not allowed for config key: ${name}`
-  )
+  if (type !== "broker") return `Can't ${operation.toUpperCase()} to key ${name} because its type is not LIST.`
+  return config === undefined
+    ? `Unknown config name: ${name}`
+    : `Config value ${operation} is not allowed for config key: ${name}`
 }
-
-const itemsOf = (list: string): ReadonlyArray<string> => list.split(",").filter((item) => item !== "")
-
-const appended = (items: ReadonlyArray<string>, given: ReadonlyArray<string>): ReadonlyArray<string> => [
-  ...new Set([...items, ...given])
-]
-
-const subtracted = (items: ReadonlyArray<string>, given: ReadonlyArray<string>): ReadonlyArray<string> =>
-  items.filter((item) => !given.includes(item))
 
 export const incrementalAlterConfigs = defineHandler(IncrementalAlterConfigs, PER_RESOURCE, (services) =>
   Effect.fnUntraced(function* ({ resources, validateOnly }, actor, access) {
@@ -72,12 +58,7 @@ export const incrementalAlterConfigs = defineHandler(IncrementalAlterConfigs, PE
         value,
         mayBeNull: configOperation === DELETE
       })),
-      change: (current, kind) => {
-        const unknown = configs.find(({ configOperation }) => configOperation < SET || configOperation > SUBTRACT)
-        return unknown === undefined
-          ? apply(configs, current, kind)
-          : refusal(errorCodes.INVALID_REQUEST, `Unknown operations type ${unknown.configOperation}`)
-      }
+      change: (current, kind) => apply(configs, current, kind)
     }))
     return yield* alterResources(services, access, alterations, { validateOnly, actor })
   })

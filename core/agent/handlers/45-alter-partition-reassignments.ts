@@ -14,8 +14,7 @@ import { declareReplicas } from "../topics/declare-replicas.ts"
 import { brokersProblem } from "../topics/replicas.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { type Certainty, confirmIfMissingByName } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmIfMissingByName, UNCONFIRMED } from "#core/server/topic-lookup.ts"
 
 type Topics = RequestOf<typeof AlterPartitionReassignments>["topics"]
 type RequestedPartition = Topics[number]["partitions"][number]
@@ -30,7 +29,7 @@ const checkReassignment = (
   const { partitionIndex, replicas } = requested
   const topic = state.topicByName(name)
   if (topic?.partitions[partitionIndex] === undefined) {
-    if (certainty === "unconfirmed") return refusal(ERROR_UNCONFIRMED, "the metadata database is not responding")
+    if (certainty === "unconfirmed") return UNCONFIRMED
     return refusal(
       errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
       topic === undefined

@@ -12,13 +12,12 @@ import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { offsetDeleteProblem, offsetDeleteTopicProblem } from "#core/groups/rules/group-views.ts"
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { submitToCoordinator, onGroup } from "../groups/group-handler.ts"
+import { submitToCoordinator, onGroup, groupHandler } from "../groups/group-handler.ts"
 import { type Certainty, confirmIfMissingByName, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/rules/acl.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/security/authorization/change-audit.ts"
 import { authorizeEach } from "#core/security/requests/access-checks.ts"
-import { defineHandler } from "../handler.ts"
 
 const refused = (errorCode: number) => ({ errorCode, topics: [] })
 
@@ -32,7 +31,7 @@ export const offsetDeleteApi = defineGroupApi({
   refusalOf: () => refused
 })
 
-export const offsetDelete = defineHandler(OffsetDelete, onGroup("Delete", offsetDeleteApi), (services) =>
+export const offsetDelete = groupHandler(offsetDeleteApi, onGroup("Delete", offsetDeleteApi), (services) =>
   Effect.fnUntraced(function* ({ groupId, topics }, context, access) {
     const { allowed, denied } = yield* authorizeEach(services, access, "Read", topics, ({ name }) =>
       topicResource(name)

@@ -6,30 +6,24 @@
 import { Effect } from "effect"
 import { matchesQuotaFilter, parseQuotaFilter, quotaEntityOf, quotasIn } from "#core/config/client-quota.ts"
 import { DescribeClientQuotas } from "#core/protocol/api/48-describe-client-quotas.ts"
-import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
+import { errorCodes, refusal, type Outcome } from "#core/protocol/error-codes.ts"
 import { defineHandler, onCluster } from "../handler.ts"
-import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { confirmState } from "#core/server/topic-lookup.ts"
+import { confirmState, UNCONFIRMED } from "#core/server/topic-lookup.ts"
 
-const PERMISSION = onCluster<typeof DescribeClientQuotas>("DescribeConfigs", ({ errorCode }) => ({
-  errorCode,
-  errorMessage: null,
-  entries: null
-}))
+const refused = (outcome: Outcome) => ({ ...outcome, entries: null })
 
-const refused = (errorCode: number, text: string) => ({ ...refusal(errorCode, text), entries: null })
+const PERMISSION = onCluster<typeof DescribeClientQuotas>("DescribeConfigs", (denial) =>
+  refused({ ...denial, errorMessage: null })
+)
 
 export const describeClientQuotas = defineHandler(DescribeClientQuotas, PERMISSION, ({ log }) =>
   Effect.fnUntraced(function* ({ components, strict }) {
     const filter = parseQuotaFilter(components, strict)
     if ("kind" in filter) {
-      return refused(
-        filter.kind === "invalid" ? errorCodes.INVALID_REQUEST : errorCodes.UNSUPPORTED_VERSION,
-        filter.text
-      )
+      const errorCode = filter.kind === "invalid" ? errorCodes.INVALID_REQUEST : errorCodes.UNSUPPORTED_VERSION
+      return refused(refusal(errorCode, filter.text))
     }
-    if ((yield* confirmState(log)) === "unconfirmed")
-      return refused(ERROR_UNCONFIRMED, "the metadata database is not responding")
+    if ((yield* confirmState(log)) === "unconfirmed") return refused(UNCONFIRMED)
     const matching = log.state.configured("quota").filter(({ name }) => matchesQuotaFilter(filter, quotaEntityOf(name)))
     const entries = matching.map((resource) => ({
       entity: [...quotaEntityOf(resource.name)].map(([entityType, entityName]) => ({ entityType, entityName })),

@@ -6,17 +6,11 @@
  */
 import { Effect } from "effect"
 import { changeItems } from "#core/log/commit-log.ts"
-import {
-  nameOfQuotaEntity,
-  QUOTA_OWNER,
-  quotaEntityProblem,
-  type QuotaProblem,
-  quotaProblem
-} from "#core/config/client-quota.ts"
+import { nameOfQuotaEntity, QUOTA_OWNER, quotaEntityProblem, quotaProblem } from "#core/config/client-quota.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type AgentServices, defineHandler, onCluster } from "../handler.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, type Outcome, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { repeatedOf } from "#core/server/topic-lookup.ts"
@@ -25,25 +19,20 @@ import { CLUSTER_DENIED } from "#core/security/requests/access-checks.ts"
 type RequestedEntry = RequestOf<typeof AlterClientQuotas>["entries"][number]
 type EntryResult = ResponseInput<typeof AlterClientQuotas>["entries"][number]
 
-const invalid = ({ text }: QuotaProblem): Outcome => refusal(errorCodes.INVALID_REQUEST, text)
+const entityOf = ({ entity }: RequestedEntry) => new Map(entity.map((each) => [each.entityType, each.entityName]))
 
-const alter = (
-  services: AgentServices,
-  { entity, ops }: RequestedEntry,
-  mode: "validate" | "change",
-  actor: Actor
-): Effect.Effect<Outcome> => {
-  const named = new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]))
-  const [repeated] = repeatedOf(ops.map(({ key }) => key))
-  if (repeated !== undefined)
-    return Effect.succeed(refusal(errorCodes.INVALID_REQUEST, `Duplicate quota key ${repeated}`))
-  const wrongEntity = quotaEntityProblem(named)
-  if (wrongEntity !== undefined) return Effect.succeed(invalid(wrongEntity))
-  for (const { key, value, remove } of ops) {
-    const wrong = remove ? undefined : quotaProblem(named, key, value)
-    if (wrong !== undefined) return Effect.succeed(invalid(wrong))
-  }
-  if (mode === "validate") return Effect.succeed(DONE)
+const problemOf = (entry: RequestedEntry): string | undefined => {
+  const [repeated] = repeatedOf(entry.ops.map(({ key }) => key))
+  if (repeated !== undefined) return `Duplicate quota key ${repeated}`
+  const entity = entityOf(entry)
+  const problems = entry.ops
+    .values()
+    .map(({ key, value, remove }) => (remove ? undefined : quotaProblem(entity, key, value)))
+  return (quotaEntityProblem(entity) ?? problems.find(Boolean))?.text
+}
+
+const alter = (services: AgentServices, entry: RequestedEntry, actor: Actor): Effect.Effect<Outcome> => {
+  const [named, { ops }] = [entityOf(entry), entry]
   const audit = auditChange("audit.alter_quotas", actor, {
     entity: Object.fromEntries(named),
     set: Object.fromEntries(ops.filter(({ remove }) => !remove).map(({ key, value }) => [key, value])),
@@ -69,16 +58,14 @@ const PERMISSION = onCluster<typeof AlterClientQuotas>("AlterConfigs", (_, { ent
 export const alterClientQuotas = defineHandler(AlterClientQuotas, PERMISSION, (services) =>
   Effect.fnUntraced(function* ({ entries, validateOnly }, context) {
     const seen = new Set<string>()
-    const alterations = entries.map((requested): Effect.Effect<EntryResult> => {
-      const key = nameOfQuotaEntity(
-        new Map(requested.entity.map(({ entityType, entityName }) => [entityType, entityName]))
-      )
-      const isRepeated = seen.has(key)
+    const alterations = entries.map((entry): Effect.Effect<EntryResult> => {
+      const { entity } = entry
+      const key = nameOfQuotaEntity(entityOf(entry))
+      const problem = seen.has(key) ? "Ignoring duplicate entity" : problemOf(entry)
       seen.add(key)
-      const outcome = isRepeated
-        ? Effect.succeed(refusal(errorCodes.INVALID_REQUEST, "Ignoring duplicate entity"))
-        : alter(services, requested, validateOnly ? "validate" : "change", context)
-      return Effect.map(outcome, (done) => ({ ...done, entity: requested.entity }))
+      if (problem !== undefined) return Effect.succeed({ ...invalidRequest(problem), entity })
+      if (validateOnly) return Effect.succeed({ ...DONE, entity })
+      return Effect.map(alter(services, entry, context), (outcome) => ({ ...outcome, entity }))
     })
     return { entries: yield* changeItems(alterations) }
   })

@@ -15,7 +15,6 @@ import { credentialKeyOf, credentialRowOf } from "#core/security/authentication/
 import { saslLimits } from "#core/security/rules/sasl/limits.ts"
 import { credentialOf, SCRAM, scramMechanismOf } from "#core/security/rules/scram.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
-import { type RequestContext } from "#core/server/reply.ts"
 import { defineHandler, onCluster } from "../handler.ts"
 import { changeCredentials } from "#core/security/requests/credential-changes.ts"
 import { rowProblem } from "#core/security/authorization/table-changes.ts"
@@ -34,32 +33,26 @@ const PERMISSION = onCluster<typeof AlterUserScramCredentials>("Alter", (denied,
 )
 
 export const alterUserScramCredentials = defineHandler(AlterUserScramCredentials, PERMISSION, ({ log, entropy }) =>
-  Effect.fnUntraced(
-    function* (request: Request, actor: RequestContext) {
-      yield* log.barrier
-      const { rows } = log.state.security.credentials
-      const changes = new Map<string, SecurityRow>()
-      const refused = new Map<string, Outcome>()
-      for (const [index, alteration] of alterationsOf(request).entries()) {
-        if (index % SLICE_USERS === SLICE_USERS - 1) yield* Effect.yieldNow
-        const { name } = alteration
-        if (refused.has(name)) continue
-        const change = changes.delete(name) ? ALTERED_TWICE : validateAlteration(rows, alteration)
-        if ("errorCode" in change) refused.set(name, change)
-        else changes.set(name, change)
-      }
-      const stored = yield* changeCredentials({ log, entropy, actor }, [...changes.values()])
-      return buildResponse(request, (user) => refused.get(user) ?? stored)
-    },
-    (effect, request) =>
-      Effect.catch(effect, (error) =>
-        Effect.succeed(
-          buildResponse(request, () =>
-            refusal(errorOfCommand(error), "the metadata database is not responding: nothing was changed")
-          )
-        )
-      )
-  )
+  Effect.fnUntraced(function* (request, actor) {
+    const barrier = yield* Effect.result(log.barrier)
+    if (barrier._tag === "Failure") {
+      const text = "the metadata database is not responding: nothing was changed"
+      return buildResponse(request, () => refusal(errorOfCommand(barrier.failure), text))
+    }
+    const { rows } = log.state.security.credentials
+    const changes = new Map<string, SecurityRow>()
+    const refused = new Map<string, Outcome>()
+    for (const [index, alteration] of alterationsOf(request).entries()) {
+      if (index % SLICE_USERS === SLICE_USERS - 1) yield* Effect.yieldNow
+      const { name } = alteration
+      if (refused.has(name)) continue
+      const change = changes.delete(name) ? ALTERED_TWICE : validateAlteration(rows, alteration)
+      if ("errorCode" in change) refused.set(name, change)
+      else changes.set(name, change)
+    }
+    const stored = yield* changeCredentials({ log, entropy, actor }, [...changes.values()])
+    return buildResponse(request, (user) => refused.get(user) ?? stored)
+  })
 )
 
 const alterationsOf = ({ deletions, upsertions }: Request): ReadonlyArray<Alteration> => [...deletions, ...upsertions]

@@ -18,10 +18,4 @@ const REFUSED = Effect.succeed({
 
 const PERMISSION = onCluster<typeof DescribeQuorum>("Describe", () => ({ ...CLUSTER_DENIED, topics: [] }))
 
-export const describeQuorum = defineHandler(
-  DescribeQuorum,
-  PERMISSION,
-  () =>
-    (_, { apiVersion }) =>
-      apiVersion < 2 ? REFUSED : Effect.map(REFUSED, (response) => ({ ...response, nodes: [] }))
-)
+export const describeQuorum = defineHandler(DescribeQuorum, PERMISSION, () => () => REFUSED)

@@ -15,11 +15,14 @@ import { heartbeatRefusal } from "#core/groups/rules/group-event.ts"
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { errorCodes, errorMessageOf } from "#core/protocol/error-codes.ts"
-import { isGroupElsewhere, submitToCoordinator, onGroup } from "../groups/group-handler.ts"
-import { defineHandler } from "../handler.ts"
+import {
+  isGroupElsewhere,
+  submitToCoordinator,
+  onGroup,
+  groupHandler,
+  subscribesToDenied
+} from "../groups/group-handler.ts"
 import { canonicalHost } from "#core/model/host.ts"
-import { topicResource } from "#core/security/rules/acl.ts"
-import { authorizeEach } from "#core/security/requests/access-checks.ts"
 import { isUnchangedConsumer } from "#core/groups/rules/stored-members.ts"
 
 export const consumerGroupHeartbeatApi = defineGroupApi({
@@ -27,14 +30,8 @@ export const consumerGroupHeartbeatApi = defineGroupApi({
   isRepeatable: false,
   handle: (request, coordinator, { apiVersion, clientId, clientHost, principal }) => {
     const topicFilter = coordinator.authorizer?.topicFilterOf({ principal, host: canonicalHost(clientHost.slice(1)) })
-    const requested = {
-      ...request,
-      version: apiVersion,
-      clientId,
-      clientHost,
-      topicFilter,
-      freshId: coordinator.freshId()
-    }
+    const client = { version: apiVersion, clientId, clientHost, topicFilter }
+    const requested = { ...request, ...client, freshId: coordinator.freshId() }
     const { groups, nowMs } = coordinator
     const responded = coordinator.submit("consumerHeartbeatResponse", (token) =>
       groups.consumerHeartbeat(token, requested, nowMs)
@@ -47,28 +44,23 @@ export const consumerGroupHeartbeatApi = defineGroupApi({
     const { heartbeatIntervalMs } = groups.settingsOf(groupId)
     return bodyOf({ ...NOTHING, memberId, memberEpoch, heartbeatIntervalMs })
   },
-  refusalOf: () => (errorCode) => bodyOf({ ...NOTHING, errorCode })
+  refusalOf: () => refused
 })
 
 const PERMISSION = onGroup("Read", consumerGroupHeartbeatApi)
 
-export const consumerGroupHeartbeat = defineHandler(
-  ConsumerGroupHeartbeat,
-  PERMISSION,
-  (services) => (request, context, access) =>
-    Effect.flatMap(
-      authorizeEach(services, access, "Describe", request.subscribedTopicNames ?? [], topicResource),
-      ({ denied }) => {
-        if (denied.length > 0)
-          return Effect.succeed(bodyOf({ ...NOTHING, errorCode: errorCodes.TOPIC_AUTHORIZATION_FAILED }))
-        // A member that is leaving does not retry, so its request is always proxied.
-        const isElsewhere = request.memberEpoch >= 0 && isGroupElsewhere(services, context.listener)
-        return isElsewhere
-          ? Effect.succeed(bodyOf({ ...NOTHING, errorCode: errorCodes.NOT_COORDINATOR }))
-          : submitToCoordinator(services, consumerGroupHeartbeatApi, request, context)
-      }
-    )
+export const consumerGroupHeartbeat = groupHandler(consumerGroupHeartbeatApi, PERMISSION, (services) =>
+  Effect.fnUntraced(function* (request, context, access) {
+    if (yield* subscribesToDenied(services, access, request.subscribedTopicNames))
+      return refused(errorCodes.TOPIC_AUTHORIZATION_FAILED)
+    // A member that is leaving does not retry, so its request is always proxied.
+    if (request.memberEpoch >= 0 && isGroupElsewhere(services, context.listener))
+      return refused(errorCodes.NOT_COORDINATOR)
+    return yield* submitToCoordinator(services, consumerGroupHeartbeatApi, request, context)
+  })
 )
+
+const refused = (errorCode: number) => bodyOf({ ...NOTHING, errorCode })
 
 const NOTHING = heartbeatRefusal(0, null)
 

@@ -7,12 +7,16 @@ import { Effect } from "effect"
 import { defineGroupApi } from "#core/groups/coordinator/group-api.ts"
 import { ShareGroupHeartbeat } from "#core/protocol/api/76-share-group-heartbeat.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { topicResource } from "#core/security/rules/acl.ts"
 import { SHARE_OUTCOMES } from "#core/groups/shares/share-errors.ts"
 import { heartbeatRefusalOf } from "#core/groups/shares/share-members.ts"
-import { isGroupElsewhere, onGroup, submitToCoordinator } from "../groups/group-handler.ts"
-import { defineHandler } from "../handler.ts"
-import { authorizeEach, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
+import {
+  isGroupElsewhere,
+  onGroup,
+  submitToCoordinator,
+  groupHandler,
+  subscribesToDenied
+} from "../groups/group-handler.ts"
+import { TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
 
 export const shareGroupHeartbeatApi = defineGroupApi({
   api: ShareGroupHeartbeat,
@@ -22,19 +26,13 @@ export const shareGroupHeartbeatApi = defineGroupApi({
   refusalOf: () => (errorCode) => heartbeatRefusalOf({ errorCode, errorMessage: null })
 })
 
-export const shareGroupHeartbeat = defineHandler(
-  ShareGroupHeartbeat,
+export const shareGroupHeartbeat = groupHandler(
+  shareGroupHeartbeatApi,
   onGroup("Read", shareGroupHeartbeatApi),
   (services) =>
     Effect.fnUntraced(function* (request, context, access) {
-      const { denied } = yield* authorizeEach(
-        services,
-        access,
-        "Describe",
-        request.subscribedTopicNames ?? [],
-        topicResource
-      )
-      if (denied.length > 0) return heartbeatRefusalOf(TOPIC_DENIED)
+      if (yield* subscribesToDenied(services, access, request.subscribedTopicNames))
+        return heartbeatRefusalOf(TOPIC_DENIED)
       // A member that is leaving does not retry, so its request is always proxied.
       if (request.memberEpoch >= 0 && isGroupElsewhere(services, context.listener))
         return heartbeatRefusalOf(SHARE_OUTCOMES.deposed)

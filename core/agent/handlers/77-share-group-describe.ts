@@ -17,23 +17,21 @@ import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-check
 
 type Described = ResponseInput<typeof ShareGroupDescribe>["groups"][number]
 
-export const shareGroupDescribe = defineHandler(
-  ShareGroupDescribe,
-  PER_RESOURCE,
-  ({ log }) =>
-    (request, _context, access) =>
-      Effect.map(confirmState(log), (certainty) => ({
-        groups: [...new Set(request.groupIds)].map((groupId) => {
-          if (!access.authorize("Describe", groupResource(groupId))) return undescribed(groupId, GROUP_DENIED)
-          if (groupId === "")
-            return undescribed(groupId, refusal(errorCodes.INVALID_GROUP_ID, "GroupId must not be empty."))
-          if (certainty === "unconfirmed") return undescribed(groupId, LOG_UNAVAILABLE)
-          const group = log.state.shares.group(groupId)
-          const described =
-            group === undefined ? undescribed(groupId, SHARE_OUTCOMES.unknown) : describe(log.state, group, access)
-          return described.errorCode === errorCodes.NONE ? withOperations(described, request, access) : described
-        })
-      }))
+export const shareGroupDescribe = defineHandler(ShareGroupDescribe, PER_RESOURCE, ({ log }) =>
+  Effect.fnUntraced(function* (request, _context, access) {
+    const certainty = yield* confirmState(log)
+    const groups = [...new Set(request.groupIds)].map((groupId) => {
+      if (!access.authorize("Describe", groupResource(groupId))) return undescribed(groupId, GROUP_DENIED)
+      if (groupId === "")
+        return undescribed(groupId, refusal(errorCodes.INVALID_GROUP_ID, "GroupId must not be empty."))
+      if (certainty === "unconfirmed") return undescribed(groupId, LOG_UNAVAILABLE)
+      const group = log.state.shares.group(groupId)
+      if (group === undefined) return undescribed(groupId, SHARE_OUTCOMES.unknown)
+      const described = describe(log.state, group, access)
+      return described.errorCode === errorCodes.NONE ? withOperations(described, request, access) : described
+    })
+    return { groups }
+  })
 )
 
 const describe = (state: LogState, group: ShareGroup, access: Access): Described => {

@@ -12,7 +12,7 @@ import { offsetCountOf } from "#core/log/features/shares/offset-ranges.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { ShareFetch } from "#core/protocol/api/78-share-fetch.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { groupResource } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
@@ -32,12 +32,12 @@ import {
   byTopic,
   failureOf,
   findReadable,
-  invalid,
   NO_LEADER,
   READS_GROUP,
   type RequestedPartition,
   requestedOf,
-  unclassified
+  unclassified,
+  successOf
 } from "../shares/session-requests.ts"
 import { ServedTopics } from "../topics/replicas.ts"
 
@@ -62,7 +62,7 @@ export const shareFetch = defineHandler(ShareFetch, READS_GROUP, (services) =>
     const added = requestedOf(request)
     const acknowledged = added.filter(({ batches }) => batches.length > 0)
     const problem = formProblem(request, acknowledged)
-    if (problem !== undefined) return failureOf(invalid(problem))
+    if (problem !== undefined) return failureOf(invalidRequest(problem))
     if (![BATCH_OPTIMIZED, RECORD_LIMIT].includes(request.shareAcquireMode))
       return failureOf(unclassified("ShareAcquireMode must be 0 or 1."))
     const forgotten = request.forgottenTopicsData.flatMap(({ topicId, partitions }) =>
@@ -83,12 +83,7 @@ export const shareFetch = defineHandler(ShareFetch, READS_GROUP, (services) =>
       acknowledgeErrorMessage: errorMessage
     }))
     const responses = responsesOf([...(epoch === OPENING_EPOCH ? added : []), ...fetched, ...settled])
-    return {
-      ...DONE,
-      acquisitionLockTimeoutMs: services.shares.configOf(session.groupId).lockMs,
-      responses,
-      nodeEndpoints: []
-    }
+    return successOf(services, session, responses)
   })
 )
 

@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import { ShareAcknowledge } from "#core/protocol/api/79-share-acknowledge.ts"
-import { DONE, errorCodes, refusal } from "#core/protocol/error-codes.ts"
+import { errorCodes, refusal } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { CLOSING_EPOCH, OPENING_EPOCH } from "#core/groups/shares/share-sessions.ts"
 import { defineHandler } from "../handler.ts"
@@ -17,7 +17,8 @@ import {
   findReadable,
   NO_LEADER,
   READS_GROUP,
-  requestedOf
+  requestedOf,
+  successOf
 } from "../shares/session-requests.ts"
 
 export const shareAcknowledge = defineHandler(ShareAcknowledge, READS_GROUP, (services) =>
@@ -40,11 +41,6 @@ export const shareAcknowledge = defineHandler(ShareAcknowledge, READS_GROUP, (se
       ...outcomes[at]!,
       currentLeader: NO_LEADER
     }))
-    return {
-      ...DONE,
-      acquisitionLockTimeoutMs: shares.configOf(session.groupId).lockMs,
-      responses: byTopic(partitions),
-      nodeEndpoints: []
-    }
+    return successOf(services, session, byTopic(partitions))
   })
 )

@@ -23,32 +23,22 @@ interface RequestedTopic {
   readonly partitions: ReadonlyArray<number>
 }
 
-export const describeShareGroupOffsets = defineHandler(
-  DescribeShareGroupOffsets,
-  PER_RESOURCE,
-  ({ log }) =>
-    (request, _context, access) =>
-      Effect.map(confirmState(log), (certainty) => ({
-        // A group that is listed twice is described once, because its description can be far longer than its id.
-        groups: Array.from(
-          new Map(request.groups.map(({ groupId, topics }) => [groupId, topics])),
-          ([groupId, topics]) => {
-            if (!access.authorize("Describe", groupResource(groupId))) return { groupId, topics: [], ...GROUP_DENIED }
-            if (certainty === "unconfirmed") return { groupId, topics: [], ...LOG_UNAVAILABLE }
-            const requested = topics ?? visibleTopicsOf(log.state, access, groupId)
-            const problem = refusalOf(
-              groupId,
-              requested.filter(({ topicName }) => isVisible(log.state, access, topicName))
-            )
-            if (problem !== undefined) return { groupId, topics: [], ...problem }
-            return {
-              groupId,
-              topics: requested.map((topic) => describeTopic(log.state, access, groupId, topic)),
-              ...DONE
-            }
-          }
-        )
-      }))
+export const describeShareGroupOffsets = defineHandler(DescribeShareGroupOffsets, PER_RESOURCE, ({ log }) =>
+  Effect.fnUntraced(function* (request, _context, access) {
+    const certainty = yield* confirmState(log)
+    // A group that is listed twice is described once, because its description can be far longer than its id.
+    const distinct = new Map(request.groups.map(({ groupId, topics }) => [groupId, topics]))
+    const groups = Array.from(distinct, ([groupId, topics]) => {
+      if (!access.authorize("Describe", groupResource(groupId))) return { groupId, topics: [], ...GROUP_DENIED }
+      if (certainty === "unconfirmed") return { groupId, topics: [], ...LOG_UNAVAILABLE }
+      const requested = topics ?? visibleTopicsOf(log.state, access, groupId)
+      const visible = requested.filter(({ topicName }) => isVisible(log.state, access, topicName))
+      const problem = refusalOf(groupId, visible)
+      if (problem !== undefined) return { groupId, topics: [], ...problem }
+      return { groupId, topics: requested.map((topic) => describeTopic(log.state, access, groupId, topic)), ...DONE }
+    })
+    return { groups }
+  })
 )
 
 const isVisible = (state: LogState, access: Access, topicName: string): boolean =>

@@ -9,14 +9,14 @@ import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
-import { DONE, type Outcome } from "#core/protocol/error-codes.ts"
+import { DONE, type Outcome, invalidRequest } from "#core/protocol/error-codes.ts"
 import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { resetShareGroup } from "#core/groups/shares/reset-group.ts"
 import { LOG_UNAVAILABLE } from "#core/groups/shares/share-errors.ts"
 import { defineHandler } from "../handler.ts"
 import { GROUP_DENIED, TOPIC_DENIED } from "#core/security/requests/access-checks.ts"
-import { invalid, NEGATIVE_PARTITION, UNKNOWN_PARTITION } from "../shares/session-requests.ts"
+import { NEGATIVE_PARTITION, UNKNOWN_PARTITION } from "../shares/session-requests.ts"
 
 const UNSET = -1
 const OFFSET_MAX = 2 ** 52
@@ -59,5 +59,5 @@ const outcomeOf = (
   { partitionIndex, startOffset }: { readonly partitionIndex: number; readonly startOffset: number }
 ): Outcome => {
   if (topic?.partitions[partitionIndex] === undefined) return UNKNOWN_PARTITION
-  return startOffset <= OFFSET_MAX ? DONE : invalid(`StartOffset must be at most ${OFFSET_MAX}.`)
+  return startOffset <= OFFSET_MAX ? DONE : invalidRequest(`StartOffset must be at most ${OFFSET_MAX}.`)
 }

@@ -1,5 +1,5 @@
 /** Limits the connections of each principal to this agent. Lowering a limit does not close any open connection. */
-import { Clock, Effect, FiberSet, type Scope } from "effect"
+import { Clock, Effect, FiberSet } from "effect"
 import { CONNECTIONS_PER_PRINCIPAL, principalLimitsOf } from "#core/config/principal-limits.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { isAmple } from "#core/server/connection-admission.ts"
@@ -9,23 +9,15 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 
-interface PrincipalAdmission {
-  /** Admits a connection. Returns a function to call when the connection ends, or undefined if it is refused. */
-  readonly admit: (principal: string) => (() => void) | undefined
-  /** Returns whether the limit leaves ample room for this many more connections of the principal. */
-  readonly hasRoom: (principal: string, connections: number) => boolean
-}
-
 /** `configs` returns the current result of `effectiveBrokerConfigs`. */
-export const limitPrincipalConnections = Effect.fnUntraced(function* (
-  configs: () => ReadonlyMap<string, string>
-): Effect.fn.Return<PrincipalAdmission, never, Metrics | Scope.Scope> {
+export const limitPrincipalConnections = Effect.fnUntraced(function* (configs: () => ReadonlyMap<string, string>) {
   const { counters } = yield* Metrics
   const clock = yield* Clock.Clock
   const fork = yield* FiberSet.makeRuntime<never, void, never>()
   const logged = new LogLimiter({ pauseMs: serverLimits.refusalLogMs, keysMax: serverLimits.refusedClientsMax })
   const open = new Tally<string>()
-  const admit: PrincipalAdmission["admit"] = (principal) => {
+  /** Admits a connection. Returns a function to call when the connection ends, or undefined if it is refused. */
+  const admit = (principal: string): (() => void) | undefined => {
     const connectionsMax = principalLimitsOf(configs()).connectionsMax(principal)
     if (open.of(principal) < connectionsMax) {
       open.add(principal, 1)
@@ -38,7 +30,8 @@ export const limitPrincipalConnections = Effect.fnUntraced(function* (
     }
     return undefined
   }
-  const hasRoom: PrincipalAdmission["hasRoom"] = (principal, more) =>
+  /** Returns whether the limit leaves ample room for this many more connections of the principal. */
+  const hasRoom = (principal: string, more: number): boolean =>
     isAmple(principalLimitsOf(configs()).connectionsMax(principal), { open: open.of(principal), more })
   return { admit, hasRoom }
 })

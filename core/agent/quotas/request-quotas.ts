@@ -5,14 +5,14 @@
  * until it first waits, plus the time that worker threads spend on it. A response that exceeds a quota is still sent,
  * because its bytes have already been read. The client is throttled afterwards.
  */
-import { type Clock, Effect, type Scope } from "effect"
+import { type Clock, Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { ShareFetch } from "#core/protocol/api/78-share-fetch.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { type Api } from "#core/protocol/schema.ts"
 import { userOf } from "#core/security/rules/principal.ts"
-import { type CountedRequest, type Quotas } from "#core/server/dispatcher.ts"
+import { type CountedRequest } from "#core/server/dispatcher.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { ENFORCED_QUOTAS, quotaEntityOf, QuotaTable } from "#core/config/client-quota.ts"
@@ -26,17 +26,9 @@ export const FETCH_APIS: ReadonlySet<number> = new Set([Fetch.key, ShareFetch.ke
 
 type Requester = Pick<RequestContext, "principal" | "clientId">
 
-export interface RequestQuotas extends Quotas {
-  /** See `ClientQuotas.fetchBytesMax`. */
-  readonly fetchBytesMax: (client: Requester) => number
-}
-
 const NANOS_PER_MS = 1e6
 
-export const makeRequestQuotas = Effect.fnUntraced(function* (
-  log: CommitLog["Service"],
-  clock: Clock.Clock
-): Effect.fn.Return<RequestQuotas, never, Scope.Scope> {
+export const makeRequestQuotas = Effect.fnUntraced(function* (log: CommitLog["Service"], clock: Clock.Clock) {
   const quotas = new ClientQuotas()
   let isStale = true
   const end = log.onApplied(({ effects }) => {
@@ -46,11 +38,8 @@ export const makeRequestQuotas = Effect.fnUntraced(function* (
   const current = (): ClientQuotas => {
     if (isStale) {
       isStale = false
-      quotas.replace(
-        log.state
-          .configured("quota")
-          .map((resource) => ({ name: resource.name, configs: log.state.configsOf(resource) }))
-      )
+      const resources = log.state.configured("quota")
+      quotas.replace(resources.map((resource) => ({ name: resource.name, configs: log.state.configsOf(resource) })))
     }
     return quotas
   }
@@ -58,9 +47,9 @@ export const makeRequestQuotas = Effect.fnUntraced(function* (
   // The usage is sampled once per second, and most throttle times are shorter than that.
   yield* trackLimit("client_quotas", () => (quotas.throttledUntilMs > nowMs() - 1_000 ? 1 : 0))
   return {
-    begin: (api, requester, requestBytes) =>
+    begin: (api: Api, requester: Requester, requestBytes: number): CountedRequest | undefined =>
       current().isEmpty ? undefined : new Counted(quotas, nowMs, { api, requestBytes, client: clientOf(requester) }),
-    fetchBytesMax: (requester) => current().fetchBytesMax(clientOf(requester))
+    fetchBytesMax: (requester: Requester): number => current().fetchBytesMax(clientOf(requester))
   }
 })
 
@@ -215,12 +204,9 @@ export class ClientQuotas {
     const clientId = given.length > limits.quotaNameLengthMax ? cut(given) : given
     const client = `${user}\n${clientId}`
     let known = this.#found.get(client)
-    if (known === undefined) {
-      this.#found.set(client, (known = {}))
-    }
-    let own = known[kind]
-    if (own === undefined) known[kind] = own = found(kind, this.#tables[kind], { user, clientId }) ?? null
-    return own ?? undefined
+    if (known === undefined) this.#found.set(client, (known = {}))
+    if (known[kind] === undefined) known[kind] = found(kind, this.#tables[kind], { user, clientId }) ?? null
+    return known[kind] ?? undefined
   }
 }
 

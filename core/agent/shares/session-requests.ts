@@ -5,7 +5,7 @@ import { startOffsetOf } from "#core/log/features/shares/share-partition.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type ShareAcknowledge } from "#core/protocol/api/79-share-acknowledge.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
+import { DONE, errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
 import { groupResource, topicResource } from "#core/security/rules/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
@@ -35,7 +35,12 @@ export const failureOf = (outcome: Outcome) => ({
   nodeEndpoints: []
 })
 
-export const invalid = (problem: string): Outcome => refusal(errorCodes.INVALID_REQUEST, problem)
+export const successOf = <Topic>({ shares }: AgentServices, { groupId }: ShareSession, responses: Array<Topic>) => ({
+  ...DONE,
+  acquisitionLockTimeoutMs: shares.configOf(groupId).lockMs,
+  responses,
+  nodeEndpoints: []
+})
 
 /** Kafka has no specific error code for some invalid requests. */
 export const unclassified = (problem: string): Outcome => refusal(errorCodes.UNKNOWN_SERVER_ERROR, problem)
@@ -73,9 +78,9 @@ export const admitSession = (
 ): ShareSession | Outcome => {
   const { shareGroupIdLengthMax, shareMemberIdLengthMax } = shareLimits
   if (groupId === null || groupId.length > shareGroupIdLengthMax)
-    return invalid(`GroupId must be set, and have at most ${shareGroupIdLengthMax} characters.`)
+    return invalidRequest(`GroupId must be set, and have at most ${shareGroupIdLengthMax} characters.`)
   if (!memberId || memberId.length > shareMemberIdLengthMax)
-    return invalid(`MemberId must have 1 to ${shareMemberIdLengthMax} characters.`)
+    return invalidRequest(`MemberId must have 1 to ${shareMemberIdLengthMax} characters.`)
   const admitted = shares.admit({ groupId, memberId, principal, epoch, connection, ...changes })
   if ("errorCode" in admitted && admitted.errorCode === errorCodes.SHARE_SESSION_LIMIT_REACHED)
     shares.telemetry.noteLimitReached(groupId, admitted)
@@ -142,7 +147,7 @@ const queueAcknowledgement = (
 ): Effect.Effect<Outcome> => {
   if (log.state.topicById(place.topicId) === undefined) return Effect.succeed(UNKNOWN_TOPIC)
   const problem = batchesProblem(batches, isRenewAck)
-  const state = problem === undefined ? findReadable(log.state, access, place, "authorize") : invalid(problem)
+  const state = problem === undefined ? findReadable(log.state, access, place, "authorize") : invalidRequest(problem)
   if ("errorCode" in state) return Effect.succeed(state)
   if (batches.length === 0) return Effect.succeed(DONE)
   const share = log.state.shares.partition({ groupId: session.groupId, ...place })

@@ -17,11 +17,10 @@ import { topicConfigByName } from "#core/config/topic-config.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type AgentServices } from "../handler.ts"
 import { mirrorConfigProblem } from "./mirrored-topics.ts"
-import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
-import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
+import { DONE, errorCodes, type Outcome, refusal, invalidRequest } from "#core/protocol/error-codes.ts"
 import { dynamicConfigsOf } from "./resource-configs.ts"
 import { RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
-import { type Certainty, confirmState, repeatedOf } from "#core/server/topic-lookup.ts"
+import { type Certainty, confirmState, repeatedOf, UNCONFIRMED } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/security/authorization/access.ts"
 import { type Actor, auditChange } from "#core/security/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
@@ -82,7 +81,7 @@ export const alterResources = Effect.fnUntraced(function* (
   const repeated = repeatedOf(alterations.map(keyOf))
   const respond = Effect.fnUntraced(function* (alteration: Alteration) {
     const refused = repeated.has(keyOf(alteration))
-      ? refusal(errorCodes.INVALID_REQUEST, "Each resource must appear at most once.")
+      ? invalidRequest("Each resource must appear at most once.")
       : (malformed(alteration) ?? configDenial(access, "AlterConfigs", alteration))
     const outcome = refused ?? (yield* alter(services, alteration, { ...options, certainty }))
     return { ...outcome, resourceType: alteration.resourceType, resourceName: alteration.resourceName }
@@ -92,12 +91,10 @@ export const alterResources = Effect.fnUntraced(function* (
 
 const malformed = ({ values }: Alteration): Outcome | undefined => {
   if (new Set(values.map(({ name }) => name)).size < values.length) {
-    return refusal(errorCodes.INVALID_REQUEST, "Error due to duplicate config keys")
+    return invalidRequest("Error due to duplicate config keys")
   }
   const nulls = values.filter(({ value, mayBeNull }) => value === null && !mayBeNull).map(({ name }) => name)
-  return nulls.length === 0
-    ? undefined
-    : refusal(errorCodes.INVALID_REQUEST, `Null value not supported for : ${nulls.join(", ")}`)
+  return nulls.length === 0 ? undefined : invalidRequest(`Null value not supported for : ${nulls.join(", ")}`)
 }
 
 const alter = (
@@ -124,7 +121,7 @@ const alter = (
   }
   return Effect.succeed(
     certainty === "unconfirmed"
-      ? refusal(ERROR_UNCONFIRMED, "the metadata database is not responding")
+      ? UNCONFIRMED
       : refusal(errorCodes.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${alteration.resourceName}' does not exist.`)
   )
 }
@@ -168,15 +165,15 @@ const resourceOf = (
         logged: { type: "group", name: resourceName },
         check: ({ after }) =>
           resourceName === ""
-            ? refusal(errorCodes.INVALID_REQUEST, "Default group resources are not allowed.")
+            ? invalidRequest("Default group resources are not allowed.")
             : (invalidConfig(groupConfigsProblem(after, services.log.state.configsOf(ALL_BROKERS))) ?? after)
       }
     case RESOURCE_TYPES.clientMetrics:
-      return refusal(errorCodes.INVALID_REQUEST, "client metrics subscriptions are not supported")
+      return invalidRequest("client metrics subscriptions are not supported")
     case RESOURCE_TYPES.brokerLogger:
-      return refusal(errorCodes.INVALID_REQUEST, "an agent's log level is set when it starts: use --log-level")
+      return invalidRequest("an agent's log level is set when it starts: use --log-level")
     default:
-      return refusal(errorCodes.INVALID_REQUEST, `Unknown resource type ${resourceType}`)
+      return invalidRequest(`Unknown resource type ${resourceType}`)
   }
 }
 
@@ -190,7 +187,7 @@ const topicOf = (services: AgentServices, name: string): Resource => {
     configOf: (config) => topicConfigByName.get(config),
     logged: topic === undefined ? undefined : { type: "topic", name: topic.topicId },
     check: ({ before, after: requested }) => {
-      if (name === "") return refusal(errorCodes.INVALID_REQUEST, "Default topic resources are not allowed.")
+      if (name === "") return invalidRequest("Default topic resources are not allowed.")
       const mirrored =
         mirrorConfigProblem(topic, { before, after: requested }) ?? unconfirmedProblem({ name, configs: before })
       if (mirrored !== undefined) return refusal(errorCodes.POLICY_VIOLATION, mirrored)
@@ -211,13 +208,10 @@ const topicOf = (services: AgentServices, name: string): Resource => {
 const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<string>): Resource | Outcome => {
   const { cluster } = services
   if (name !== "" && !/^[+-]?\d+$/.test(name)) {
-    return refusal(errorCodes.INVALID_REQUEST, `Node id must be an integer, but it is: ${name}`)
+    return invalidRequest(`Node id must be an integer, but it is: ${name}`)
   }
   if (name !== "" && !cluster.isSelf(Number(name))) {
-    return refusal(
-      errorCodes.INVALID_REQUEST,
-      `Unexpected broker id, expected ${cluster.selfNodeId}, but received ${name}`
-    )
+    return invalidRequest(`Unexpected broker id, expected ${cluster.selfNodeId}, but received ${name}`)
   }
   return {
     type: "broker",
@@ -226,11 +220,11 @@ const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<stri
     check: (change) => {
       const scope = name === "" ? "cluster" : "broker"
       const problem = brokerConfigsProblem(change.after, scope, services.settings)
-      if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
+      if (problem !== undefined) return invalidRequest(problem)
       const set = new Map([...change.after].filter(([config]) => named.has(config)))
       const early = CLIENT_LIMIT_CONFIGS.find((config) => set.has(config.name))
       if (early !== undefined && !hasFeature(services.log.state, CLIENT_LIMITS_FORMAT))
-        return refusal(errorCodes.INVALID_REQUEST, missingFeatureText(CLIENT_LIMITS_FORMAT, early.name))
+        return invalidRequest(missingFeatureText(CLIENT_LIMITS_FORMAT, early.name))
       const ignored = ignoredProtectionProblem(set, services.settings)
       return invalidConfig(ignored ?? placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? change.after
     }

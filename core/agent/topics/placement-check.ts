@@ -1,10 +1,9 @@
 /** Checks a topic's or the cluster's new configs against what this cluster can provide. */
-import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { invalid } from "#core/config/config-definition.ts"
 import { topicConfigsProblem } from "#core/config/topic-config.ts"
 import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type AgentServices } from "../handler.ts"
-import { dynamicConfigsOf } from "./resource-configs.ts"
+import { brokerConfigsOf } from "./resource-configs.ts"
 
 type Configs = ReadonlyMap<string, string>
 
@@ -15,7 +14,7 @@ export interface ConfigChange {
 }
 
 export const topicChangeProblem = (services: AgentServices, change: ConfigChange): string | undefined =>
-  topicConfigsProblem(change.after, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
+  topicConfigsProblem(change.after, brokerConfigsOf(services)) ??
   placementProblem(services, PLACEMENT_CONFIG, change) ??
   inlineProblem(services, change)
 

@@ -1,7 +1,7 @@
 /** Reads the configs that are stored in the log. core/log/change-configs.ts changes them. */
 import { effectiveSettings } from "#core/config/client-limits.ts"
 import { type Settings } from "#core/config/settings.ts"
-import { type DynamicConfigs } from "#core/config/broker-config.ts"
+import { type DynamicConfigs, effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { type AgentServices } from "../handler.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
@@ -14,3 +14,7 @@ export const dynamicConfigsOf = ({ log, cluster }: Pick<AgentServices, "log" | "
   broker: log.state.configsOf({ type: "broker", name: String(cluster.selfNodeId) }),
   cluster: log.state.configsOf(ALL_BROKERS)
 })
+
+/** The dynamic broker configs that apply to this agent. */
+export const brokerConfigsOf = (services: Pick<AgentServices, "log" | "cluster">): ReadonlyMap<string, string> =>
+  effectiveBrokerConfigs(dynamicConfigsOf(services))

@@ -17,26 +17,22 @@ type Context = Pick<RequestContext, "client" | "closeLater">
 
 /** Call this after the group has been added to the transaction. */
 export const expectOffsets = (state: State, context: Context, transactionalId: string, groupId: string): void =>
-  closeUnlessStaged(state, context, { transactionalId, groupId, withinMs: agentLimits.stalledOffsetsMs })
+  closeUnlessStaged(state, context, transactionalId, groupId, agentLimits.stalledOffsetsMs)
 
 /** Call this when a producer looks up its transaction coordinator. */
 export const expectMissingOffsets = (state: State, context: Context, transactionalId: string): void => {
   const open = state.transactions.get(transactionalId)?.open
   const groupId = open && [...open.groupIds()].find((each) => !open.hasStagedAfter(each, 0))
   if (groupId === undefined) return
-  closeUnlessStaged(state, context, { transactionalId, groupId, withinMs: agentLimits.stalledOffsetsAgainMs })
-}
-
-interface ExpectedOffsets {
-  readonly transactionalId: string
-  readonly groupId: string
-  readonly withinMs: number
+  closeUnlessStaged(state, context, transactionalId, groupId, agentLimits.stalledOffsetsAgainMs)
 }
 
 const closeUnlessStaged = (
   state: State,
   { client, closeLater }: Context,
-  { transactionalId, groupId, withinMs }: ExpectedOffsets
+  transactionalId: string,
+  groupId: string,
+  withinMs: number
 ): void => {
   if (!client.traits.has("waitsForDeadCoordinator")) return
   const { seq } = state

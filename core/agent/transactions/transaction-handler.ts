@@ -83,10 +83,6 @@ export const submitTransactionCommand = Effect.fnUntraced(function* (
 ): Effect.fn.Return<TransactionReply> {
   const { log, cluster, refusals } = services
   const { kind, transactionalId } = command
-  const replyOf = ({ result, ...identity }: TransactionResult): TransactionReply => ({
-    errorCode: errorOfTransactionResult(result, context.apiVersion >= PRODUCER_FENCED_VERSION[kind]),
-    ...identity
-  })
   if (transactionalIdProblem(transactionalId) !== undefined) return failedReply(errorCodes.INVALID_REQUEST)
   const isLastAttempt = isRetryUnsafe(context, command)
   if (!isLastAttempt && !cluster.isAdvertised(context.listener)) return failedReply(errorCodes.NOT_COORDINATOR)
@@ -97,10 +93,13 @@ export const submitTransactionCommand = Effect.fnUntraced(function* (
       : Effect.succeed({ result: refusal, ...NO_PRODUCER })
   const decided = yield* Effect.result(isLastAttempt ? repeatWhileBusy(submitted) : submitted)
   if (decided._tag === "Failure") return failedReply(errorOfGroupCommand(decided.failure))
-  const { result } = decided.success
+  const { result, ...identity } = decided.success
   if (result === "too-many-ids") yield* refusals.tooManyTransactionalIds(context, transactionalId)
   if (result === "too-large") yield* refusals.transactionTooLarge(context, transactionalId)
-  return replyOf(decided.success)
+  return {
+    errorCode: errorOfTransactionResult(result, context.apiVersion >= PRODUCER_FENCED_VERSION[kind]),
+    ...identity
+  }
 })
 
 const checkAndSubmit = Effect.fnUntraced(function* (

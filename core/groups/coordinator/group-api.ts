@@ -1,7 +1,7 @@
 /**
  * The definition of a group API, used both by the agent that the client is connected to and by the coordinator.
  *
- * Each API is defined next to its handler, and core/agent/groups/group-apis.ts lists them all.
+ * Each API is defined next to its handler, and core/agent/kafka-dispatcher.ts collects them all.
  */
 import { type Effect } from "effect"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"

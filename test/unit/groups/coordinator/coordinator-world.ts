@@ -3,7 +3,7 @@
  * sequencer, how the database behaves, and which agents are reachable.
  */
 import { Effect, Latch, Layer, type Scope } from "effect"
-import { groupApis } from "#core/agent/groups/group-apis.ts"
+import { groupApis } from "#core/agent/kafka-dispatcher.ts"
 import { joinGroupApi } from "#core/agent/handlers/11-join-group.ts"
 import { heartbeatApi } from "#core/agent/handlers/12-heartbeat.ts"
 import { syncGroupApi } from "#core/agent/handlers/14-sync-group.ts"
