@@ -3,15 +3,14 @@
  * [pure].
  *
  * Code is generated only from our own tables, never from input. Names are validated identifiers (schema.ts), and
- * everything else is embedded as JSON or referenced as a constant.
+ * everything else is embedded as JSON.
  */
 import { assert } from "#core/model/assert.ts"
 import { defaultOf, type Field, type Fields, isIn, type Message } from "./schema.ts"
 
-/** Lines of a function body, fresh variable names, and constants that the code refers to as `C[n]`. */
+/** The lines of a function body, and fresh variable names. */
 export class CodeText {
   readonly lines: Array<string> = []
-  readonly constants: Array<unknown> = []
   private names = 0
 
   add(...lines: ReadonlyArray<string>): void {
@@ -21,11 +20,6 @@ export class CodeText {
   name(prefix: string): string {
     this.names += 1
     return `${prefix}${this.names}`
-  }
-
-  constant(value: unknown): string {
-    this.constants.push(value)
-    return `C[${this.constants.length - 1}]`
   }
 }
 

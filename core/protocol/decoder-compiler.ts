@@ -67,7 +67,7 @@ export const compileDecoder = (at: Target): Decoder => {
     `}`
   ].join("\n")
   // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/internals/decisions/0001
-  return new Function("helpers", "C", code)(makeHelpers(at), text.constants) as Decoder
+  return new Function("helpers", code)(makeHelpers(at)) as Decoder
 }
 
 /** Emits code that reads the fields of one struct. Returns the object literal that holds them. */
@@ -100,7 +100,7 @@ const emitFixedFields = (
   if (fixedFields.length === 0) return
   const widths = fixedFields.map(([name, field]) => [pathOf(path, name), fixedBytes(field)!] as const)
   const total = widths.reduce((sum, [, bytes]) => sum + bytes, 0)
-  text.add(`if (end - o < ${total}) short(o, end, ${text.constant(widths)})`)
+  text.add(`if (end - o < ${total}) short(o, end, ${JSON.stringify(widths)})`)
   let distance = 0
   for (const [name, field] of fixedFields) {
     const variable = text.name("f")
@@ -179,7 +179,7 @@ const emitLength = (text: CodeText, at: MessageVersion, field: Field, path: stri
     return
   }
   const bytes = field.kind === "string" ? 2 : 4
-  text.add(`if (end - o < ${bytes}) short(o, end, ${text.constant([[path, bytes]])})`)
+  text.add(`if (end - o < ${bytes}) short(o, end, ${JSON.stringify([[path, bytes]])})`)
   text.add(`n = ${bytes === 2 ? "b[o] << 24 >> 16 | b[o + 1]" : int32At(0)}`, `o += ${bytes}`)
 }
 
@@ -228,7 +228,7 @@ const emitStruct = (text: CodeText, at: MessageVersion, field: Field, path: stri
     return variable
   }
   text.add(`let ${variable} = null`)
-  text.add(`if (end - o < 1) short(o, end, ${text.constant([[path, 1]])})`)
+  text.add(`if (end - o < 1) short(o, end, ${JSON.stringify([[path, 1]])})`)
   text.add(`n = b[o++]`, `if (n === 1) {`)
   text.add(`${variable} = ${emitFields(text, at, field.fields!, path)}`)
   text.add(`} else if (n !== 255) fail("malformed", ${quote(path)}, o - 1, "a nullable struct begins with 1 or -1")`)

@@ -6,24 +6,16 @@ import { type Int64 } from "#core/model/int64.ts"
 import { messageName, type MessageVersion } from "./code-text.ts"
 import { ProtocolError } from "./protocol-error.ts"
 
-export interface EncoderScratch {
+export class EncoderScratch {
   /** The sizes that the size pass computed, in the order of the write pass. */
-  readonly sizes: Array<number>
-  recordBytes: number
+  readonly sizes: Array<number> = []
+  recordBytes = 0
   /** `cuts` has the byte offset at which each `records` field belongs, and `records` has the values of those fields. */
-  readonly cuts: Array<number>
-  readonly records: Array<Buffer | ReadonlyArray<Buffer>>
+  readonly cuts: Array<number> = []
+  readonly records: Array<Buffer | ReadonlyArray<Buffer>> = []
   /** How often the write pass has met each error code. */
   errors: Map<number, number> | undefined
 }
-
-export const makeScratch = (): EncoderScratch => ({
-  sizes: [],
-  recordBytes: 0,
-  cuts: [],
-  records: [],
-  errors: undefined
-})
 
 const STRING_BYTES_MAX = 32_767
 /** Below this length, a loop over the characters is faster than a call into the runtime. */

@@ -7,7 +7,7 @@ import { AssertionFailed } from "#core/model/assert.ts"
 import { messageName, messageVersion } from "./code-text.ts"
 import { compileDecoder, type Decoder, type ElementFilters } from "./decoder-compiler.ts"
 import { compileEncoder, type Encoder } from "./encoder-compiler.ts"
-import { type EncoderScratch, makeScratch } from "./encoder-runtime.ts"
+import { EncoderScratch } from "./encoder-runtime.ts"
 import { ProtocolError } from "./protocol-error.ts"
 import { type Decoded, type Fields, type Input, isIn, type Message } from "./schema.ts"
 
@@ -31,7 +31,7 @@ interface Codecs {
   readonly encoders: Array<Encoder | undefined>
 }
 const codecsByMessage = new WeakMap<Message, Codecs>()
-const scratch: EncoderScratch = makeScratch()
+const scratch = new EncoderScratch()
 /** Scratch space beyond this size is released after an unusually large message. */
 const SCRATCH_SIZES_KEPT = 65_536
 

@@ -260,12 +260,15 @@ export interface Api<K extends number = number, Q extends Fields = Fields, S ext
   readonly response: Message<S>
 }
 
-interface ApiDefinition<K extends number, Q extends Fields, S extends Fields> {
-  readonly key: K
+interface Definition {
   readonly name: string
   readonly versions: string
   /** Versions with compact lengths and tags, or `none`. */
   readonly flexible: string
+}
+
+interface ApiDefinition<K extends number, Q extends Fields, S extends Fields> extends Definition {
+  readonly key: K
   /** Set if Kafka may still change the newest version. That version is then neither advertised nor served. */
   readonly latestVersionUnstable?: true
   readonly request: Q
@@ -280,37 +283,29 @@ export type ResponseInput<A extends Api> = Input<A["response"]["fields"]>
 export const api = <const K extends number, const Q extends Fields, const S extends Fields>(
   definition: ApiDefinition<K, Q, S>
 ): Api<K, Q, S> => {
-  const { key, name, request, response } = definition
-  const versions = parseVersions(definition.versions)
-  assert(versions.max < VERSION_MAX, `${name} needs a newest version`)
-  const flexible = definition.flexible === "none" ? undefined : parseVersions(definition.flexible)
-  checkFields(name, request, versions.min, flexible)
-  checkFields(name, response, versions.min, flexible)
-  return {
-    key,
-    name,
-    versionMin: versions.min,
-    versionMax: definition.latestVersionUnstable === true ? versions.max - 1 : versions.max,
-    versionLatest: versions.max,
-    request: { apiName: name, direction: "request", versions, flexible, fields: request },
-    response: { apiName: name, direction: "response", versions, flexible, fields: response }
-  }
+  const { key, name } = definition
+  const request = makeMessage(definition, "request", definition.request)
+  const response = makeMessage(definition, "response", definition.response)
+  const { versions } = request
+  const versionMax = definition.latestVersionUnstable === true ? versions.max - 1 : versions.max
+  return { key, name, versionMin: versions.min, versionMax, versionLatest: versions.max, request, response }
 }
 
 /** Defines a structure that is embedded in a bytes field. The caller must know its version. */
-export const data = <const F extends Fields>(definition: {
-  readonly name: string
-  readonly versions: string
-  /** Versions with compact lengths and tags, or `none`. */
-  readonly flexible: string
-  readonly fields: F
-}): Message<F> => {
-  const { name, fields } = definition
+export const data = <const F extends Fields>(definition: Definition & { readonly fields: F }): Message<F> =>
+  makeMessage(definition, "data", definition.fields)
+
+const makeMessage = <F extends Fields>(
+  definition: Definition,
+  direction: Message["direction"],
+  fields: F
+): Message<F> => {
+  const { name } = definition
   const versions = parseVersions(definition.versions)
   assert(versions.max < VERSION_MAX, `${name} needs a newest version`)
   const flexible = definition.flexible === "none" ? undefined : parseVersions(definition.flexible)
   checkFields(name, fields, versions.min, flexible)
-  return { apiName: name, direction: "data", versions, flexible, fields }
+  return { apiName: name, direction, versions, flexible, fields }
 }
 
 /**

@@ -4,6 +4,7 @@
  * It is advertised as 0-13 (registry.ts). Version 12 signals that the client uses the newer transaction protocol (KIP-890).
  */
 import { api, array, int16, int32, int64, records, string, struct, uuid } from "../schema.ts"
+import { nodeEndpoint } from "../shared-fields.ts"
 
 export const Produce = api({
   key: 0,
@@ -53,15 +54,6 @@ export const Produce = api({
       })
     }),
     throttleTimeMs: int32({ default: 0, ignorable: true }),
-    nodeEndpoints: array(
-      "10+",
-      { tag: 0 },
-      {
-        nodeId: int32(),
-        host: string(),
-        port: int32(),
-        rack: string({ nullable: true, default: null })
-      }
-    )
+    nodeEndpoints: array("10+", { tag: 0 }, nodeEndpoint)
   }
 })

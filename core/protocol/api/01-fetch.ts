@@ -4,6 +4,7 @@
  * Consumers send replica_id -1; replica_state, replica_directory_id, high_watermark and snapshot_id are for brokers.
  */
 import { api, array, int16, int32, int64, int8, records, string, struct, uuid } from "../schema.ts"
+import { nodeEndpoint } from "../shared-fields.ts"
 
 /** The double that the largest int64 rounds to. The encoder writes it as exactly the largest int64. */
 const INT64_MAX = 2 ** 63
@@ -99,15 +100,6 @@ export const Fetch = api({
         records: records({ nullable: true })
       })
     }),
-    nodeEndpoints: array(
-      "16+",
-      { tag: 0 },
-      {
-        nodeId: int32(),
-        host: string(),
-        port: int32(),
-        rack: string({ nullable: true, default: null })
-      }
-    )
+    nodeEndpoints: array("16+", { tag: 0 }, nodeEndpoint)
   }
 })

@@ -5,9 +5,9 @@
  * v10 on, and in responses from v12 on. The top-level error_code (v13+) is REBOOTSTRAP_REQUIRED or NONE (KIP-1102).
  */
 import { api, array, bool, int16, int32, string, uuid } from "../schema.ts"
+import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
 /** The value that `authorized_operations` fields have if the client did not request them. */
-const OPERATIONS_UNKNOWN = -2_147_483_648
 
 export const Metadata = api({
   key: 3,

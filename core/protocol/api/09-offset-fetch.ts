@@ -5,6 +5,7 @@
  * require_stable, an offset that a transaction may still change returns UNSTABLE_OFFSET_COMMIT (KIP-447).
  */
 import { api, array, bool, int16, int32, int64, string, uuid } from "../schema.ts"
+import { partitionIndexesOfTopic } from "../shared-fields.ts"
 
 export const OffsetFetch = api({
   key: 9,
@@ -14,14 +15,7 @@ export const OffsetFetch = api({
   request: {
     groupId: string("0-7"),
     /** From v2 on, null selects all topics. */
-    topics: array(
-      "0-7",
-      { nullable: "2-7" },
-      {
-        name: string(),
-        partitionIndexes: array(int32())
-      }
-    ),
+    topics: array("0-7", { nullable: "2-7" }, partitionIndexesOfTopic),
     groups: array("8+", {
       groupId: string(),
       memberId: string("9+", { nullable: true, default: null, ignorable: true }),

@@ -5,9 +5,9 @@
  * (KIP-1043). protocol_data, member_metadata and member_assignment are filled in only for a Stable group.
  */
 import { api, array, bool, bytes, int16, int32, string } from "../schema.ts"
+import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
 /** The value that `authorized_operations` has if the client did not request it. */
-const OPERATIONS_UNKNOWN = -2_147_483_648
 
 export const DescribeGroups = api({
   key: 15,

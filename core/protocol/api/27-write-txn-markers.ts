@@ -4,7 +4,8 @@
  * transaction_result is true for a commit and false for an abort. In Kafka, transaction coordinators send this request
  * to partition leaders. An admin client sends it to abort a hanging transaction (KIP-664).
  */
-import { api, array, bool, int16, int32, int64, int8, string } from "../schema.ts"
+import { api, array, bool, int16, int32, int64, int8 } from "../schema.ts"
+import { partitionErrors, partitionIndexesOfTopic } from "../shared-fields.ts"
 
 export const WriteTxnMarkers = api({
   key: 27,
@@ -16,10 +17,7 @@ export const WriteTxnMarkers = api({
       producerId: int64(),
       producerEpoch: int16(),
       transactionResult: bool(),
-      topics: array({
-        name: string(),
-        partitionIndexes: array(int32())
-      }),
+      topics: array(partitionIndexesOfTopic),
       coordinatorEpoch: int32(),
       transactionVersion: int8("2+", { ignorable: true })
     })
@@ -27,13 +25,7 @@ export const WriteTxnMarkers = api({
   response: {
     markers: array({
       producerId: int64(),
-      topics: array({
-        name: string(),
-        partitions: array({
-          partitionIndex: int32(),
-          errorCode: int16()
-        })
-      })
+      topics: array(partitionErrors)
     })
   }
 })

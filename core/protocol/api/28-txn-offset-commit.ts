@@ -6,6 +6,7 @@
  * in which the request also does the work of AddOffsetsToTxn (KIP-890).
  */
 import { api, array, int16, int32, int64, string } from "../schema.ts"
+import { partitionErrors } from "../shared-fields.ts"
 
 export const TxnOffsetCommit = api({
   key: 28,
@@ -32,12 +33,6 @@ export const TxnOffsetCommit = api({
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
-    topics: array({
-      name: string(),
-      partitions: array({
-        partitionIndex: int32(),
-        errorCode: int16()
-      })
-    })
+    topics: array(partitionErrors)
   }
 })

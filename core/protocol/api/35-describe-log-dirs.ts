@@ -1,5 +1,6 @@
 /** 35 DescribeLogDirs, versions 0-5, flexible from 2. */
 import { api, array, bool, int16, int32, int64, string } from "../schema.ts"
+import { partitionsOfTopic } from "../shared-fields.ts"
 
 export const DescribeLogDirs = api({
   key: 35,
@@ -8,13 +9,7 @@ export const DescribeLogDirs = api({
   flexible: "2+",
   request: {
     /** Null selects all topics. */
-    topics: array(
-      { nullable: true },
-      {
-        topic: string(),
-        partitions: array(int32())
-      }
-    )
+    topics: array({ nullable: true }, partitionsOfTopic)
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

@@ -5,6 +5,7 @@
  * its error_code must be omitted.
  */
 import { api, array, int16, int32, int8, string } from "../schema.ts"
+import { partitionsOfTopic } from "../shared-fields.ts"
 
 export const ElectLeaders = api({
   key: 43,
@@ -14,13 +15,7 @@ export const ElectLeaders = api({
   request: {
     electionType: int8("1+"),
     /** Null selects all partitions. */
-    topicPartitions: array(
-      { nullable: true },
-      {
-        topic: string(),
-        partitions: array(int32())
-      }
-    ),
+    topicPartitions: array({ nullable: true }, partitionsOfTopic),
     timeoutMs: int32({ default: 60_000 })
   },
   response: {

@@ -1,5 +1,6 @@
 /** 46 ListPartitionReassignments, version 0, flexible. */
 import { api, array, int16, int32, string } from "../schema.ts"
+import { partitionIndexesOfTopic } from "../shared-fields.ts"
 
 export const ListPartitionReassignments = api({
   key: 46,
@@ -9,13 +10,7 @@ export const ListPartitionReassignments = api({
   request: {
     timeoutMs: int32({ default: 60_000 }),
     /** Null selects all topics. */
-    topics: array(
-      { nullable: true, default: null },
-      {
-        name: string(),
-        partitionIndexes: array(int32())
-      }
-    )
+    topics: array({ nullable: true, default: null }, partitionIndexesOfTopic)
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

@@ -4,6 +4,7 @@
  * error_code comes before throttle_time_ms, unlike in most other responses.
  */
 import { api, array, int16, int32, string } from "../schema.ts"
+import { partitionErrors } from "../shared-fields.ts"
 
 export const OffsetDelete = api({
   key: 47,
@@ -22,12 +23,6 @@ export const OffsetDelete = api({
   response: {
     errorCode: int16(),
     throttleTimeMs: int32({ ignorable: true }),
-    topics: array({
-      name: string(),
-      partitions: array({
-        partitionIndex: int32(),
-        errorCode: int16()
-      })
-    })
+    topics: array(partitionErrors)
   }
 })

@@ -4,6 +4,7 @@
  * producer_epoch is an int32 here, an int16 everywhere else.
  */
 import { api, array, int16, int32, int64, string } from "../schema.ts"
+import { partitionIndexesOfTopic } from "../shared-fields.ts"
 
 export const DescribeProducers = api({
   key: 61,
@@ -11,10 +12,7 @@ export const DescribeProducers = api({
   versions: "0",
   flexible: "0+",
   request: {
-    topics: array({
-      name: string(),
-      partitionIndexes: array(int32())
-    })
+    topics: array(partitionIndexesOfTopic)
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

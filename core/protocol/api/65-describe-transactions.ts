@@ -4,6 +4,7 @@
  * The topics are those of the open transaction (KIP-664).
  */
 import { api, array, int16, int32, int64, string } from "../schema.ts"
+import { partitionsOfTopic } from "../shared-fields.ts"
 
 export const DescribeTransactions = api({
   key: 65,
@@ -23,10 +24,7 @@ export const DescribeTransactions = api({
       transactionStartTimeMs: int64(),
       producerId: int64(),
       producerEpoch: int16(),
-      topics: array({
-        topic: string(),
-        partitions: array(int32())
-      })
+      topics: array(partitionsOfTopic)
     })
   }
 })

@@ -5,7 +5,8 @@
  * field, or a timeout of -1, means that the value is unset or unchanged since the last heartbeat. From v1 on, the member
  * generates its own id (KIP-1082).
  */
-import { api, array, int16, int32, string, struct, uuid } from "../schema.ts"
+import { api, array, int16, int32, string, struct } from "../schema.ts"
+import { partitionsOfTopicId } from "../shared-fields.ts"
 
 export const ConsumerGroupHeartbeat = api({
   key: 68,
@@ -22,13 +23,7 @@ export const ConsumerGroupHeartbeat = api({
     subscribedTopicNames: array({ nullable: true, default: null }, string()),
     subscribedTopicRegex: string("1+", { nullable: true, default: null }),
     serverAssignor: string({ nullable: true, default: null }),
-    topicPartitions: array(
-      { nullable: true, default: null },
-      {
-        topicId: uuid(),
-        partitions: array(int32())
-      }
-    )
+    topicPartitions: array({ nullable: true, default: null }, partitionsOfTopicId)
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),
@@ -38,14 +33,6 @@ export const ConsumerGroupHeartbeat = api({
     memberEpoch: int32(),
     heartbeatIntervalMs: int32(),
     /** Null means that it is unchanged. */
-    assignment: struct(
-      { nullable: true, default: null },
-      {
-        topicPartitions: array({
-          topicId: uuid(),
-          partitions: array(int32())
-        })
-      }
-    )
+    assignment: struct({ nullable: true, default: null }, { topicPartitions: array(partitionsOfTopicId) })
   }
 })

@@ -4,9 +4,9 @@
  * Consumer groups only (KIP-848). Member types: 0 classic, 1 consumer (KIP-1099).
  */
 import { api, array, bool, int16, int32, int8, string, struct, uuid } from "../schema.ts"
+import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
 /** The value that `authorized_operations` has if the client did not request it. */
-const OPERATIONS_UNKNOWN = -2_147_483_648
 
 export const describedAssignment = {
   topicPartitions: array({

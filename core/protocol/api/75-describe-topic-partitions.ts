@@ -5,9 +5,11 @@
  * next_cursor means that nothing is left.
  */
 import { api, array, bool, int16, int32, string, struct, uuid } from "../schema.ts"
+import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
 /** The value that `topic_authorized_operations` has if the client did not request it. */
-const OPERATIONS_UNKNOWN = -2_147_483_648
+
+const cursor = struct({ nullable: true, default: null }, { topicName: string(), partitionIndex: int32() })
 
 export const DescribeTopicPartitions = api({
   key: 75,
@@ -20,13 +22,7 @@ export const DescribeTopicPartitions = api({
       name: string()
     }),
     responsePartitionLimit: int32({ default: 2000 }),
-    cursor: struct(
-      { nullable: true, default: null },
-      {
-        topicName: string(),
-        partitionIndex: int32()
-      }
-    )
+    cursor
   },
   response: {
     throttleTimeMs: int32({ ignorable: true }),
@@ -48,12 +44,6 @@ export const DescribeTopicPartitions = api({
       }),
       topicAuthorizedOperations: int32({ default: OPERATIONS_UNKNOWN })
     }),
-    nextCursor: struct(
-      { nullable: true, default: null },
-      {
-        topicName: string(),
-        partitionIndex: int32()
-      }
-    )
+    nextCursor: cursor
   }
 })

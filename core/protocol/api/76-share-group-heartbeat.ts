@@ -3,7 +3,8 @@
  *
  * See KIP-932. A member sends the epoch 0 to join, and -1 to leave. A null field is unchanged since the last heartbeat.
  */
-import { api, array, int16, int32, string, struct, uuid } from "../schema.ts"
+import { api, array, int32, string } from "../schema.ts"
+import { ConsumerGroupHeartbeat } from "./68-consumer-group-heartbeat.ts"
 
 const UNSET = { nullable: true, default: null } as const
 
@@ -19,13 +20,5 @@ export const ShareGroupHeartbeat = api({
     rackId: string(UNSET),
     subscribedTopicNames: array({ ...UNSET }, string())
   },
-  response: {
-    throttleTimeMs: int32({ default: 0 }),
-    errorCode: int16(),
-    errorMessage: string(UNSET),
-    memberId: string(UNSET),
-    memberEpoch: int32(),
-    heartbeatIntervalMs: int32(),
-    assignment: struct(UNSET, { topicPartitions: array({ topicId: uuid(), partitions: array(int32()) }) })
-  }
+  response: ConsumerGroupHeartbeat.response.fields
 })

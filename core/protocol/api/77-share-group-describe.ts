@@ -1,6 +1,6 @@
 /** 77 ShareGroupDescribe, version 1, flexible. */
 import { api, array, bool, int32, string, struct } from "../schema.ts"
-import { outcomeFields } from "../share-fields.ts"
+import { outcomeFields, OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 import { describedAssignment } from "./69-consumer-group-describe.ts"
 
 export const ShareGroupDescribe = api({
@@ -27,7 +27,7 @@ export const ShareGroupDescribe = api({
         subscribedTopicNames: array(string()),
         assignment: struct(describedAssignment)
       }),
-      authorizedOperations: int32({ default: -2147483648 })
+      authorizedOperations: int32({ default: OPERATIONS_UNKNOWN })
     })
   }
 })

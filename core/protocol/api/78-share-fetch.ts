@@ -4,7 +4,14 @@
  * `records` has whole batches. The consumer gets only those of their offsets that `acquired_records` lists.
  */
 import { api, array, bool, int16, int32, int64, int8, records, string, uuid } from "../schema.ts"
-import { acknowledgedTopics, currentLeader, nodeEndpoints, outcomeFields, sessionFields } from "../share-fields.ts"
+import {
+  acknowledgedTopics,
+  currentLeader,
+  nodeEndpoints,
+  outcomeFields,
+  sessionFields,
+  partitionsOfTopicId
+} from "../shared-fields.ts"
 
 export const ShareFetch = api({
   key: 78,
@@ -21,7 +28,7 @@ export const ShareFetch = api({
     shareAcquireMode: int8("2+", { default: 0, ignorable: true }),
     isRenewAck: bool("2+", { default: false }),
     topics: acknowledgedTopics,
-    forgottenTopicsData: array({ topicId: uuid(), partitions: array(int32()) })
+    forgottenTopicsData: array(partitionsOfTopicId)
   },
   response: {
     throttleTimeMs: int32({ default: 0 }),

@@ -1,6 +1,6 @@
 /** 79 ShareAcknowledge, versions 1-2, flexible. */
 import { api, array, bool, int32, uuid } from "../schema.ts"
-import { acknowledgedTopics, currentLeader, nodeEndpoints, outcomeFields, sessionFields } from "../share-fields.ts"
+import { acknowledgedTopics, currentLeader, nodeEndpoints, outcomeFields, sessionFields } from "../shared-fields.ts"
 
 export const ShareAcknowledge = api({
   key: 79,

@@ -1,6 +1,6 @@
 /** 90 DescribeShareGroupOffsets, versions 0-1, flexible. */
 import { api, array, int32, int64, string } from "../schema.ts"
-import { namedTopicFields, outcomeFields } from "../share-fields.ts"
+import { namedTopicFields, outcomeFields } from "../shared-fields.ts"
 
 export const DescribeShareGroupOffsets = api({
   key: 90,

@@ -1,6 +1,6 @@
 /** 91 AlterShareGroupOffsets, version 0, flexible. */
 import { api, array, int32, int64, string } from "../schema.ts"
-import { namedTopicFields, outcomeFields } from "../share-fields.ts"
+import { namedTopicFields, outcomeFields } from "../shared-fields.ts"
 
 export const AlterShareGroupOffsets = api({
   key: 91,

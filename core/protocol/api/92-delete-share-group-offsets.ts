@@ -1,6 +1,6 @@
 /** 92 DeleteShareGroupOffsets, version 0, flexible. */
 import { api, array, int32, string } from "../schema.ts"
-import { namedTopicFields, outcomeFields } from "../share-fields.ts"
+import { namedTopicFields, outcomeFields } from "../shared-fields.ts"
 
 export const DeleteShareGroupOffsets = api({
   key: 92,

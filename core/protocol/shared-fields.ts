@@ -1,5 +1,24 @@
-/** The fields that several APIs of share groups have (KIP-932). */
+/** The fields that several API tables have. */
 import { array, int16, int32, int64, int8, string, struct, uuid } from "./schema.ts"
+
+export const OPERATIONS_UNKNOWN = -2_147_483_648
+
+export const partitionErrors = { name: string(), partitions: array({ partitionIndex: int32(), errorCode: int16() }) }
+
+export const partitionIndexesOfTopic = { name: string(), partitionIndexes: array(int32()) }
+
+export const partitionsOfTopic = { topic: string(), partitions: array(int32()) }
+
+export const partitionsOfTopicId = { topicId: uuid(), partitions: array(int32()) }
+
+export const nodeEndpoint = {
+  nodeId: int32(),
+  host: string(),
+  port: int32(),
+  rack: string({ nullable: true, default: null })
+}
+
+// --- share groups (KIP-932) -----------------------------------------------------------------------------------------
 
 export const outcomeFields = { errorCode: int16(), errorMessage: string({ nullable: true, default: null }) }
 
@@ -23,9 +42,4 @@ export const acknowledgedTopics = array({
 
 export const currentLeader = struct({ leaderId: int32(), leaderEpoch: int32() })
 
-export const nodeEndpoints = array({
-  nodeId: int32(),
-  host: string(),
-  port: int32(),
-  rack: string({ nullable: true, default: null })
-})
+export const nodeEndpoints = array(nodeEndpoint)
